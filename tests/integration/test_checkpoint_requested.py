@@ -62,7 +62,7 @@ def test_before_a_node_leaves(job, probe, notes):
     running.agents[1].expect(66, 30)
     notes.of("entered", 2, generation=2)
     running.agents[0].expect(0, 30)
-    assert "SIGTERM: this node leaves when all workers have saved a checkpoint" in running.agents[1].err, running.said()
+    assert "SIGTERM: this node leaves when all workers have saved their state" in running.agents[1].err, running.said()
 
 
 def test_before_all_leave(job, probe, notes):

@@ -274,7 +274,7 @@ def test_a_shared_result_file_keeps_the_coordinators_history(hosts, start, ask, 
         agent.wait_for_text("up", 30, "out")
     ask(on[0], "stop")
     for agent in running.agents.values():
-        agent.wait_for_text("stopping 1 worker", 30)
+        agent.wait_for_text("stopping job", 30)
     (tmp_path / "end.h0").touch()
     wait_until(lambda: (tmp_path / "result").read_text(), "the coordinator has written", 30)
     (tmp_path / "end.h1").touch()

@@ -85,6 +85,22 @@ def test_a_program_without_a_handler_takes_its_last_snapshot(train, mark, tmp_pa
     assert f"stopped by SIGTERM; this node's snapshots up to step {steps_made(tmp_path)} " in line
 
 
+@pytest.mark.parametrize("by", ["command", "signal"])
+def test_a_stop_outside_a_batch_job_prints_two_lines(run, ddlaunch, tmp_path, by):
+    job_id = f"two-lines-{os.getpid()}"
+    agent = run([ddlaunch, f"--rdzv-id={job_id}", "--no-python", PYTHON, "-B", "-c",
+                 TRAINING.format(before="", after="")], env={"PYTHONPATH": python_package()})
+    await_more_steps(tmp_path)
+    at_start = agent.err
+    if by == "command":
+        run([ddlaunch, "stop", job_id]).expect(0)
+    else:
+        agent.signal(signal.SIGTERM)
+    first, last = agent.expect(66).err.removeprefix(at_start).splitlines()
+    assert ("warning" in first) == (by == "signal")
+    assert last.endswith(f"up to step {steps_made(tmp_path)} are in {tmp_path / 'snapshots'}")
+
+
 def test_a_sigterm_for_the_worker_alone_still_ends_it(train):
     agent, program = train()
     os.kill(program, signal.SIGTERM)

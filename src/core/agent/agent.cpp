@@ -842,7 +842,9 @@ void Agent::leave(const wire::Leaving& word, wire::JobOver over, const std::stri
     }
     const bool was_signalled = !by_command_ && word.unfit.empty();
     const std::string hint = was_signalled ? "; send another signal to kill the workers now" : "";
-    const bool is_quiet = context_.settings.stops_in_one_line() && word.signal == SIGTERM && word.unfit.empty();
+    const bool is_told_by_another_line =
+        by_command_ || order.announced || (context_.settings.stops_in_one_line() && word.signal == SIGTERM);
+    const bool is_quiet = is_told_by_another_line && word.unfit.empty();
     const Severity severity = is_quiet ? Severity::kDebug : Severity::kWarning;
     if (ending_) {
         ending_->finish_instead(view());
@@ -855,7 +857,8 @@ void Agent::leave(const wire::Leaving& word, wire::JobOver over, const std::stri
                                (order.announced ? "" : limit + hint);
     context_.say(severity, cause + (running == 0 ? "; this node leaves the job" : ending));
     order.signal = word.signal;
-    order.announced = true;
+    // A command's line does not name the grace period, so workers that take long get a line of their own.
+    order.announced = !by_command_ || context_.settings.stops_in_one_line();
     end_workers(order);
 }
 

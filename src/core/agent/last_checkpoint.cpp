@@ -26,12 +26,10 @@ bool LastCheckpoint::ask(AgentContext& context, const LocalRound& round, const S
     wait_until_ = context.now + left;
     catcher_ = event.catcher;
     context.send(wire::CheckpointWish{round.generation(), left});
-    const std::string text = "this node leaves when all workers have saved a checkpoint, or in " +
+    const std::string text = "this node leaves when all workers have saved their state, or in " +
                              std::to_string(static_cast<int>(seconds(left))) + " s";
-    if (context.settings.stops_in_one_line()) {
+    if (context.settings.stops_in_one_line() || event.by_command) {
         context.say(Severity::kDebug, text);
-    } else if (event.by_command) {
-        context.say(Severity::kInfo, text);
     } else {
         context.say(Severity::kWarning, "SIGTERM: " + text + "; send another signal to kill the workers now");
     }

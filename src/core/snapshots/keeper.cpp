@@ -566,8 +566,8 @@ std::string SnapshotKeeper::closing_line() const {
         (id.has(SnapshotId::kHasOwnParts) ? id.world_size : 0) + (id.has(SnapshotId::kHasReplicatedPart) ? 1 : 0);
     const auto own_files = static_cast<std::uint64_t>(std::ranges::count(files_, id, &wire::PartName::snapshot));
     if (id == keep_ || (id == written_ && own_files == all_parts)) {
-        return concat({"this node's snapshots up to step ", std::to_string(id.step), " are in ", printable(directory_),
-                       ", where a new launch looks for them"});
+        return concat(
+            {"this node's snapshots up to step ", std::to_string(id.step), " are in ", printable(directory_)});
     }
     return concat({"this node has written its share of ", snapshot_of_step(id), " to ", printable(directory_),
                    "; a new launch can use it once all nodes have written theirs"});

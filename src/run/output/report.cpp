@@ -11,6 +11,7 @@
 #include <string_view>
 
 #include "base/text.hpp"
+#include "core/agent/job_exit.hpp"
 #include "core/agent/last_words.hpp"
 #include "core/rounds/first_cause.hpp"
 #include "core/rounds/restart_policy.hpp"
@@ -405,6 +406,9 @@ std::string verdict(const wire::JobOver& over, int reported) {
         }
         const bool rank = first.kind != DeathKind::kNodeLost && first.rank >= 0;
         return line + "taken from " + (rank ? rank_on_node(first) : who(first)) + "\n";
+    }
+    if (core::is_stopped_by_signal(over) && !over.why.empty()) {
+        return line + printable(over.why) + "\n";
     }
     return line +
            (over.origin == wire::ExitOrigin::kWorker ? "taken from a worker" : "set by ddlaunch, not by a worker") +
