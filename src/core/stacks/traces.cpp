@@ -47,16 +47,19 @@ void put_odd_ones_first(std::vector<wire::Trace>& all) {
                      [&order](const wire::Trace& a, const wire::Trace& b) { return order(a) < order(b); });
 }
 
+std::string heading_of(const wire::Trace& trace) {
+    const std::string ranks = (trace.ranks.size() == 1 ? "rank " : "ranks ") + cpu_list_text(trace.ranks);
+    return trace.stack.source.empty() ? ranks : ranks + " " + stack_heading(trace.stack);
+}
+
 std::string describe(const wire::Trace& trace) {
     if (trace.ranks.empty()) {
         const std::string dump = "PyTorch's flight recorder was dumped to " + trace.dump +
                                  "RANK on each rank's node; torchfrtrace reads these files";
         return trace.dump.empty() ? trace.text : trace.text + (trace.text.empty() ? "" : "\n") + dump;
     }
-    const std::string ranks = (trace.ranks.size() == 1 ? "rank " : "ranks ") + cpu_list_text(trace.ranks) + " ";
-    return ranks + (trace.stack.source.empty()
-                        ? call_chain(trace.stack.frames)
-                        : stack_heading(trace.stack) + ":\n  " + join(stack_lines(trace.stack.frames), "\n  "));
+    return heading_of(trace) + (trace.stack.source.empty() ? " " + call_chain(trace.stack.frames)
+                                                           : ":\n  " + join(stack_lines(trace.stack.frames), "\n  "));
 }
 
 }  // namespace ddl::core

@@ -15,7 +15,9 @@ void merge(std::vector<wire::Trace>& all, wire::Trace trace);
 // Those of fewer ranks first: among many who wait the odd one tells most. What is about no rank comes last.
 void put_odd_ones_first(std::vector<wire::Trace>& all);
 
-// "ranks 0-2,5 (Python stack):", and below it an indented line for each frame, as Python prints them.
+[[nodiscard]] std::string heading_of(const wire::Trace& trace);  // "ranks 0-2,5 (Python stack)"
+
+// The heading, and below it an indented line for each frame, as Python prints them.
 [[nodiscard]] std::string describe(const wire::Trace& trace);
 
 }  // namespace ddl::core

@@ -2,11 +2,13 @@
 
 #include <algorithm>
 #include <array>
+#include <map>
 #include <utility>
 
 #include "base/node_list.hpp"
 #include "base/plural.hpp"
 #include "base/text.hpp"
+#include "core/stacks/traces.hpp"
 #include "os/wall_clock.hpp"
 #include "run/views/account_text.hpp"
 #include "run/views/rank_text.hpp"
@@ -44,8 +46,8 @@ enum Column : std::uint8_t {
     kColumns
 };
 constexpr std::array<const char*, kColumns> kHeadings = {
-    "NODE",    "ADDRESS", "RANK",        "PID",  "STATE",   "FAILURES", "CPU",        "MEM",      "GPU",
-    "GPU MEM", "WAITS",   "LAST OUTPUT", "STEP", "STEPS/S", "SECTION",  "MEAN TIMES", "NODE RANK"};
+    "NODE",    "ADDRESS", "RANK",        "PID",  "STATE",   "NODE FAILURES", "CPU",        "MEM",      "GPU",
+    "GPU MEM", "WAITS",   "LAST OUTPUT", "STEP", "STEPS/S", "SECTION",       "MEAN TIMES", "NODE RANK"};
 
 struct TableRow {
     std::array<std::string, kColumns> cells;
@@ -305,13 +307,39 @@ std::vector<TableRow> table_rows(const wire::JobStatus& status, std::size_t room
     return rows;
 }
 
-void draw_stacks(Screen& screen, const wire::RankStatus& rank) {
-    screen.add_stack(stack_heading(rank.stack), rank.stack, 2);
-    if (rank.profile && screen.style().places) {
-        for (const wire::SampledPlace& place : rank.profile->places) {
-            const std::string share = sample_share_cell(*rank.profile, place.samples);
-            screen.add_stack(filled("{} {} of the time in", {place.waits ? "waits" : "works", share}), place.stack, 2);
+// A place's stack is drawn once. `first_ranks` has, for each place's id, the rank below which it stands.
+void draw_places(Screen& screen, const wire::RankStatus& rank, std::map<std::string, int>& first_ranks) {
+    if (!rank.profile) {
+        return;
+    }
+    for (const wire::SampledPlace& place : rank.profile->places) {
+        const std::string share = sample_share_cell(*rank.profile, place.samples);
+        const std::string heading = filled("{} {} of the time in", {place.waits ? "waits" : "works", share});
+        const wire::Frames frames = without_wrappers(place.stack.frames);
+        if (const auto [first, is_new] = first_ranks.try_emplace(place.id, rank.rank); is_new || frames.empty()) {
+            screen.add_stack(heading, place.stack, 2);
+        } else {
+            screen.move_to(2);
+            screen.add(filled("{} {}, like rank {}", {heading, frames.front().function, first->second}), kDim);
+            screen.end_line();
         }
+    }
+}
+
+void draw_stacks(Screen& screen, const wire::JobStatus& status) {
+    std::vector<wire::Trace> groups;
+    for (const wire::NodeStatus& node : status.nodes) {
+        for (const wire::RankStatus& rank : node.ranks) {
+            if (rank.stack != wire::Stack{}) {
+                core::merge(groups, {.ranks = {rank.rank}, .stack = rank.stack});
+            }
+        }
+    }
+    core::put_odd_ones_first(groups);
+    for (const wire::Trace& group : groups) {
+        screen.end_line();
+        screen.add_whole(core::heading_of(group) + ":").end_line();
+        screen.add_stack("", group.stack, 0);
     }
 }
 
@@ -332,6 +360,7 @@ void draw_rows(Screen& screen, const std::vector<TableRow>& rows, std::size_t ro
     }
     screen.end_line();
     const std::size_t shown = rows.size() <= room ? rows.size() : room - 1;
+    std::map<std::string, int> first_ranks;
     for (std::size_t i = 0; i < shown; ++i) {
         const bool repeats = i > 0 && rows[i - 1].cells[kNode] == rows[i].cells[kNode];
         for (std::size_t column = 0; column < kColumns; ++column) {
@@ -345,8 +374,8 @@ void draw_rows(Screen& screen, const std::vector<TableRow>& rows, std::size_t ro
             }
         }
         screen.end_line();
-        if (rows[i].rank != nullptr) {
-            draw_stacks(screen, *rows[i].rank);
+        if (rows[i].rank != nullptr && screen.style().places) {
+            draw_places(screen, *rows[i].rank, first_ranks);
         }
     }
     if (shown < rows.size()) {
@@ -523,6 +552,7 @@ std::string status_table(const wire::JobStatus& status, const TableStyle& style)
     const std::size_t taken = top.lines() + bottom.lines() + 2;  // the headings, and the cursor's line
     const std::size_t room = unlimited ? SIZE_MAX : std::max(style.height, taken + 2) - taken;
     draw_rows(top, table_rows(status, room), room);
+    draw_stacks(top, status);
     return top.text() + bottom.text();
 }
 

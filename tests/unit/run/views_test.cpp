@@ -51,11 +51,35 @@ restarts  1 of 3 allowed
 NODE  RANK  PID  STATE      LAST OUTPUT  STEP  NODE RANK
 h0    0     100  running    2s ago       7     0
 h0    1     101  running    2s ago       8
-    outer
-    inner
 h1    2-3        no answer                     1
+
+rank 1:
+  outer
+  inner
 )");
     EXPECT_EQ(status_line(job), "ddlaunch 3m 05s | round 2, 2 of 4 ranks running on 2 nodes | step 7-8 | 1 restart");
+}
+
+TEST(StatusTable, ShowsEqualStacksOnceAndTheOddOneFirst) {
+    wire::JobStatus job = job_of(8, 8);
+    for (wire::NodeStatus& node : job.nodes) {
+        for (wire::RankStatus& rank : node.ranks) {
+            rank.stack = wire::parse_stack(rank.rank == 9 ? "load < main" : "wait < main");
+        }
+    }
+    EXPECT_THAT(status_table(job),
+                ::testing::EndsWith("\n\nrank 9:\n  main\n  load\n\nranks 0-8,10-63:\n  main\n  wait\n"));
+}
+
+TEST(StatusTable, ShowsTheStackOfASampledPlaceOnce) {
+    wire::JobStatus job = job_of(1, 2);
+    const wire::SampledPlace place{.id = "a", .samples = 10, .stack = wire::parse_stack("load < main")};
+    for (wire::RankStatus& rank : job.nodes[0].ranks) {
+        rank.profile = wire::Profile{.samples = 10, .with_stack = 10, .places = {place}};
+    }
+    const std::string table = status_table(job, {.places = true});
+    EXPECT_THAT(table, HasSubstr("of the time in:\n    main\n    load\nh0"));
+    EXPECT_THAT(table, ::testing::EndsWith("  works 100% of the time in load, like rank 0\n"));
 }
 
 TEST(StatusTable, SaysWhatALimitOfNoRestartsMeans) {
