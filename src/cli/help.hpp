@@ -35,9 +35,9 @@ Common flags
   --nproc-per-node N|gpu        Workers on this node [from a scheduler, else 1]
   --nnodes N|MIN:MAX            Number of nodes [from a scheduler, else 1]
   --rdzv-endpoint HOST[:PORT]   Where the nodes meet [with c10d, port 29400]
-  --rdzv-id ID                  Tells this job from others
   --hostfile FILE               Start the job on these hosts, by ssh
   --max-restarts N[/DURATION]   Restart the job after failures
+  --snapshots                   Let Trainer and Lightning resume from memory
   --hang-timeout DURATION       Fail if no worker prints for this long [0: off]
   --tee 3 --log-dir DIR         Also write each worker's output to files
   --dry-run                     Print the plan, and start nothing

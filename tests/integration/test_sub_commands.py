@@ -129,6 +129,7 @@ def test_the_short_help_fits_one_screen_and_the_long_one_has_all_of_its_flags(ru
     short, whole = (run([ddlaunch, flag]).expect(0).out for flag in ("-h", "--help"))
     assert len(short.splitlines()) < 24 and max(map(len, short.splitlines())) <= 80
     assert {word for word in short.split() if word.startswith("--")} < set(whole.split())
+    assert "--snapshots" in short
 
 
 @pytest.mark.parametrize("secret", ["ab12" * 16, "correct horse (battery) staple", "c2VjcmV0" * 8 + "\r\nbW9yZQ==",
