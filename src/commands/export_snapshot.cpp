@@ -162,9 +162,7 @@ Result<ExportSummary> export_snapshot(const std::string& directory, const wire::
     Result<ExportSummary> summary = ExportSummary{};
     const int error =
         os::DurableWriter().write(output, [&summary, &directory, &id, &output](int file, bool /*in_order*/) {
-            if (summary) {  // the writer may try again, but the first error stands
-                summary = SafetensorsExport(directory, id, output, file).run();
-            }
+            summary = SafetensorsExport(directory, id, output, file).run();
             return summary ? 0 : ECANCELED;
         });
     return summary && error != 0 ? cannot_write_export(output, error) : summary;

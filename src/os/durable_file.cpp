@@ -10,6 +10,7 @@
 #include "base/concat.hpp"
 #include "os/fd.hpp"
 #include "os/renaming.hpp"
+#include "os/write_all.hpp"
 
 namespace ddl::os {
 namespace {
@@ -27,24 +28,34 @@ Fd create_unfinished(const std::string& path, std::string& name) {
     return Fd(::open(name.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0666));
 }
 
-int fill_and_close(Fd file, const DurableWriter::Fill& fill, bool in_order) {
-    if (const int error = fill(file.get(), in_order)) {
-        return error;
-    }
+// Empty files need this too: Mountpoint for S3 otherwise stores them late, and refuses to remove them until then.
+int sync_and_close(Fd file) {
     return ::fsync(file.get()) != 0 || ::close(file.release()) != 0 ? errno : 0;
+}
+
+int fill_and_close(Fd file, const DurableWriter::Fill& fill, bool in_order) {
+    const int error = fill(file.get(), in_order);
+    return error != 0 ? error : sync_and_close(std::move(file));
 }
 
 int write_in_place(const std::string& path, const DurableWriter::Fill& fill) {
     const std::string mark = concat({path, kInPlaceMark});
-    Fd(::open(mark.c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, 0666)).reset();
+    Fd marked(::open(mark.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0666));
+    if (const int error = marked ? sync_and_close(std::move(marked)) : errno; error != 0 && error != EEXIST) {
+        return error;
+    }
     Fd file(::open(path.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0666));
     const int error = file ? fill_and_close(std::move(file), fill, true) : errno;
     if (error == 0) {
         ::unlink(mark.c_str());
-    } else if (::access(mark.c_str(), F_OK) != 0) {  // without its mark, the file would pass for a whole one
+    } else if (is_absent(mark)) {  // without its mark, the file would pass for a whole one
         ::unlink(path.c_str());
     }
     return error;
+}
+
+bool is_unsupported_call(int error) {
+    return error == ENOSYS || error == EINVAL || error == EPERM || error == EOPNOTSUPP;
 }
 
 // Waits until the range has reached the device. A write error that this call reports is not reported by fsync again.
@@ -54,8 +65,7 @@ int await_writeback(int file, ByteRange range) {
     if (size == 0 || ::sync_file_range(file, static_cast<off_t>(range.begin), size, kWriteAndWait) == 0) {
         return 0;
     }
-    const bool is_unsupported = errno == ENOSYS || errno == EINVAL || errno == EPERM || errno == EOPNOTSUPP;
-    return is_unsupported ? 0 : errno;
+    return is_unsupported_call(errno) ? 0 : errno;
 }
 
 // Frees the clean pages, and starts to write the dirty ones.
@@ -88,7 +98,7 @@ int copy_pieces(int from, int to, ByteRange range, const std::function<bool(std:
 void DurableWriter::probe_rename(const std::string& path) {
     std::string unfinished;
     if (Fd file = create_unfinished(path, unfinished)) {
-        file.reset();
+        static_cast<void>(sync_and_close(std::move(file)));  // write() reports what is wrong
         can_rename_ = discard_and_probe_rename(unfinished);
     }
 }
@@ -107,7 +117,27 @@ int DurableWriter::write(const std::string& path, const Fill& fill) {
         error = errno;
     }
     can_rename_ = error == 0 || discard_and_probe_rename(unfinished);
-    return can_rename_ ? error : write_in_place(path, fill);
+    // A write in place destroys an earlier file, so it is not tried if it would fail in the same way.
+    const bool is_final = can_rename_ || error == ECANCELED || error == ENOSPC || error == EDQUOT;
+    return is_final ? error : write_in_place(path, fill);
+}
+
+int write_and_close(const std::string& path, int flags, std::string_view bytes) {
+    Fd file(::open(path.c_str(), O_WRONLY | O_CLOEXEC | flags, 0666));
+    if (const int error = file ? write_all(file.get(), bytes) : errno) {
+        return error;
+    }
+    return ::close(file.release()) == 0 ? 0 : errno;
+}
+
+bool is_absent(const std::string& path) {
+    return ::access(path.c_str(), F_OK) != 0 && errno == ENOENT;
+}
+
+// A read-only file system also refuses to remove a file that it does not have.
+int remove_file(const std::string& path) {
+    const int error = ::unlink(path.c_str()) == 0 ? 0 : errno;
+    return error == 0 || error == ENOENT || is_absent(path) ? 0 : error;
 }
 
 int sync_directory(const std::string& path) {
@@ -115,7 +145,7 @@ int sync_directory(const std::string& path) {
     if (!directory) {
         return errno;
     }
-    return ::fsync(directory.get()) == 0 || errno == EINVAL ? 0 : errno;  // some file systems have no such call
+    return ::fsync(directory.get()) == 0 || is_unsupported_call(errno) || errno == EBADF || errno == EACCES ? 0 : errno;
 }
 
 // The device writes one window while the next is copied.

@@ -15,19 +15,26 @@ inline constexpr std::string_view kInPlaceMark = ".begun.partial";  // follows t
 
 class DurableWriter {
 public:
-    // Writes the whole content. With `in_order` it must neither seek nor sync. It may be called twice.
+    // Writes the whole content. With `in_order` it must neither seek nor sync. It may be called twice,
+    // unless it returns ECANCELED.
     using Fill = std::function<int(int file, bool in_order)>;
 
     // Finds out with an empty file whether `path` can be renamed into place. Otherwise the first write() finds out.
     void probe_rename(const std::string& path);
     // A writer that is killed leaves files whose names begin with `path` and a dot, and end with ".partial".
+    // Where nothing can be removed, the mark stays beside a whole file. A caller whose readers mind that must check.
     [[nodiscard]] int write(const std::string& path, const Fill& fill);
 
 private:
     bool can_rename_ = true;
 };
 
-// Makes the names in a directory durable.
+// For files that need not be durable. `flags` are added to O_WRONLY. File servers may report an error only at close().
+[[nodiscard]] int write_and_close(const std::string& path, int flags, std::string_view bytes);
+[[nodiscard]] bool is_absent(const std::string& path);   // false also if the file system cannot tell
+[[nodiscard]] int remove_file(const std::string& path);  // a missing file is no error
+
+// Makes the names in a directory durable, if the file system has a call for that.
 [[nodiscard]] int sync_directory(const std::string& path);
 
 struct ByteRange {

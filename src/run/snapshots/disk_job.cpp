@@ -10,12 +10,13 @@
 #include <cstring>
 #include <filesystem>
 #include <map>
+#include <set>
 #include <system_error>
 #include <utility>
 
 #include "base/concat.hpp"
+#include "base/text.hpp"
 #include "os/durable_file.hpp"
-#include "os/fd.hpp"
 #include "os/procfs.hpp"
 #include "os/write_all.hpp"
 #include "run/snapshots/part_writer.hpp"
@@ -42,21 +43,40 @@ bool is_listed_by_another(const DiskJob& job) {
            ::access((job.directory + "/" + wire::to_text(wire::PartName{job.keep, lowest - 1})).c_str(), F_OK) == 0;
 }
 
-// The names of the snapshots' files, by directory and training. A process lists each directory only once.
-using Listings = std::map<std::string, std::map<wire::TrainingKey, std::vector<std::string>>>;
-
-const std::vector<std::string>& files_of_training(const DiskJob& job, Listings& listings) {
-    if (!listings.contains(job.directory)) {
-        std::error_code ignored;  // what stays is tried again with the next snapshot
-        for (std::filesystem::directory_iterator file(job.directory, ignored); file != decltype(file)();
-             file.increment(ignored)) {
-            const std::string name = file->path().filename();
-            if (const auto id = wire::snapshot_in_name(name)) {
-                listings[job.directory][id->key].push_back(name);
-            }
+// What the steps of one process share.
+struct DiskWork {
+    // Warns of a failure that leaves the job's parts usable. Nodes that remove the same files cause the errors that
+    // are left out.
+    void check(int error, std::string_view action, const DiskJob& job) {
+        if (error == 0 || error == ENOENT || error == ESTALE || error == ENOTEMPTY || error == EBUSY) {
+            return;
+        }
+        if (on_warning && failed_actions.insert(action).second) {
+            on_warning(concat({"cannot ", action, " in ", printable(job.directory), ": ", std::strerror(error)}));
         }
     }
-    return listings[job.directory][job.subject.key];
+
+    OnDiskWarning on_warning;
+    std::set<std::string_view> failed_actions{};
+    // The names of the snapshots' files, by directory and training. A process lists each directory only once.
+    std::map<std::string, std::map<wire::TrainingKey, std::vector<std::string>>> listings{};
+};
+
+constexpr std::string_view kRemoveOld = "remove old snapshots";
+
+const std::vector<std::string>& files_of_training(const DiskJob& job, DiskWork& work) {
+    if (!work.listings.contains(job.directory)) {
+        std::error_code error;
+        for (std::filesystem::directory_iterator file(job.directory, error); file != decltype(file)();
+             file.increment(error)) {
+            const std::string name = file->path().filename();
+            if (const auto id = wire::snapshot_in_name(name)) {
+                work.listings[job.directory][id->key].push_back(name);
+            }
+        }
+        work.check(error.value(), "list the snapshots", job);
+    }
+    return work.listings[job.directory][job.subject.key];
 }
 
 std::string preserved_mark_path(const DiskJob& job, const wire::SnapshotId& id) {
@@ -64,41 +84,37 @@ std::string preserved_mark_path(const DiskJob& job, const wire::SnapshotId& id) 
 }
 
 bool is_removable(const DiskJob& job, const wire::SnapshotId& id) {
-    return is_obsolete(job, id) && ::access(preserved_mark_path(job, id).c_str(), F_OK) != 0;
+    return is_obsolete(job, id) && os::is_absent(preserved_mark_path(job, id));
 }
 
 // The ranks choose a second snapshot only if the first is incomplete, so that one loses its mark.
-Result<void> mark_as_preserved(const DiskJob& job) {
-    const os::Fd mark(
-        ::open(preserved_mark_path(job, job.subject).c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0666));
-    if (!mark) {
-        return errno == EEXIST ? Result<void>() : fail(std::strerror(errno));
+Result<void> mark_as_preserved(const DiskJob& job, DiskWork& work) {
+    if (const int error = os::write_and_close(preserved_mark_path(job, job.subject), O_CREAT | O_EXCL, "")) {
+        return error == EEXIST ? Result<void>() : fail(std::strerror(error));
     }
-    Listings listings;
-    for (const std::string& name : files_of_training(job, listings)) {
+    for (const std::string& name : files_of_training(job, work)) {
         if (const auto id = wire::snapshot_in_name(name);
             id && id != job.subject && name == wire::preserved_mark_name(*id)) {
-            ::unlink(preserved_mark_path(job, *id).c_str());
+            work.check(os::remove_file(preserved_mark_path(job, *id)), kRemoveOld, job);
         }
     }
     return {};
 }
 
-void clear_directory(const DiskJob& job, const std::filesystem::path& rejected, Listings& listings,
+void clear_directory(const DiskJob& job, const std::filesystem::path& rejected, DiskWork& work,
                      bool must_list = false) {
     const bool has_old_files = job.keep || job.kind == DiskJob::Kind::kRemove;
     const bool lists = must_list || job.kind == DiskJob::Kind::kReject || (has_old_files && !is_listed_by_another(job));
     for (const wire::PartName& name : job.earlier) {
         if (is_removable(job, name.snapshot)) {
-            ::unlink((job.directory + "/" + wire::to_text(name)).c_str());
+            work.check(os::remove_file(job.directory + "/" + wire::to_text(name)), kRemoveOld, job);
         }
     }
     if (!lists) {
         return;
     }
     bool has_unmoved_files = false;
-    std::error_code ignored;
-    for (const std::string& name : files_of_training(job, listings)) {
+    for (const std::string& name : files_of_training(job, work)) {
         const std::string file = concat({job.directory, "/", name});
         const auto id = wire::snapshot_in_name(name);
         const bool is_rejected = job.kind == DiskJob::Kind::kReject && id == job.subject;
@@ -106,12 +122,14 @@ void clear_directory(const DiskJob& job, const std::filesystem::path& rejected, 
             const bool stays = ::rename(file.c_str(), (rejected / name).c_str()) != 0 && errno != ENOENT;
             has_unmoved_files = has_unmoved_files || stays;
         } else if (is_rejected || (id && is_removable(job, *id))) {
-            std::filesystem::remove_all(file, ignored);
+            std::error_code error;
+            std::filesystem::remove_all(file, error);
+            work.check(error.value(), kRemoveOld, job);
         }
     }
     if (has_unmoved_files) {  // the next launch must still pass over them
         const std::string mark = job.directory + "/" + wire::failed_loads_name(job.subject, wire::kMaxFailedLoads);
-        os::Fd(::open(mark.c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, 0666)).reset();
+        work.check(os::write_and_close(mark, O_CREAT | O_TRUNC, ""), "mark a snapshot as rejected", job);
     }
 }
 
@@ -126,13 +144,12 @@ bool is_room_short(const DiskJob& job) {
 }
 
 // A quota, and what other nodes write at the same time, show only when a write fails.
-Result<void> make_room_and_write(DiskJob& job, const std::filesystem::path& target,
+Result<void> make_room_and_write(DiskJob& job, const std::filesystem::path& target, DiskWork& work,
                                  const std::function<void(std::uint64_t)>& on_progress) {
-    Listings listings;
-    clear_directory(job, target, listings);
+    clear_directory(job, target, work);
     while (!job.older.empty() && is_room_short(job)) {
         job.older.pop_back();
-        clear_directory(job, target, listings, true);
+        clear_directory(job, target, work, true);
     }
     std::uint64_t reported = 0;
     const auto report_change = [&reported, &on_progress](std::uint64_t bytes) {
@@ -143,11 +160,14 @@ Result<void> make_room_and_write(DiskJob& job, const std::filesystem::path& targ
     int error = write_parts(target, job.parts, report_change);
     if ((error == ENOSPC || error == EDQUOT) && !job.older.empty()) {
         job.older.clear();
-        clear_directory(job, target, listings, true);
+        clear_directory(job, target, work, true);
         error = write_parts(target, job.parts, report_change);
     }
     if (error == 0) {
         return {};
+    }
+    if (error == kMarkStays) {
+        return fail("files cannot be removed there (Mountpoint for S3 needs --allow-delete and --allow-overwrite)");
     }
     if (error == ENODATA) {
         return fail("the program needed its memory during the write");
@@ -164,30 +184,38 @@ void lock_for_reading(const DiskJob::Part& part) {
     }
 }
 
-// Without rename, the record is copied.
-void move_record(const std::string& from, const std::string& to) {
+// Without rename, the record is copied. Returns 0 or errno.
+int move_record(const std::string& from, const std::string& to) {
     if (::rename(from.c_str(), to.c_str()) == 0) {
-        return;
+        return 0;
     }
+    const int refusal = errno;
     const std::string text = os::read_whole(from).value_or("");
     const auto fill = [&text](int file, bool /*in_order*/) {
         return os::write_all(file, text);
     };
-    if (!text.empty() && os::DurableWriter().write(to, fill) == 0) {
-        ::unlink(from.c_str());
-    }
+    const int error = text.empty() ? refusal : os::DurableWriter().write(to, fill);
+    return error != 0 ? error : os::remove_file(from);
 }
 
-// The record comes first: after a kill in between, the next launch must not take the training for one without state.
-void finish_trainings(const std::vector<DiskJob>& jobs, const std::function<void(std::uint64_t)>& on_progress) {
+// The record comes first, and the snapshots stay if it cannot be moved. Otherwise the next launch would take the
+// training for an unfinished one without state.
+void finish_trainings(const std::vector<DiskJob>& jobs, DiskWork& work,
+                      const std::function<void(std::uint64_t)>& on_progress) {
+    std::vector<DiskJob> finished;
     for (const DiskJob& job : jobs) {
         const std::string stem = concat({job.directory, "/", wire::training_name(job.subject.key)});
-        move_record(concat({stem, wire::kRecordSuffix}), concat({stem, wire::kFinishedSuffix}));
+        const std::string record = concat({stem, wire::kRecordSuffix});
+        const int error = move_record(record, concat({stem, wire::kFinishedSuffix}));
+        if (error == 0 || error == ENOENT || os::is_absent(record)) {  // another node may have moved it
+            finished.push_back(job);
+        } else {
+            work.check(error, "mark the training as finished", job);
+        }
         on_progress(0);
     }
-    Listings listings;
-    for (const DiskJob& job : jobs) {
-        clear_directory(job, job.directory, listings);
+    for (const DiskJob& job : finished) {
+        clear_directory(job, job.directory, work);
         ::rmdir(job.directory.c_str());  // a library of 0.3.0 keeps no record there
         on_progress(0);
     }
@@ -195,7 +223,9 @@ void finish_trainings(const std::vector<DiskJob>& jobs, const std::function<void
 
 }  // namespace
 
-Result<void> run_disk_job(DiskJob job, const std::function<void(std::uint64_t)>& on_progress) {
+Result<void> run_disk_job(DiskJob job, const std::function<void(std::uint64_t)>& on_progress,
+                          const OnDiskWarning& on_warning) {
+    DiskWork work{on_warning};
     std::ranges::for_each(job.parts, lock_for_reading);
     std::filesystem::path target = job.directory;
     if (job.kind == DiskJob::Kind::kFree) {
@@ -204,7 +234,7 @@ Result<void> run_disk_job(DiskJob job, const std::function<void(std::uint64_t)>&
     if (job.kind == DiskJob::Kind::kRemove) {
         std::vector<DiskJob> jobs = std::exchange(job.further_removals, {});
         jobs.push_back(job);
-        finish_trainings(jobs, on_progress);
+        finish_trainings(jobs, work, on_progress);
         return {};
     }
     if (job.kind == DiskJob::Kind::kReject) {
@@ -215,18 +245,17 @@ Result<void> run_disk_job(DiskJob job, const std::function<void(std::uint64_t)>&
         return fail(error.message());
     }
     if (job.kind != DiskJob::Kind::kNote) {
-        Result<void> written =
-            job.kind == DiskJob::Kind::kMark ? mark_as_preserved(job) : make_room_and_write(job, target, on_progress);
+        Result<void> written = job.kind == DiskJob::Kind::kMark ? mark_as_preserved(job, work)
+                                                                : make_room_and_write(job, target, work, on_progress);
         if (!written) {
             return written;
         }
     }
     for (const auto& [name, text] : job.small_files) {
-        const os::Fd file(::open((target / name).c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0666));
-        static_cast<void>(os::write_all(file.get(), text));
+        work.check(os::write_and_close(target / name, O_CREAT | O_TRUNC, text), "write the notes on a snapshot", job);
     }
-    static_cast<void>(os::sync_directory(target));  // some file systems refuse that
-    return {};
+    const int unsynced = os::sync_directory(target);
+    return unsynced == 0 ? Result<void>() : fail(std::strerror(unsynced));
 }
 
 }  // namespace ddl::run

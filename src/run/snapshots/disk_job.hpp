@@ -9,6 +9,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <string>
 
 #include "base/result.hpp"
 #include "core/snapshots/disk_job.hpp"
@@ -16,9 +17,11 @@
 namespace ddl::run {
 
 using core::DiskJob;
+using OnDiskWarning = std::function<void(const std::string& line)>;
 
 // `on_progress` gets the bytes of the job's parts that any node has written, on the caller's thread, when they have
-// changed. They fall if a part has to be begun again.
-[[nodiscard]] Result<void> run_disk_job(DiskJob job, const std::function<void(std::uint64_t)>& on_progress);
+// changed. They fall if a part has to be begun again. `on_warning` hears of errors that do not fail the job.
+[[nodiscard]] Result<void> run_disk_job(DiskJob job, const std::function<void(std::uint64_t)>& on_progress,
+                                        const OnDiskWarning& on_warning = {});
 
 }  // namespace ddl::run

@@ -11,8 +11,9 @@
 namespace ddl::run {
 namespace {
 
-// Each message of the process begins with one of these. The bytes that are done follow, or the error.
+// Each message of the process begins with one of these. The bytes that are done follow, or a text.
 constexpr char kProgressMessage = 'p';
+constexpr char kDiskWarningMessage = 'w';
 constexpr char kResultMessage = '=';
 constexpr auto kProgressEvery = std::chrono::milliseconds(100);
 
@@ -24,12 +25,15 @@ void run_in_helper(DiskJob job, const os::Fd& socket) {
         ::poll(&closed, 1, -1);
     }
     Instant next_progress;
-    const Result<void> done = run_disk_job(job, [&socket, &next_progress](std::uint64_t bytes_done) {
+    const auto on_progress = [&socket, &next_progress](std::uint64_t bytes_done) {
         // Progress is told only while the socket is writable, which leaves room for the result.
         if (pollfd room{socket.get(), POLLOUT, 0}; os::now() >= next_progress && ::poll(&room, 1, 0) > 0) {
             next_progress = os::now() + kProgressEvery;
             static_cast<void>(os::send_whole(socket.get(), kProgressMessage + wire::encode_words({bytes_done})));
         }
+    };
+    const Result<void> done = run_disk_job(job, on_progress, [&socket](const std::string& line) {
+        static_cast<void>(os::send_whole(socket.get(), kDiskWarningMessage + line));
     });
     static_cast<void>(os::send_whole(socket.get(), kResultMessage + (done ? "" : done.error().message)));
 }
@@ -69,6 +73,8 @@ void DiskProcess::on_message(std::string_view message) {
     if (message.front() == kResultMessage) {
         helper_.stop();
         callbacks_.on_ended(std::string(message.substr(1)));
+    } else if (message.front() == kDiskWarningMessage) {
+        callbacks_.on_warning(std::string(message.substr(1)));
     } else {
         callbacks_.on_progress(wire::word_at(message.substr(1), 0));
     }

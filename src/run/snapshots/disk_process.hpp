@@ -18,6 +18,7 @@ public:
     struct Callbacks {
         std::function<void(std::uint64_t bytes_done)> on_progress;
         std::function<void(const std::string& error)> on_ended;  // the error is empty on success; it may start() again
+        OnDiskWarning on_warning;
     };
 
     DiskProcess(Children& children, Callbacks callbacks);

@@ -64,7 +64,8 @@ HeldParts::Series::Series(HeldParts& holder, const std::string& directory)
                                      [this, &holder](const std::string& error) {
                                          keeper.on_job_ended(error, os::now());
                                          holder.advance(*this);
-                                     }}) {
+                                     },
+                                 .on_warning = std::bind_front(&HeldParts::warn_once, &holder)}) {
 }
 
 HeldParts::HeldParts(Children& children, const core::StopLimits& limits, bool chooses_snapshot,
@@ -402,6 +403,12 @@ void HeldParts::advance(Series& series) {
     }
     for (const core::SnapshotKeeper::Warning& warning : series.keeper.take_warnings()) {
         warn_(warning);
+    }
+}
+
+void HeldParts::warn_once(const std::string& line) {
+    if (warned_.insert(line).second) {
+        warn_({line});
     }
 }
 

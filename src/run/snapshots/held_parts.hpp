@@ -8,6 +8,7 @@
 #include <functional>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 
@@ -82,6 +83,7 @@ private:
     void own(Series& series, const wire::PartRequest& request, const os::Fd& lock);
     static void observe(Series& series, const wire::PartRequest& request, os::Fd file);
     void advance(Series& series);
+    void warn_once(const std::string& line);
     static void start_job(Series& series, DiskJob job);
     void on_poll(const wire::PartRequest& request);
     void watch_memory();
@@ -92,6 +94,7 @@ private:
     core::StopLimits limits_;
     std::string temporary_prefix_;  // snapshots below this path do not outlive the job
     Warn warn_;
+    std::set<std::string> warned_;
     MemoryAdvisor memory_;
     net::Timer memory_timer_;
     net::Timer wait_timer_;

@@ -84,8 +84,7 @@ private:
 // An NFS client remembers that a name is missing until it sees the directory change. Opening that makes it look.
 bool PartWrite::is_on_disk() const {
     const os::Fd directory(::open(directory_.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-    return ::access(source_.path.c_str(), F_OK) == 0 &&
-           ::access(concat({source_.path, os::kInPlaceMark}).c_str(), F_OK) != 0;
+    return ::access(source_.path.c_str(), F_OK) == 0 && os::is_absent(concat({source_.path, os::kInPlaceMark}));
 }
 
 int PartWrite::run() {
@@ -108,7 +107,10 @@ int PartWrite::write_or_wait() {
         }
         const int refusal = claim_.acquire(attempt);
         if (refusal == 0) {
-            const int error = is_on_disk() ? 0 : write_as_responsible();
+            int error = is_on_disk() ? 0 : write_as_responsible();
+            if (error == 0 && os::remove_file(concat({source_.path, os::kInPlaceMark})) != 0) {
+                error = kMarkStays;
+            }
             claim_.release();
             if (error == 0 && attempt > 0) {
                 remove_leftovers();
