@@ -8,7 +8,6 @@
 #include <cstdio>
 
 #include "base/concat.hpp"
-#include "os/fd.hpp"
 #include "os/renaming.hpp"
 #include "os/write_all.hpp"
 
@@ -26,11 +25,6 @@ Fd create_unfinished(const std::string& path, std::string& name) {
     }
     name = concat({path, ".", std::to_string(random), ".partial"});
     return Fd(::open(name.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0666));
-}
-
-// Empty files need this too: Mountpoint for S3 otherwise stores them late, and refuses to remove them until then.
-int sync_and_close(Fd file) {
-    return ::fsync(file.get()) != 0 || ::close(file.release()) != 0 ? errno : 0;
 }
 
 int fill_and_close(Fd file, const DurableWriter::Fill& fill, bool in_order) {
@@ -120,6 +114,11 @@ int DurableWriter::write(const std::string& path, const Fill& fill) {
     // A write in place destroys an earlier file, so it is not tried if it would fail in the same way.
     const bool is_final = can_rename_ || error == ECANCELED || error == ENOSPC || error == EDQUOT;
     return is_final ? error : write_in_place(path, fill);
+}
+
+// Empty files need this too: Mountpoint for S3 otherwise stores them late, and refuses to remove them until then.
+int sync_and_close(Fd file) {
+    return ::fsync(file.get()) != 0 || ::close(file.release()) != 0 ? errno : 0;
 }
 
 int write_and_close(const std::string& path, int flags, std::string_view bytes) {

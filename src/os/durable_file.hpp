@@ -9,6 +9,8 @@
 #include <string>
 #include <string_view>
 
+#include "os/fd.hpp"
+
 namespace ddl::os {
 
 inline constexpr std::string_view kInPlaceMark = ".begun.partial";  // follows the name of a file written in place
@@ -29,6 +31,7 @@ private:
     bool can_rename_ = true;
 };
 
+[[nodiscard]] int sync_and_close(Fd file);
 // For files that need not be durable. `flags` are added to O_WRONLY. File servers may report an error only at close().
 [[nodiscard]] int write_and_close(const std::string& path, int flags, std::string_view bytes);
 [[nodiscard]] bool is_absent(const std::string& path);   // false also if the file system cannot tell

@@ -9,6 +9,7 @@
 #include <cerrno>
 #include <cstdio>
 #include <memory>
+#include <system_error>
 #include <vector>
 
 #include "base/concat.hpp"
@@ -68,12 +69,24 @@ bool is_cut_short(const std::string& path) {
            (!header || ::lseek(file.get(), 0, SEEK_END) < static_cast<off_t>(start.size() + header->size));
 }
 
+// For errors that leave the newest checkpoint usable.
+void warn_if_failed(int error, std::string_view action, std::string_view path) {
+    if (error != 0) {
+        warn_once(concat({"checkpoint: cannot ", action, " in ", path.substr(0, path.rfind('/')), ": ",
+                          std::generic_category().message(error)}));
+    }
+}
+
+void remove_or_warn(const std::string& path) {
+    warn_if_failed(os::remove_file(path), "remove old files", path);
+}
+
 // A mark stays for as long as the file that it disowns.
 void remove_leftover(const std::string& path) {
     const std::string marked =
         path.ends_with(os::kInPlaceMark) ? path.substr(0, path.size() - os::kInPlaceMark.size()) : "";
     if (marked.empty() || !is_cut_short(marked) || ::unlink(marked.c_str()) == 0) {
-        ::unlink(path.c_str());
+        remove_or_warn(path);
     }
 }
 
@@ -215,7 +228,7 @@ void CheckpointDirectory::refuse_if_foreign(const Stamp& stamp) const {
                     " holds the checkpoints of another training run; move them, or use another directory"}));
     }
     if (label != 0) {
-        ::unlink(path_of(kLabelName).c_str());
+        remove_or_warn(path_of(kLabelName));
     }
 }
 
@@ -223,11 +236,10 @@ void CheckpointDirectory::refuse_if_foreign(const Stamp& stamp) const {
 // the same bytes at once. If it fails, the next save tries again.
 void CheckpointDirectory::write_label() const {
     if (training() != training_) {
-        const std::string label = encode_label(training_);
-        const os::Fd file(::open(path_of(kLabelName).c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, 0666));
-        if (file && ::write(file.get(), label.data(), label.size()) > 0) {
-            ::fsync(file.get());
-        }
+        const std::string path = path_of(kLabelName);
+        os::Fd file(::open(path.c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, 0666));
+        const int error = file ? os::write_all(file.get(), encode_label(training_)) : errno;
+        warn_if_failed(error != 0 ? error : os::sync_and_close(std::move(file)), "write the training's label", path);
     }
 }
 
@@ -252,13 +264,13 @@ void CheckpointDirectory::write_shard(const Stamp& stamp, const Shard& shard, Pa
 }
 
 void CheckpointDirectory::remove_shard(const Stamp& stamp, const Shard& shard) const {
-    ::unlink(path_of(file_name_of(stamp, shard)).c_str());
+    remove_or_warn(path_of(file_name_of(stamp, shard)));
 }
 
 void CheckpointDirectory::remove_shards(const Stamp& older_than) const {
     for (const std::string& name : names_in(path_)) {
         if (is_shard_name(name) && *stamp_in_name(name) < older_than) {
-            ::unlink(path_of(name).c_str());
+            remove_or_warn(path_of(name));
         }
     }
 }
@@ -287,7 +299,7 @@ bool CheckpointDirectory::elect_cleaner(const Stamp& election) const {
 }
 
 void CheckpointDirectory::end_election(const Stamp& election) const {
-    ::unlink((path_of(election) + kUnfinished).c_str());
+    remove_or_warn(path_of(election) + kUnfinished);
 }
 
 std::optional<std::set<std::string>> CheckpointDirectory::shards_of(const Stamp& stamp) const {
@@ -333,7 +345,7 @@ std::set<Stamp> CheckpointDirectory::keep_newest(const Stamp& before, std::size_
     std::set<Stamp> older = complete(names_in(path_));
     older.erase(older.lower_bound(before), older.end());
     for (; older.size() > count; older.erase(older.begin())) {
-        ::unlink(path_of(*older.begin()).c_str());
+        remove_or_warn(path_of(*older.begin()));
     }
     return older;
 }
@@ -341,7 +353,10 @@ std::set<Stamp> CheckpointDirectory::keep_newest(const Stamp& before, std::size_
 Stamp CheckpointDirectory::tidy_up(const Stamp& written) {
     const std::set<Stamp> older = keep_newest(written, files_ - 1);
     for (const Stamp& stamp : std::exchange(damaged_, {})) {
-        std::rename(path_of(stamp).c_str(), (path_of(stamp) + ".damaged").c_str());
+        const std::string path = path_of(stamp);
+        if (std::rename(path.c_str(), (path + ".damaged").c_str()) != 0 && errno != ENOENT) {
+            warn_if_failed(errno, "set a damaged file aside", path);
+        }
     }
     const Stamp oldest = older.empty() ? written : *older.begin();
     remove_shards(oldest);

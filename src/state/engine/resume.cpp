@@ -92,7 +92,7 @@ FailedLoads list_node(SnapshotSession& session, ResumeOffer& offer, const WaitLi
     FailedLoads failed;
     list_disk(session.agent, offer, failed);
     if (!offer.disk_error.empty()) {
-        warn_of_snapshots(offer.disk_error);
+        warn_once("snapshots: " + offer.disk_error);
     }
     for (const auto& [snapshot, count] : failed) {
         if (count >= wire::kMaxFailedLoads) {

@@ -12,6 +12,7 @@
 #include <system_error>
 
 #include "base/concat.hpp"
+#include "os/durable_file.hpp"
 #include "os/unix_socket.hpp"
 #include "state/engine/session.hpp"
 
@@ -99,21 +100,14 @@ void StagingFolder::move_into(StateBuffer& part) const try {
 }
 
 void StagingFolder::fill(const std::vector<PartFile>& files) const {
-    for (auto [name, bytes] : files) {
+    for (const auto& [name, bytes] : files) {
         const fs::path path = path_ / name;
-        if (name.ends_with('/')) {
-            ::mkdir(path.c_str(), 0777);  // the files in it will say what is wrong
+        if (!name.ends_with('/')) {
+            errno = os::write_and_close(path, O_CREAT | O_EXCL, bytes);
+        } else if (::mkdir(path.c_str(), 0777) == 0 || errno == EEXIST) {
             continue;
         }
-        const os::Fd file(::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0666));
-        while (file && !bytes.empty()) {
-            const ssize_t count = ::write(file.get(), bytes.data(), bytes.size());
-            if (count < 0 && errno != EINTR) {
-                break;
-            }
-            bytes.remove_prefix(static_cast<std::size_t>(std::max<ssize_t>(count, 0)));
-        }
-        if (!file || !bytes.empty()) {
+        if (errno != 0) {
             throw_with_errno("cannot write " + path.native());
         }
     }

@@ -6,6 +6,8 @@
 #include <algorithm>
 #include <array>
 #include <cerrno>
+#include <mutex>
+#include <set>
 #include <system_error>
 #include <utility>
 
@@ -30,6 +32,15 @@ void throw_with_errno(const std::string& what) {
 
 void warn_of_checkpoint(const std::string& what) {
     worker::tell_user(LogLevel::kWarning, "checkpoint: " + what);
+}
+
+// The set is never destroyed, since a program's static destructors may still save.
+void warn_once(const std::string& line) {
+    static std::mutex mutex;
+    static auto* const lines = new std::set<std::string>;
+    if (const std::lock_guard lock(mutex); lines->insert(line).second) {
+        worker::tell_user(LogLevel::kWarning, line);
+    }
 }
 
 std::uint64_t random_word() {

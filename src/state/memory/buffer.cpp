@@ -65,10 +65,9 @@ Result<os::Fd> create_overflow_file(const std::string& directory) {
     std::filesystem::create_directories(directory, ignored);
     std::string path = directory + "/.overflow-XXXXXX";
     os::Fd file(::mkostemp(path.data(), O_CLOEXEC));
-    if (!file) {
+    if (!file || ::unlink(path.c_str()) != 0) {  // Mountpoint for S3 refuses, and could not read the file back either
         return fail(reason_of_errno());
     }
-    ::unlink(path.c_str());
     if (is_memory_file(file.get())) {
         return fail("it is in memory too");
     }

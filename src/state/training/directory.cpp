@@ -68,9 +68,18 @@ Result<TrainingsByKey> list_trainings(const std::string& directory, std::string_
     return trainings;
 }
 
+TrainingsByKey list_or_warn(const std::string& directory, std::string_view prefix) {
+    Result<TrainingsByKey> trainings = list_trainings(directory, prefix);
+    if (!trainings) {
+        warn_once("snapshots: " + trainings.error().message);
+        return {};
+    }
+    return std::move(*trainings);
+}
+
 std::optional<std::uint64_t> comparable_step(const std::string& directory, wire::TrainingKey key) {
     std::map<Moment, std::optional<std::uint64_t>> newest;
-    const TrainingFiles files = list_trainings(directory).value_or(TrainingsByKey())[key];
+    const TrainingFiles files = list_or_warn(directory)[key];
     for (const std::string& name : files.others) {
         const wire::SnapshotId id = wire::snapshot_in_name(name).value_or(wire::SnapshotId());
         if (name == wire::observations_name({id, 0}) && files.steps().contains(id.step)) {
@@ -96,7 +105,7 @@ Result<TrainingRecord> read_training_record(const std::string& path) {
     return record ? std::move(record) : fail(concat({path, " ", record.error().message}));
 }
 
-Result<void> write_training_record(const std::string& directory, const TrainingRecord& record) {
+bool write_training_record(const std::string& directory, const TrainingRecord& record) {
     std::error_code ignored;  // opening the file tells more
     std::filesystem::create_directories(directory, ignored);
     const std::string path = record_path(directory, record.history.key);
@@ -105,9 +114,11 @@ Result<void> write_training_record(const std::string& directory, const TrainingR
         return os::write_all(file, text);
     };
     if (const int error = os::DurableWriter().write(path, fill)) {
-        return fail(std::generic_category().message(error));
+        warn_once(concat({"snapshots: cannot write the training's record to ", directory, ": ",
+                          std::generic_category().message(error), "; a new launch may not recognise this training"}));
+        return false;
     }
-    return {};
+    return true;
 }
 
 }  // namespace ddl::state

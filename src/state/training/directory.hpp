@@ -29,6 +29,8 @@ using TrainingsByKey = std::map<wire::TrainingKey, TrainingFiles>;
 
 // A directory that does not exist is empty. Files that are no training's, or lack the prefix, are left out.
 [[nodiscard]] Result<TrainingsByKey> list_trainings(const std::string& directory, std::string_view prefix = {});
+// For ranks, which go on without a directory that they cannot read.
+[[nodiscard]] TrainingsByKey list_or_warn(const std::string& directory, std::string_view prefix = {});
 
 // The step of the newest snapshot after which rank 0 has noted a whole step, or else an optimiser's update.
 [[nodiscard]] std::optional<std::uint64_t> comparable_step(const std::string& directory, wire::TrainingKey key);
@@ -37,7 +39,7 @@ using TrainingsByKey = std::map<wire::TrainingKey, TrainingFiles>;
                                       std::string_view suffix = wire::kRecordSuffix);
 // The error names the file and what is wrong with it.
 [[nodiscard]] Result<TrainingRecord> read_training_record(const std::string& path);
-// Creates the directory, and replaces the record as a whole. The error is the system's reason.
-[[nodiscard]] Result<void> write_training_record(const std::string& directory, const TrainingRecord& record);
+// Creates the directory, and replaces the record as a whole. Warns and returns false if that fails.
+bool write_training_record(const std::string& directory, const TrainingRecord& record);
 
 }  // namespace ddl::state

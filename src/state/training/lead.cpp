@@ -6,9 +6,11 @@
 #include <algorithm>
 #include <cerrno>
 #include <chrono>
+#include <system_error>
 #include <utility>
 
 #include "base/concat.hpp"
+#include "os/durable_file.hpp"
 #include "state/format/checksum.hpp"
 #include "state/training/arguments.hpp"
 #include "state/training/directory.hpp"
@@ -115,8 +117,11 @@ TrainingDecision TrainingLead::decide(const std::optional<std::vector<StoredTrai
 // The record may be missing: the launch has taken no snapshot yet, or rank 0 is now on a node with a disk of its own.
 void TrainingLead::restart() {
     const TrainingNote& note = tracker().note();
-    TrainingRecord earlier =
-        read_training_record(record_path(note.directory, note.history.key)).value_or(TrainingRecord());
+    const Result<TrainingRecord> record = read_training_record(record_path(note.directory, note.history.key));
+    if (!record && !record.error().is_missing) {
+        warn_once("snapshots: " + record.error().message);
+    }
+    TrainingRecord earlier = record.value_or(TrainingRecord());
     if (earlier.history.launch != request_.launch) {
         earlier.remarks = noted_remarks(note.series).value_or(earlier.remarks);
     }
@@ -145,10 +150,7 @@ std::string TrainingLead::directory_before_requeue() const {
 
 // Snapshots without a record are listed too if the rule of release 0.3.0 makes them this training's.
 Result<std::vector<StoredTraining>> TrainingLead::read_stored(const std::string& directory) const {
-    auto trainings = list_trainings(directory);
-    if (!trainings) {
-        return std::vector<StoredTraining>();  // the resume warns of that
-    }
+    TrainingsByKey trainings = list_or_warn(directory);
     std::optional<wire::TrainingKey> legacy_key;
     if (request_.is_byte_interface) {
         legacy_key = wire::TrainingKey{checksum_of(request_.description.identity)};
@@ -156,10 +158,10 @@ Result<std::vector<StoredTraining>> TrainingLead::read_stored(const std::string&
         legacy_key = wire::TrainingKey{checksum_of(legacy_identity_)};
     }
     if (legacy_key && request_.description.named_by == NamedBy::kCommand) {
-        trainings->try_emplace(*legacy_key);  // it may have nothing but the program's own checkpoints
+        trainings.try_emplace(*legacy_key);  // it may have nothing but the program's own checkpoints
     }
     std::vector<StoredTraining> stored;
-    for (const auto& [key, files] : *trainings) {
+    for (const auto& [key, files] : trainings) {
         if (tracker().is_of_this_launch(key)) {
             continue;
         }
@@ -253,7 +255,8 @@ void TrainingLead::save_failed_probation(const Probation& probation) {
     for (const std::string& name : probation.variables) {  // a trainer may not have read it yet
         tracker().on_variable(name);
     }
-    write(request_.directory, tracker().record_after_probation(wire::TrainingKey{random_word()}, unix_milliseconds()));
+    write_training_record(request_.directory,
+                          tracker().record_after_probation(wire::TrainingKey{random_word()}, unix_milliseconds()));
 }
 
 void TrainingLead::save() {
@@ -270,26 +273,30 @@ void TrainingLead::apply_effects(const LaunchNotes& notes) {
     }
     for (const TrainingNote& other : effects.to_amend) {
         if (const auto record = read_training_record(record_path(other.directory, other.history.key))) {
-            write(other.directory, tracker().amended(*record, other));
+            write_training_record(other.directory, tracker().amended(*record, other));
+        } else if (!record.error().is_missing) {
+            warn_once("snapshots: " + record.error().message);
         }
     }
     const std::string& directory = tracker().note().directory;
     if (effects.writes_record) {
-        write(directory, tracker().record());
+        is_record_unwritten_ = !write_training_record(directory, tracker().record());
     }
     for (const wire::TrainingKey key : effects.superseded) {
-        ::unlink(record_path(directory, key, wire::kFinishedSuffix).c_str());
+        if (const int error = os::remove_file(record_path(directory, key, wire::kFinishedSuffix))) {
+            warn_once(concat({"snapshots: cannot remove the record of a finished training from ", directory, ": ",
+                              std::generic_category().message(error)}));
+        }
     }
     for (const TrainingNote& note : effects.notes) {
         notes.put(session_.world.generation, note);
     }
 }
 
-void TrainingLead::write(const std::string& directory, const TrainingRecord& record) {
-    const Result<void> written = write_training_record(directory, record);
-    if (!written && !std::exchange(has_warned_, true)) {
-        warn_of_snapshots(concat({"cannot write the training's record to ", directory, ": ", written.error().message,
-                                  "; a new launch may not recognise this training"}));
+// Without its record, a new launch would not find the snapshots that a disk takes after it has recovered.
+void TrainingLead::retry_record() {
+    if (is_record_unwritten_) {
+        is_record_unwritten_ = !write_training_record(tracker().note().directory, tracker().record());
     }
 }
 

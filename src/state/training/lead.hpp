@@ -49,7 +49,8 @@ public:
     void set_remarks(std::string remarks);
 
     void save_failed_probation(const Probation& probation);
-    void save();  // carries out the tracker's effects, if it has any
+    void save();          // carries out the tracker's effects, if it has any
+    void retry_record();  // with each snapshot
 
 private:
     [[nodiscard]] Result<std::vector<StoredTraining>> read_stored(const std::string& directory) const;
@@ -57,14 +58,13 @@ private:
     void restart();
     [[nodiscard]] TrainingDecision choose_and_claim(std::vector<StoredTraining> stored, bool has_owners);
     void apply_effects(const LaunchNotes& notes);
-    void write(const std::string& directory, const TrainingRecord& record);
 
     Lifecycle& lifecycle_;
     const SnapshotSession& session_;
     const std::string legacy_identity_;
     ChoiceRequest request_;
     OwnerClaim claim_;
-    bool has_warned_ = false;
+    bool is_record_unwritten_ = false;
 };
 
 }  // namespace ddl::state

@@ -151,6 +151,9 @@ void OpenTraining::report(const Verdict& verdict) {
 
 void OpenTraining::begin(std::uint64_t step) {
     engine_.begin(step, [this] {
+        if (TrainingStart* const start = chosen(); start != nullptr && start->lead() != nullptr) {
+            start->lead()->retry_record();
+        }
         check_.on_snapshot_begun();
         lifecycle_.on_snapshot_begun();
         apply_effects();

@@ -29,7 +29,7 @@ bool is_of_other_identity(const SnapshotSession& session, const std::string& dir
 wire::SnapshotId newest_snapshot_of_step(const SnapshotSession& session, const std::string& step) {
     const std::string& directory = session.agent.directory();
     wire::SnapshotId newest;
-    for (const auto& [key, files] : list_trainings(directory).value_or(TrainingsByKey())) {
+    for (const auto& [key, files] : list_or_warn(directory)) {
         for (const wire::PartName& part : files.parts) {
             if (std::to_string(part.snapshot.step) != step) {
                 continue;
@@ -76,7 +76,7 @@ std::unique_ptr<LoadedSnapshot> load_from_directory(const SnapshotSession& sessi
 void warn_of_unused_snapshots(const SnapshotSession& session) {
     const std::string& directory = session.agent.directory();
     std::string advice;
-    for (const auto& [key, files] : list_trainings(directory).value_or(TrainingsByKey())) {
+    for (const auto& [key, files] : list_or_warn(directory)) {
         if (advice.empty() && !files.parts.empty() && !is_of_other_identity(session, directory, key)) {
             advice = "; to debug from one without changing it, set DDLAUNCH_DEBUG_SNAPSHOT=" +
                      std::to_string(*files.steps().rbegin());

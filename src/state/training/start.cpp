@@ -53,7 +53,7 @@ constexpr char kProtocolInStore[] = "ddlaunch/snapshot-protocol2";  // set by ra
 // A digest of the records' names and times. Nodes that share a directory get the same.
 std::uint64_t listing_of(const std::string& directory) {
     Checksum names;
-    for (const auto& [key, files] : list_trainings(directory).value_or(TrainingsByKey())) {
+    for (const auto& [key, files] : list_or_warn(directory)) {
         struct stat facts {};
         if (!files.record.empty() && ::stat(concat({directory, "/", files.record}).c_str(), &facts) == 0) {
             names.add(
@@ -68,7 +68,7 @@ std::vector<OfferedRecord> records_to_offer(const std::string& directory, std::u
     if (listing_of(directory) == listing_of_lead) {
         return records;
     }
-    for (const auto& [key, files] : list_trainings(directory).value_or(TrainingsByKey())) {
+    for (const auto& [key, files] : list_or_warn(directory)) {
         if (const auto record = read_training_record(concat({directory, "/", files.record}))) {
             const std::set<std::uint64_t> steps = files.steps();
             records.push_back({encode_training_record(*record), files.is_finished, {steps.begin(), steps.end()}});
@@ -235,8 +235,8 @@ void TrainingStart::copy_record() {
     const std::string& directory = session_.agent.directory();
     const auto present = read_training_record(record_path(directory, decision_.key));
     if (!present || present->history.launch != decision_.launch) {
-        has_copied_record_ =
-            write_training_record(directory, record_copy_).has_value();  // the agent warns of a bad disk
+        has_copied_record_ = write_training_record(directory, record_copy_);
+        has_looked_for_record_ = has_copied_record_;  // otherwise the next snapshot tries again
     }
 }
 
@@ -246,7 +246,7 @@ void TrainingStart::on_finish() {
         record_copy_ =
             read_training_record(record_path(session_.agent.directory(), decision_.key)).value_or(record_copy_);
         record_copy_.history.has_ended = true;
-        static_cast<void>(write_training_record(session_.agent.directory(), record_copy_));
+        write_training_record(session_.agent.directory(), record_copy_);
     }
 }
 

@@ -13,13 +13,15 @@ import errno
 import os
 import shutil
 import stat
+from collections.abc import Iterator
 from pathlib import Path
 
 from ..._collectives import barrier, broadcast
-from ..._lines import warn
+from ..._lines import warn, warn_once
 from ..._snapshots import is_debugging
 
 INSIDE = "_snapshots"  # Trainer uploads no name that begins with an underscore
+_DISK_FAULTS = (errno.EIO, errno.ENOSPC, errno.EDQUOT, errno.ETIMEDOUT, errno.ENOTCONN)
 
 
 class Folder:
@@ -60,9 +62,19 @@ class Folder:
 
     def settle(self) -> None:
         """Moves the snapshots into the output folder if that has content by now."""
-        with contextlib.suppress(OSError):  # another node may just be moving them
+        with _warning_of_faults():
             if self._places and self._places.move_in():
                 self._places = None
+
+
+@contextlib.contextmanager
+def _warning_of_faults() -> Iterator[None]:
+    """Suppresses any OSError. Those without a warning mean that another node was faster, or that no move is allowed."""
+    try:
+        yield
+    except OSError as error:
+        if error.errno in _DISK_FAULTS:
+            warn_once(f"cannot find or move their folder: {error}")
 
 
 def _path_beside(output: str | Path) -> Path:
@@ -81,13 +93,12 @@ class _Places:
 
     def has_path_beside(self) -> bool:
         """Loading a snapshot can run code, so what a stranger has put into a shared parent does not count."""
-        try:
+        with _warning_of_faults():
             return self._beside.lstat().st_uid in (os.geteuid(), self._output.stat().st_uid)
-        except OSError:
-            return False
+        return False
 
     def prepare(self, needs_link: bool) -> None:
-        with contextlib.suppress(OSError):  # the snapshots then stay where they are
+        with _warning_of_faults():  # the snapshots then stay where they are
             self._output.mkdir(parents=True, exist_ok=True)
             is_empty = self._is_empty()
             if self.has_path_beside() and self._was_output_removed():
@@ -135,7 +146,7 @@ class _Places:
         """A copy of the project may also lose an empty folder or its mode, so the last snapshots are not removed."""
         if self._beside.is_symlink():
             self._beside.unlink()
-        elif any(self._beside.glob("run*")):
+        elif any(name.startswith("run") for name in os.listdir(self._beside)):
             old = self._beside.with_name(self._beside.name + ".old")
             shutil.rmtree(old, ignore_errors=True)
             self._beside.rename(old)

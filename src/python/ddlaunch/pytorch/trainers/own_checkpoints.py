@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
 from ..._lifecycle import CheckpointKind, oldest_step
-from ..._lines import warn
+from ..._lines import warn, warn_once
 
 
 class OwnCheckpoint(NamedTuple):
@@ -35,6 +35,15 @@ class Remarks:
 class Fallback:
     checkpoint: str | None  # the checkpoint to load if there is no snapshot
     at_least: int = 0  # the step that a snapshot must have to win over it
+
+
+def warn_if_unreadable(folder: str) -> None:
+    """Call this before a glob, which takes a folder that it cannot read for an empty one."""
+    try:
+        os.listdir(folder)
+    except OSError as error:
+        if not isinstance(error, FileNotFoundError):
+            warn_once(f"cannot look for checkpoints in {folder}: {error.strerror}")
 
 
 def modified(paths: list[str]) -> dict[str, int]:

@@ -11,7 +11,7 @@ from typing import Any
 import safetensors
 import torch
 
-from ..own_checkpoints import OwnCheckpoint, Remarks, modified
+from ..own_checkpoints import OwnCheckpoint, Remarks, modified, warn_if_unreadable
 
 STATE_FILE = "trainer_state.json"
 _TORCH_FILES = r"(optimizer|scheduler|scaler)\.(pt|bin)|rng_state.*\.pth|.*_model.*\.bin|.*_(model|optim)_states\.pt"
@@ -21,6 +21,7 @@ torch.serialization.register_package(987, lambda _: None, lambda storage, to: st
 
 
 def list_checkpoints(output: str) -> dict[str, int]:
+    warn_if_unreadable(output)
     folders = [str(path) for path in Path(output).glob("checkpoint-*") if re.fullmatch(r"checkpoint-\d+", path.name)]
     folders.sort(key=lambda path: int(path.rpartition("-")[2]), reverse=True)
     return {os.path.abspath(path): time_of(path) for path in folders}

@@ -12,7 +12,7 @@ from typing import Any
 
 import torch
 
-from ..own_checkpoints import OwnCheckpoint, Remarks, modified
+from ..own_checkpoints import OwnCheckpoint, Remarks, modified, warn_if_unreadable
 from ..training import TrainerSession, wrapped
 
 # The callbacks that had no folder before a trial run, by id. Lightning gives them one during that run.
@@ -78,6 +78,8 @@ def checkpoint_folders(trainer: Any) -> dict[str, str]:
 
 
 def list_checkpoints(folders: list[str]) -> dict[str, int]:
+    for folder in folders:
+        warn_if_unreadable(folder)
     times = modified([path for folder in folders
                       for path in glob.glob(os.path.join(glob.escape(folder), "**", "*.ckpt"), recursive=True)])
     for path in filter(os.path.isdir, times):  # a sharded checkpoint that is saved again keeps its folder
