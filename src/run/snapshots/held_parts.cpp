@@ -321,9 +321,13 @@ void HeldParts::own(Series& series, const wire::PartRequest& request, const os::
         warn_({concat({"another job has taken over the training in ", printable(directory),
                        " while this one gave no sign of life; this node writes no more snapshots there"})});
     };
+    const auto on_failure = [this, directory = request.directory](const std::string& reason) {
+        warn_once(concat({"cannot update the owner file in ", printable(directory), ": ", reason,
+                          "; another job may take the training over"}));
+    };
     series.owner.emplace(children_, concat({request.directory, "/", request.name}),
                          concat({request.directory, "/", wire::training_name(request.key), wire::kRecordSuffix}), lock,
-                         on_taken_over);
+                         OwnerFile::Callbacks{on_taken_over, on_failure});
 }
 
 void HeldParts::observe(Series& series, const wire::PartRequest& request, os::Fd file) {

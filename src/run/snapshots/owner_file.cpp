@@ -7,9 +7,11 @@
 
 #include <cerrno>
 #include <chrono>
+#include <cstring>
 #include <filesystem>
 #include <utility>
 
+#include "os/durable_file.hpp"
 #include "os/unix_socket.hpp"
 #include "os/write_all.hpp"
 #include "wire/snapshot_name.hpp"
@@ -35,58 +37,81 @@ void remove_unused_link(const std::filesystem::path& directory) {
     }
 }
 
-// False: the file is gone.
-bool touch_owner_file(const std::string& path) {
-    return ::utimensat(AT_FDCWD, path.c_str(), nullptr, 0) == 0 || errno != ENOENT;
+// Returns 0 or errno. Mountpoint for S3 can only replace a file. The new text names no kernel, because the lock may not
+// cover the new file.
+int touch_owner_file(const std::string& path, bool is_ending) {
+    if (::utimensat(AT_FDCWD, path.c_str(), nullptr, 0) == 0) {
+        return 0;
+    }
+    return errno == ENOENT ? ENOENT : os::write_and_close(path, O_TRUNC, is_ending ? wire::kOwnerIsEnding : "alive\n");
 }
 
-// A message from the agent announces the job's end. The agent closes the socket when it has ended.
+// A message from the agent announces the job's end. The agent closes the socket when it has ended. It gets an errno as
+// one byte, where ENOENT means that another job has taken over.
 void keep_touching(const std::string& path, const std::string& record, const os::Fd& socket) {
-    for (;;) {
+    constexpr int kFailuresUntilWarning = 4;
+    bool is_ending = false;
+    for (int failures = 0;;) {
         pollfd agent{socket.get(), POLLIN, 0};
         if (char message = 0; ::poll(&agent, 1, wire::kOwnerHeartbeat.count()) > 0) {
             if (::read(socket.get(), &message, 1) <= 0) {
                 break;
             }
+            is_ending = true;
+            // If this fails, the next job says that the training is running, and does not wait for it.
             static_cast<void>(os::write_all(Children::kFirstKept, wire::kOwnerIsEnding));
             ::fdatasync(Children::kFirstKept);
         }
-        if (touch_owner_file(path)) {
+        const int error = touch_owner_file(path, is_ending);
+        const std::string report(1, static_cast<char>(error));
+        if (error != ENOENT) {
+            failures = error == 0 ? 0 : failures + 1;
+            if (failures == kFailuresUntilWarning) {
+                static_cast<void>(os::send_whole(socket.get(), report));
+            }
             continue;
         }
         const bool has_record = ::access(record.c_str(), F_OK) == 0;
         if (!has_record) {  // a trainer may just be moving the directory
             ::poll(&agent, 1, wire::kOwnerHeartbeat.count());
         }
-        if (!touch_owner_file(path)) {
+        if (touch_owner_file(path, is_ending) == ENOENT) {
             if (has_record) {
-                static_cast<void>(os::send_whole(socket.get(), "!"));
+                static_cast<void>(os::send_whole(socket.get(), report));
             }
             return;
         }
     }
     ::close(Children::kFirstKept);  // NFS would otherwise keep the open file under another name
-    ::unlink(path.c_str());
+    ::unlink(path.c_str());         // a file that stays is taken for a dead owner's
     remove_unused_link(std::filesystem::path(path).parent_path());
 }
 
 }  // namespace
 
-// Without a helper the file is not touched, and another job may take the training over.
 OwnerFile::OwnerFile(Children& children, const std::string& path, const std::string& record, const os::Fd& lock,
-                     std::function<void()> on_taken_over) {
-    const auto on_exit = [this, on_taken_over = std::move(on_taken_over)](os::ExitStatus /*status*/) {
-        char message = 0;
-        os::Fd unused;
-        if (os::receive(helper_.socket.get(), &message, 1, unused) > 0) {
-            on_taken_over();
-        }
-    };
+                     Callbacks callbacks)
+    : callbacks_(std::move(callbacks)) {
     const auto body = [&path, &record](const os::Fd& socket) {
         keep_touching(path, record, socket);
     };
-    if (Result<Helper> helper = children.fork("ddl-owner", body, on_exit, {lock.get()})) {
+    if (Result<Helper> helper = children.fork("ddl-owner", body, nullptr, {lock.get()})) {
         helper_ = std::move(*helper);
+        watch_ = children.loop().watch_readable(helper_.socket.get(), [this] { read(); });
+    } else {
+        callbacks_.on_failure(helper.error().message);
+    }
+}
+
+void OwnerFile::read() {
+    unsigned char error = 0;
+    const ssize_t count = ::read(helper_.socket.get(), &error, 1);
+    if (count == 0) {
+        watch_.reset();
+    } else if (error == ENOENT) {
+        callbacks_.on_taken_over();
+    } else if (count > 0) {
+        callbacks_.on_failure(std::strerror(error));
     }
 }
 
@@ -95,6 +120,7 @@ void OwnerFile::announce_end() const {
 }
 
 OwnerFile::~OwnerFile() {
+    watch_.reset();
     helper_.socket.reset();
     if (helper_.process) {
         static_cast<void>(helper_.process->wait(std::chrono::seconds(1)));

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <functional>
+#include <memory>
 #include <string>
 
 #include "run/children/children.hpp"
@@ -13,10 +14,15 @@ namespace ddl::run {
 
 class OwnerFile {
 public:
-    // `lock` is open on the file at `path`. `on_taken_over` runs if the file vanishes while the file `record` stays:
-    // another job has then taken this one for dead.
+    struct Callbacks {
+        // The file has vanished while the file `record` stays, so another job has taken this one for dead.
+        std::function<void()> on_taken_over;
+        std::function<void(const std::string& reason)> on_failure;  // the file cannot be touched
+    };
+
+    // `lock` is open on the file at `path`.
     OwnerFile(Children& children, const std::string& path, const std::string& record, const os::Fd& lock,
-              std::function<void()> on_taken_over);
+              Callbacks callbacks);
     OwnerFile(const OwnerFile&) = delete;
     OwnerFile& operator=(const OwnerFile&) = delete;
     ~OwnerFile();  // waits up to a second for the removal
@@ -25,7 +31,11 @@ public:
     void announce_end() const;
 
 private:
+    void read();
+
+    Callbacks callbacks_;
     Helper helper_;
+    std::unique_ptr<net::Watch> watch_;
 };
 
 }  // namespace ddl::run

@@ -12,6 +12,7 @@
 #include <thread>
 
 #include "base/concat.hpp"
+#include "os/durable_file.hpp"
 #include "os/write_all.hpp"
 #include "state/io/io.hpp"
 #include "state/training/directory.hpp"
@@ -38,8 +39,7 @@ std::string owner_prefix(wire::TrainingKey key, wire::LaunchId launch) {
 }
 
 std::vector<std::string> foreign_owners(const std::string& directory, wire::TrainingKey key, wire::LaunchId launch) {
-    auto trainings = list_trainings(directory, wire::training_name(key));
-    std::vector<std::string> owners = trainings ? (*trainings)[key].owners : std::vector<std::string>();
+    std::vector<std::string> owners = list_or_warn(directory, wire::training_name(key))[key].owners;
     std::erase_if(owners, [own = owner_prefix(key, launch)](const std::string& name) { return name.starts_with(own); });
     return owners;
 }
@@ -62,7 +62,7 @@ OwnerSign ask_owner_lock(const std::string& path) {
     return OwnerSign::kDead;
 }
 
-// Opening the file makes NFS ask its server. nullopt: the file is gone.
+// Opening the file makes NFS ask its server. nullopt: the file is gone, or cannot be read.
 std::optional<std::pair<time_t, long>> touched_at(const std::string& path) {
     const os::Fd file(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
     struct stat facts {};
@@ -78,25 +78,27 @@ bool is_staying(const std::string& path) {
     return text ? !text->ends_with(wire::kOwnerIsEnding) : !text.error().is_missing;
 }
 
-// Only a change of the time counts, so the hosts' clocks need not agree.
-bool is_any_touched(const std::vector<std::string>& paths) {
-    std::map<std::string, std::pair<time_t, long>> watched;
-    for (const std::string& path : paths) {
-        if (const auto time = touched_at(path)) {
-            watched[path] = *time;
-        }
-    }
-    for (const worker::Deadline deadline(kOwnerSilence); !watched.empty() && !deadline.passed();) {
-        std::this_thread::sleep_for(kLookAtOwners);
-        for (auto entry = watched.begin(); entry != watched.end();) {
-            const auto time = touched_at(entry->first);
-            if (time && *time != entry->second) {
+// Only a change of the time counts, so the hosts' clocks need not agree. A file that cannot be read stays watched.
+bool is_any_touched(std::vector<std::string> paths) {
+    std::map<std::string, std::pair<time_t, long>> first_times;
+    for (const worker::Deadline deadline(kOwnerSilence); !paths.empty() && !deadline.passed();) {
+        for (const std::string& path : paths) {
+            if (const auto time = touched_at(path); time && first_times.emplace(path, *time).first->second != *time) {
                 return true;
             }
-            entry = time ? std::next(entry) : watched.erase(entry);
         }
+        std::this_thread::sleep_for(kLookAtOwners);
+        std::erase_if(paths, os::is_absent);
     }
     return false;
+}
+
+// A directory that this job may not write needs no protection from it.
+void check_owner_file(int error, std::string_view action, const std::string& directory) {
+    if (error != 0 && error != EROFS && error != EACCES && error != ENOENT && error != ENOTDIR) {
+        warn_once(concat({"snapshots: cannot ", action, " an owner file in ", directory, ": ",
+                          std::generic_category().message(error), "; two jobs may use one training unnoticed"}));
+    }
 }
 
 }  // namespace
@@ -107,9 +109,11 @@ OwnerClaim add_owner(const std::string& directory, wire::TrainingKey key, wire::
     OwnerClaim claim{owner_prefix(key, launch) + std::to_string(random_word() >> 32U)};
     claim.lock.reset(::open((directory + "/" + claim.name).c_str(), O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0666));
     if (!claim.lock) {
+        check_owner_file(errno, "create", directory);
         return {};
     }
     // The text follows the lock, so nobody finds this kernel's name in a living owner's file that is not locked.
+    // Without the text, other jobs go by the file's time.
     if (::flock(claim.lock.get(), LOCK_EX | LOCK_NB) == 0) {
         static_cast<void>(os::write_all(claim.lock.get(), this_kernel()));
     }
@@ -129,7 +133,7 @@ std::optional<OwnerClaim> claim_training(const std::string& directory, wire::Tra
             }
         }
         for (const std::string& name : earlier) {
-            ::unlink(concat({directory, "/", name}).c_str());
+            check_owner_file(os::remove_file(concat({directory, "/", name})), "remove", directory);
         }
         OwnerClaim claim = add_owner(directory, key, launch);
         const auto is_dead = [&earlier](const std::string& name) {
@@ -138,7 +142,8 @@ std::optional<OwnerClaim> claim_training(const std::string& directory, wire::Tra
         if (claim.name.empty() || std::ranges::all_of(foreign_owners(directory, key, launch), is_dead)) {
             return claim;
         }
-        ::unlink(concat({directory, "/", claim.name}).c_str());
+        claim.lock.reset();  // Mountpoint for S3 removes no file that is being written
+        check_owner_file(os::remove_file(concat({directory, "/", claim.name})), "remove", directory);
         std::this_thread::sleep_for(std::chrono::milliseconds(random_word() % 200));
     }
     return std::nullopt;
@@ -156,7 +161,7 @@ bool is_any_owner_alive(const std::string& directory, const std::vector<std::str
             unknown.push_back(path);
         }
     }
-    return is_any_touched(unknown);
+    return is_any_touched(std::move(unknown));
 }
 
 }  // namespace ddl::state
