@@ -90,7 +90,10 @@ FailedLoads list_node(SnapshotSession& session, ResumeOffer& offer, const WaitLi
     offer.preserved = {preserved.value_or(wire::SnapshotId())};
     offer.can_preserve = preserved && (::access(session.agent.directory().c_str(), W_OK) == 0 || errno == ENOENT);
     FailedLoads failed;
-    list_disk(session.agent, offer, failed);
+    offer.shares_listing = session.shares_directory && offer.mark.training != 0;
+    if (!offer.shares_listing) {
+        list_disk(session.agent, offer, failed);
+    }
     if (!offer.disk_error.empty()) {
         warn_once("snapshots: " + offer.disk_error);
     }
@@ -100,6 +103,12 @@ FailedLoads list_node(SnapshotSession& session, ResumeOffer& offer, const WaitLi
         }
     }
     return failed;
+}
+
+// Needs no listing, since a snapshot that has failed more often is not chosen.
+std::uint64_t failed_loads_of(const wire::SnapshotId& chosen, const AgentParts& agent) {
+    static_assert(wire::kMaxFailedLoads == 2);
+    return ::access(concat({agent.directory(), "/", wire::failed_loads_name(chosen, 1)}).c_str(), F_OK) == 0 ? 1 : 0;
 }
 
 constexpr TaskCodec<ResumeOffer, ResumeTask> kResumeCodec{encode_resume_offer, decode_resume_offer, encode_resume_task,
@@ -258,6 +267,7 @@ Resumed resume_snapshot(SnapshotSession& session, Contact contact, const std::op
             }
             static_cast<void>(exchange.greatest({0}));  // the other ranks wait here
             if (is_first_on_node(world)) {
+                offer.shares_listing = false;
                 list_disk(session.agent, offer, failed);
             }
             continue;
@@ -267,7 +277,9 @@ Resumed resume_snapshot(SnapshotSession& session, Contact contact, const std::op
         // Each rank reports its load before the vote, so none finishes before another has begun.
         const std::string chosen = wire::to_text(task.chosen);
         if (task.chosen) {
-            session.agent.ask(PartAction::kLoading, chosen, -1, failed[task.chosen]);
+            const std::uint64_t failures =
+                offer.shares_listing ? failed_loads_of(task.chosen, session.agent) : failed[task.chosen];
+            session.agent.ask(PartAction::kLoading, chosen, -1, failures);
         }
         if (store && !task.holders.nodes.empty()) {
             publish_holders(*store, task);

@@ -107,11 +107,11 @@ Catalogue catalogue_of(const std::vector<ResumeOffer>& offers, const std::vector
         }
     }
     Catalogue catalogue;
-    const auto add = [&catalogue, &in_memory, &on_disk](const ResumeOffer& offer, std::uint64_t rank) {
+    const auto add = [&offers, &catalogue, &in_memory, &on_disk](const ResumeOffer& offer, std::uint64_t rank) {
         for (const PartRange& range : offer.in_memory) {
             add_usable(catalogue[range.snapshot].in_memory, range, rank, in_memory, SIZE_MAX);
         }
-        for (const PartRange& range : offer.on_disk) {
+        for (const PartRange& range : (offer.shares_listing ? offers.front() : offer).on_disk) {
             add_usable(catalogue[range.snapshot].on_disk, range, rank, on_disk, kDamagedCopiesOfSharedFile);
         }
     };

@@ -54,6 +54,7 @@ struct ResumeOffer {
     std::string disk_error{};                    // a line on why the directory cannot be read
     std::vector<wire::SnapshotId> preserved{};   // as the directory's marks and the agent say
     bool can_preserve = true;
+    bool shares_listing = false;  // the node has not listed its directory, since it is that of rank 0
 };
 
 struct ResumeRules {

@@ -44,6 +44,7 @@ struct SnapshotSession {
     std::string tls_key;              // read once, since the program may change its environment while the threads run
     bool uses_pieces = false;         // is set before the threads start
     std::function<void()> on_commit;  // so is this, which the copier calls when a snapshot counts
+    bool shares_directory = false;    // with rank 0; only the first ranks of other nodes find that out, at a restart
     PartPool pool{agent};
     LinkPace link;
     SizeNotes size_notes{world};

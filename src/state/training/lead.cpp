@@ -82,7 +82,8 @@ TrainingDecision TrainingLead::decide(const std::optional<std::vector<StoredTrai
     const ddlaunch::World& world = session_.world;
     const LaunchNotes notes(session_.agent.socket());
     request_.launch = id_of_launch(world.generation);
-    if (lifecycle_.open(request_, world.generation, notes.all()).is_restart()) {
+    const bool is_restart = lifecycle_.open(request_, world.generation, notes.all()).is_restart();
+    if (is_restart) {
         restart();
     } else {
         if (std::string earlier = directory_before_requeue(); !earlier.empty()) {
@@ -107,11 +108,13 @@ TrainingDecision TrainingLead::decide(const std::optional<std::vector<StoredTrai
     }
     apply_effects(notes);
     const TrainingNote& note = tracker().note();
+    const bool lists_for_others = is_restart && world.local_world_size < world.world_size;
     return {.key = note.history.key,
             .launch = request_.launch,
             .series = note.series,
             .first_directory = note.directory != session_.agent.directory() ? note.directory : "",
-            .is_on_probation = tracker().probation().has_value()};
+            .is_on_probation = tracker().probation().has_value(),
+            .owner_file = lists_for_others ? find_owner_file(note.directory, note.history.key, request_.launch) : ""};
 }
 
 // The record may be missing: the launch has taken no snapshot yet, or rank 0 is now on a node with a disk of its own.

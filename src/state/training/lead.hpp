@@ -27,6 +27,7 @@ struct TrainingDecision {
     std::string resume_flag{};      // the value of --resume on rank 0's node
     std::string error{};            // if not empty, nothing else counts
     bool is_on_probation = false;
+    std::string owner_file{};  // at a restart: a node that sees this file shares rank 0's directory
 };
 
 class TrainingLead {

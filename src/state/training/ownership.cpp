@@ -149,6 +149,11 @@ std::optional<OwnerClaim> claim_training(const std::string& directory, wire::Tra
     return std::nullopt;
 }
 
+std::string find_owner_file(const std::string& directory, wire::TrainingKey key, wire::LaunchId launch) {
+    const std::vector<std::string> owners = list_or_warn(directory, owner_prefix(key, launch))[key].owners;
+    return owners.empty() ? "" : owners.front();
+}
+
 bool is_any_owner_alive(const std::string& directory, const std::vector<std::string>& owners) {
     std::vector<std::string> unknown;
     for (const std::string& name : owners) {

@@ -26,6 +26,9 @@ struct OwnerClaim {
 [[nodiscard]] std::optional<OwnerClaim> claim_training(const std::string& directory, wire::TrainingKey key,
                                                        wire::LaunchId launch);
 
+// Returns the name of one of the launch's owner files, or "". It is random, so no other directory has it.
+[[nodiscard]] std::string find_owner_file(const std::string& directory, wire::TrainingKey key, wire::LaunchId launch);
+
 // `owners`: the names of owner files in the directory.
 [[nodiscard]] bool is_any_owner_alive(const std::string& directory, const std::vector<std::string>& owners);
 

@@ -1,6 +1,8 @@
 #include "state/training/start.hpp"
 
+#include <fcntl.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <utility>
@@ -16,7 +18,7 @@
 namespace ddl::state {
 
 DDL_FIELDS(TrainingDecision, key, launch, series, first_directory, is_finished, needs_records, listing, resume_flag,
-           error, is_on_probation)
+           error, is_on_probation, owner_file)
 
 struct OfferedRecord {
     std::string text{};
@@ -182,6 +184,11 @@ void TrainingStart::join_series() {
         throw ddlaunch::CheckpointError(error);
     }
     session_.use_training(answer->text, decision_.key);
+    if (!lead_ && is_first_on_node(session_.world) && !decision_.owner_file.empty()) {
+        // Opening the directory makes an NFS client forget the names that it remembers as missing.
+        const os::Fd directory(::open(answer->text.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+        session_.shares_directory = ::faccessat(directory.get(), decision_.owner_file.c_str(), F_OK, 0) == 0;
+    }
     OwnerClaim claim = lead_ ? lead_->take_claim() : OwnerClaim();
     const bool is_owner = answer->value == wire::kSeriesIsOwned;
     if (claim.name.empty() && !is_owner && is_first_on_node(session_.world) && session_.world.node < kOwnerNodes) {

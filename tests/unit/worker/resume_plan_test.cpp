@@ -62,6 +62,15 @@ ResumeTask task_for_step(std::uint64_t step, std::uint64_t at_least = 0) {
     return plan_resume(offers, {.directory = "/dir", .at_least = at_least, .exact_step = step}).front();
 }
 
+TEST(ResumePlan, ANodeThatSharesTheListingOfRankZeroReadsItsOwnDisk) {
+    auto offers = nodes_of(3, 10);
+    offers[0].on_disk = {{snapshot_of(10, 3), 0, 3}};
+    offers[2].shares_listing = true;
+    const std::vector<ResumeTask> tasks = plan_resume(offers, {});
+    EXPECT_NE(tasks[1].fetches.at(0).source.rank, 1U);
+    EXPECT_EQ(tasks[2].fetches.at(0).source.rank, 2U);
+}
+
 TEST(ResumePlan, TheFirstCompleteSnapshotThatAnyNodeHasMarkedIsPreserved) {
     auto offers = nodes_of(2);
     offers.front().on_disk = {{snapshot_of(10, 2), 0, 1}};
