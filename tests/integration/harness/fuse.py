@@ -9,13 +9,14 @@ import os
 import stat
 import struct
 import threading
+import time
 
 import pytest
 
 from .procfs import stat_fields
 
 LOOKUP, GETATTR, SETATTR, UNLINK, OPEN, READ, WRITE = 1, 3, 4, 10, 14, 15, 16
-RELEASE, FSYNC, FLUSH, INIT, OPENDIR, READDIR, RELEASEDIR, CREATE = 18, 20, 25, 26, 27, 28, 29, 35
+RELEASE, FSYNC, FLUSH, INIT, OPENDIR, READDIR, RELEASEDIR, FSYNCDIR, CREATE = 18, 20, 25, 26, 27, 28, 29, 30, 35
 WITHOUT_ANSWER = (2, 36, 42)  # FORGET, INTERRUPT, BATCH_FORGET
 ROOT, DIRECT_IO, ATOMIC_O_TRUNC, MNT_DETACH, PF_EXITING = 1, 1, 8, 2, 4
 
@@ -27,6 +28,7 @@ class Mount:
         if os.geteuid() != 0 or not os.path.exists("/dev/fuse"):
             pytest.skip("mounting needs root and /dev/fuse")
         self.path, self.files, self._names = path, {}, ["", ""]
+        self._times = {}
         path.mkdir()
         self._device = os.open("/dev/fuse", os.O_RDWR)
         options = b"fd=%d,rootmode=40000,user_id=0,group_id=0" % self._device
@@ -65,7 +67,7 @@ class Mount:
     def _attributes(self, node):
         mode, size = (stat.S_IFDIR | 0o755, 0) if node == ROOT else (
             stat.S_IFREG | 0o644, len(self.files.get(self._names[node], b"")))
-        return struct.pack("QQ44xII20x", node, size, mode, 1)
+        return struct.pack("QQ16xQ20xII20x", node, size, self._times.get(self._names[node], 0), mode, 1)
 
     def _entry(self, name):
         if name not in self._names:
@@ -134,16 +136,32 @@ class SlowDevice(Mount):
 
 class ObjectMount(Mount):
     """As Mountpoint for S3 with --allow-delete and --allow-overwrite: a file is written once and in order, until its
-    first sync or close, and there is no rename."""
+    first sync or close, and there is no rename. No time can be set.
+
+    `faults` maps an operation and the end of a name to an errno. `listers` has the process of each listing."""
 
     def __init__(self, path):
-        self._unfinished = set()
+        self._unfinished, self.faults, self.listers = set(), {}, []
+        self._caller = 0
         super().__init__(path)
+
+    def holds(self, _operation, _number, caller):
+        self._caller = caller
+        return False
 
     def answer(self, operation, node, body):
         name = self._names[node]
-        if operation == CREATE:
-            self._unfinished.add(body[16:].split(b"\0")[0].decode())
+        if operation in (CREATE, UNLINK):
+            name = body[16 if operation == CREATE else 0:].split(b"\0")[0].decode()
+        for (faulty, ending), error in self.faults.items():
+            if operation == faulty and name.endswith(ending):
+                return error
+        if operation == SETATTR or (operation == UNLINK and name in self._unfinished):
+            return errno.EPERM
+        if operation == READDIR and struct.unpack_from("8xQ", body) == (0,):
+            self.listers.append(self._caller)
+        elif operation == CREATE:
+            self._unfinished.add(name)
         elif operation == OPEN and (flags := struct.unpack_from("I", body)[0]) & os.O_ACCMODE != os.O_RDONLY:
             if not flags & os.O_TRUNC:
                 return errno.EPERM
@@ -156,5 +174,6 @@ class ObjectMount(Mount):
             if name not in self._unfinished or offset != len(self.files[name]):
                 return errno.EINVAL
             self.files[name] += body[40:40 + size]
+            self._times[name] = int(time.time())
             return struct.pack("I4x", size)
         return super().answer(operation, node, body)
