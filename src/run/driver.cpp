@@ -16,14 +16,20 @@
 #include "os/unix_socket.hpp"
 #include "run/output/log_files.hpp"
 #include "run/output/report.hpp"
+#include "run/output/result_merge.hpp"
 #include "run/output/resume_report.hpp"
 #include "run/output/termination_message.hpp"
 #include "run/settings.hpp"
+#include "wire/size_note.hpp"
 
 namespace ddl::run {
 namespace {
 
 constexpr auto kLeaveLimit = std::chrono::seconds(2);
+
+bool has_worker_failed(const wire::JobOver& over) {
+    return !over.deaths.empty() && over.deaths.front().kind != wire::DeathKind::kNodeLost;
+}
 
 }  // namespace
 
@@ -42,11 +48,7 @@ Driver::Driver(const plan::LaunchPlan& plan, Children& children, DriverParts par
       store_(loop_, plan, warner(), store_access()),
       snapshots_(children, stop_limits(plan), plan.chooses_snapshot, parts_.cleanup.directory,
                  os::staging_directory_of(parts_.cleanup.socket),
-                 [this](const core::SnapshotKeeper::Warning& warning) {
-                     if (!warning.is_about_job || speaks_for_job()) {
-                         warner()(warning.text);
-                     }
-                 }),
+                 [this](const core::SnapshotKeeper::Warning& warning) { warn_of_state(warning); }),
       channel_(loop_, [this](core::AgentEvent event) { progress_.pass_on(std::move(event)); }),
       progress_(
           loop_, plan, channel_, pump_, workers_, [this](core::AgentEvent event) { happened(std::move(event)); },
@@ -93,7 +95,7 @@ Driver::Driver(const plan::LaunchPlan& plan, Children& children, DriverParts par
     }
     pump_.when_deadline_is_earlier([this] { arm(); });
     channel_.when_asked_for_parts([this](int connection, const wire::PartRequest& request, os::Fd passed) {
-        say_unless_empty(LogLevel::kInfo, trainer_wait_.on_snapshots_used());
+        uses_snapshots_ = true;
         snapshots_.answer(connection, request, std::move(passed));
     });
 }
@@ -270,9 +272,27 @@ bool Driver::speaks_for_job() const {
     return node_.coordinates() || !(plan_.rendezvous.one_console || parts_.lifeline);
 }
 
-void Driver::say_unless_empty(LogLevel level, const std::string& text) {
-    if (!text.empty()) {
-        perform(core::Say{level, text});
+void Driver::warn_of_state(const core::SnapshotKeeper::Warning& warning) {
+    if (!warning.is_about_job || speaks_for_job()) {
+        warner()(warning.text);
+    }
+    live_.record(warning.is_failed_write ? wire::EventKind::kWriteFailed : wire::EventKind::kWarning, warning.text);
+}
+
+core::ProgramSigns Driver::program_signs(const std::optional<wire::JobAccount>& account) const {
+    const bool uses_snapshots = uses_snapshots_ || live_.has_note(wire::kSizeNotePrefix);
+    const bool asks_for_checkpoints = uses_snapshots || saved_work().last_step;
+    return {.has_trainer = uses_snapshots || live_.has_note(core::kTrainerNote),
+            .uses_snapshots = uses_snapshots,
+            .reports_steps = asks_for_checkpoints || (account && account->steps_reported),
+            .asks_for_checkpoints = asks_for_checkpoints};
+}
+
+// A line that takes a warning back enters the history too.
+void Driver::say_of_flags(const std::vector<core::Say>& lines) {
+    for (const core::Say& line : lines) {
+        perform(line);
+        live_.record(wire::EventKind::kWarning, line.text);
     }
 }
 
@@ -318,7 +338,7 @@ void Driver::step(const core::NodeEvent& event) {
 void Driver::arm() {
     const std::optional<Instant> next =
         core::earliest({node_.next_deadline(), pump_.next_deadline(), rendezvous_.next_deadline(),
-                        trainer_wait_.next_deadline(), leave_by_});
+                        flag_wait_.next_deadline(), leave_by_});
     loop_.set_alarm(next, [this] { alarm(); });
 }
 
@@ -333,8 +353,9 @@ void Driver::alarm() {
     if (due(pump_.next_deadline())) {
         pump_.tick(now);
     }
-    if (due(trainer_wait_.next_deadline())) {
-        say_unless_empty(LogLevel::kWarning, trainer_wait_.on_deadline(live_.has_note(core::kTrainerNote)));
+    if (due(flag_wait_.next_deadline())) {
+        const core::Overview view = node_.overview(now).value_or(core::Overview());
+        say_of_flags(flag_wait_.on_deadline(program_signs(view.status.account), node_.coordinates(), now));
     }
     rendezvous_.tick(now);
     work();
@@ -495,7 +516,8 @@ void Driver::perform(const core::StartWorkers& effect) {
     }
     tracer_.forget();
     store_wait_.begin_round(plan_, round);
-    trainer_wait_.begin_round(round.base_rank == 0, os::now());
+    earlier_step_ = saved_work().last_step;
+    flag_wait_.begin_round(round.base_rank == 0, os::now());
     progress_.begin_round(round);
     if (live_line_) {
         live_line_->workers_start();
@@ -561,15 +583,40 @@ void Driver::perform(const core::Say& effect) {
     }
 }
 
+core::Report Driver::judge_flags(core::Report report) {
+    wire::JobOver& over = report.over;
+    if (!has_worker_failed(over)) {
+        say_of_flags(flag_wait_.on_job_end(program_signs(over.account), node_.coordinates()));
+    }
+    if (std::string error = flag_wait_.strict_error(); over.exit_code == 0 && !error.empty()) {
+        over.exit_code = core::kExitUsage;
+        over.origin = wire::ExitOrigin::kLauncher;
+        over.why = std::move(error);
+    }
+    return report;
+}
+
+core::SavedWork Driver::saved_work() const {
+    core::SavedWork work = snapshots_.saved_work(has_job_succeeded_);
+    work.last_step = channel_.steps().last ? channel_.steps().last : earlier_step_;
+    return work;
+}
+
+// A job with snapshots writes its result before the last one, since SIGKILL may follow, and amends it afterwards.
+// A pipe gets only the final result.
+void Driver::write_result(bool is_final) {
+    if (!result_.path.empty() && (is_final || parts_.result_file)) {
+        files_.replace(result_);
+    }
+}
+
 void Driver::perform(const core::Report& effect) {
     using Output = core::JobExit::Output;
-    const core::JobExit exit = core::decide_exit(plan_, effect, exit_context_);
-    wire::JobOver over = effect.over;
-    over.why = exit.why;
     pump_.close_round();
-    const bool has_worker_failed = !over.deaths.empty() && over.deaths.front().kind != wire::DeathKind::kNodeLost;
-    say_unless_empty(LogLevel::kWarning,
-                     trainer_wait_.on_job_end(live_.has_note(core::kTrainerNote), has_worker_failed));
+    const core::Report judged = judge_flags(effect);
+    const core::JobExit exit = core::decide_exit(plan_, judged, exit_context_);
+    wire::JobOver over = judged.over;
+    over.why = exit.why;
     parts_.events.write({.event = wire::EventKind::kJobOver,
                          .text = over.deaths.empty() ? "" : core::describe_with_error(over.deaths.front()),
                          .exit_code = over.exit_code,
@@ -578,12 +625,15 @@ void Driver::perform(const core::Report& effect) {
                          .account = over.account},
                         over.exit_code == 0 ? LogLevel::kInfo : LogLevel::kError);
     reported_exit_code_ = exit.code;
-    has_job_succeeded_ = over.exit_code == 0 && over.origin == wire::ExitOrigin::kSuccess;
+    has_job_succeeded_ = effect.over.exit_code == 0 && effect.over.origin == wire::ExitOrigin::kSuccess;
     hooks_.note_end(exit.code, over.why, node_.coordinates() && !over.without_quorum);
     farewell_.settled = !over.without_quorum;
     const std::string served_store = plan_.worker_store == plan::WorkerStore::kAgent ? journal_.store() : "";
     const std::vector<wire::ResumeNote> resumes = live_.resumes();
-    const std::string on_resumes = resume_report(resumes, has_worker_failed, plan_.typed_command);
+    wire::JobStatus past = live_.whole_history();
+    past.store = served_store;
+    const std::string on_resumes =
+        earliest_failure(over, past.history) + resume_report(resumes, has_worker_failed(over), plan_.typed_command);
     const std::string report = failure_report(over, exit.code, os::wall_now(), served_store, on_resumes);
     if (exit.output == Output::kReportToStarter) {
         farewell_.report = report;
@@ -596,12 +646,9 @@ void Driver::perform(const core::Report& effect) {
                exit.output == Output::kAccount && !account.empty()) {
         console_.print(account);
     }
-    if (!plan_.result_file.empty()) {
-        wire::JobStatus past = live_.whole_history();
-        past.store = served_store;
-        files_.replace(result_text(plan_.result_file, over, parts_.result_file, past, node_.coordinates(), resumes,
-                                   exit.stopped_by));
-    }
+    result_ = result_text(plan_.result_file, over, parts_.result_file, past, node_.coordinates(), resumes,
+                          exit.stopped_by, saved_work());
+    write_result(!uses_snapshots_);
     if (over.exit_code != 0 && !plan_.error_file.empty()) {
         files_.replace(own_error_text(plan_.error_file, over));
     }
@@ -664,6 +711,12 @@ void Driver::finish_snapshots() {
         return is_told_to_hurry() && !std::exchange(is_first_signal, false);
     };
     const std::string written = snapshots_.finish(has_job_succeeded_, parts_.signals.fd(), hurry);
+    if (uses_snapshots_ && !result_.text.empty()) {
+        const std::string news = result_json({}, os::wall_now(), live_.whole_history(), false, {}, "", saved_work());
+        result_.text = merged_results(result_.text, news);
+        result_.better_mark.clear();  // the verdict in the file stays
+        write_result(true);
+    }
     if (!stop_report_.empty()) {
         stop_report_.insert(stop_report_.size() - 1, core::as_hint(written));  // before the newline
         pump_.end_line();

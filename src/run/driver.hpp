@@ -12,10 +12,10 @@
 #include <variant>
 #include <vector>
 
+#include "core/agent/flag_wait.hpp"
 #include "core/agent/job_exit.hpp"
 #include "core/agent/signal_policy.hpp"
 #include "core/node.hpp"
-#include "core/snapshots/trainer_wait.hpp"
 #include "net/loop.hpp"
 #include "os/cgroup.hpp"
 #include "os/fd.hpp"
@@ -82,7 +82,12 @@ private:
     [[nodiscard]] StoreAccess store_access();
     [[nodiscard]] std::function<void(const std::string&)> warner();
     [[nodiscard]] bool speaks_for_job() const;
-    void say_unless_empty(LogLevel level, const std::string& text);
+    void warn_of_state(const core::SnapshotKeeper::Warning& warning);
+    [[nodiscard]] core::ProgramSigns program_signs(const std::optional<wire::JobAccount>& account) const;
+    void say_of_flags(const std::vector<core::Say>& lines);
+    [[nodiscard]] core::Report judge_flags(core::Report report);
+    [[nodiscard]] core::SavedWork saved_work() const;
+    void write_result(bool is_final);
     void say_once(const std::string& text);
     void arm();
     void alarm();
@@ -153,7 +158,10 @@ private:
     Hooks hooks_;
     os::TerminalSettings terminal_;
     core::SignalPolicy signal_policy_{plan_};
-    core::TrainerWait trainer_wait_{plan_.job.snapshots && plan_.test.when != plan::NodeTest::kOnly};
+    core::FlagWait flag_wait_{plan_};
+    bool uses_snapshots_ = false;
+    std::optional<std::int64_t> earlier_step_;  // the last step of the rounds before this one
+    FileText result_;                           // it is set when the job ends
     core::ExitContext exit_context_{static_cast<bool>(parts_.lifeline)};
     std::unique_ptr<net::Watch> signal_watch_;
     std::unique_ptr<net::Watch> lifeline_watch_;

@@ -35,7 +35,7 @@ DDL_FIELDS(JobNote, key, text, generation, sequence)
 struct NoteRequest {
     enum class Action : std::uint8_t {
         kInform,  // print the note's text, and write it to --events
-        kWarn,    // the same as a warning
+        kWarn,    // the same as a warning, which also enters the job's history
         kPut,     // keep the note
         kList,    // answer with all notes whose keys begin with the note's key
     };
@@ -50,12 +50,33 @@ struct NoteAnswer {
 };
 DDL_FIELDS(NoteAnswer, notes)
 
-// ---- the one kind of note that agents read themselves, for the closing lines and the result file
+// ---- notes that agents read themselves, for the history, the closing lines and the result file
+
+// An entry of the job's history (core/live/state_history.hpp). An agent of 0.4.0 only passes it on.
+inline constexpr std::string_view kEventNotePrefix = "event/";
+
+struct EventNote {
+    std::string kind{};  // the name of an EventKind
+    std::string text{};
+    std::string topic{};  // it replaces the entry that has the same topic and generation
+    std::string host{};
+    std::uint64_t generation = 0;
+    int round = 0;
+    std::int64_t time_ms = 0;
+};
+DDL_FIELDS(EventNote, kind, text, topic, host, generation, round, time_ms)
 
 // Each training has one note on its latest resume, and one on its latest resume that differed.
 inline constexpr std::string_view kResumeNotePrefix = "resume/";
 
 enum class ResumeCheck : std::uint8_t { kUnchecked, kExact, kDiffered, kRounding };
+
+[[nodiscard]] constexpr const char* check_name(ResumeCheck check) {
+    return check == ResumeCheck::kExact      ? "exact"
+           : check == ResumeCheck::kDiffered ? "differed"
+           : check == ResumeCheck::kRounding ? "rounding"
+                                             : "unchecked";
+}
 
 struct ResumeNote {
     std::string directory{};

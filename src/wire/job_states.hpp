@@ -58,7 +58,7 @@ constexpr std::span<const std::string_view> names_in_status(RoundOutcome /*tag*/
     return kRoundOutcomeNames;
 }
 
-// Those up to kSteered are in a job's history; the others only in --events.
+// A job's history has the kinds up to kSteered and from kWarning on. --events has those up to kSaid.
 enum class EventKind : std::uint8_t {
     kUnknown,
     kNodeJoined,
@@ -79,7 +79,10 @@ enum class EventKind : std::uint8_t {
     kWorkerKept,
     kWorkerReaped,
     kJobOver,
-    kSaid
+    kSaid,
+    kWarning,
+    kWriteFailed,
+    kResume
 };
 inline constexpr auto kEventKindNames = std::to_array<std::string_view>({"",
                                                                          "node_joined",
@@ -100,7 +103,10 @@ inline constexpr auto kEventKindNames = std::to_array<std::string_view>({"",
                                                                          "worker_kept",
                                                                          "worker_reaped",
                                                                          "job_over",
-                                                                         "said"});
+                                                                         "said",
+                                                                         "warning",
+                                                                         "write_failed",
+                                                                         "resume"});
 constexpr std::span<const std::string_view> names_in_status(EventKind /*tag*/) {
     return kEventKindNames;
 }

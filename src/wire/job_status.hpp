@@ -65,6 +65,8 @@ struct SnapshotStatus {
 struct WorkAtRisk {
     std::int64_t steps = 0;
     Duration time{};
+    // The time since the last successful write began, or else since the training did. An agent of 0.4.0 sends none.
+    std::optional<Duration> disk_age{};
 };
 
 struct JobStatus {

@@ -84,6 +84,7 @@ template <class Archive>
 void members(Archive& archive, WorkAtRisk& v) {
     archive("steps", v.steps);
     archive("time_s", v.time);
+    archive("disk_age_s", v.disk_age);
 }
 
 template <class Archive>

@@ -41,6 +41,9 @@ struct SnapshotId {
     [[nodiscard]] std::uint64_t replicated_index() const {
         return world_size;
     }
+    [[nodiscard]] std::uint64_t part_count() const {
+        return (has(kHasOwnParts) ? world_size : 0) + (has(kHasReplicatedPart) ? 1 : 0);
+    }
     friend auto operator<=>(const SnapshotId&, const SnapshotId&) = default;
 };
 

@@ -13,6 +13,8 @@ from prometheus_client.parser import text_string_to_metric_families
 # Fails once and reports its progress, so that no list in the status is empty.
 WORKER = """import ddlaunch, itertools, time
 restarted = ddlaunch.World.from_environment().restart_count > 0
+snapshots = ddlaunch.Snapshots("snapshots")
+snapshots.resume()
 for step in itertools.count():
     ddlaunch.checkpoint_requested(step)
     with ddlaunch.section("load"):
@@ -71,5 +73,5 @@ def test_the_reference_lists_every_metric_with_its_labels(fetch):
 def test_the_reference_lists_every_key_of_the_status(fetch, run, ddlaunch):
     listed = {name for row in table_cells("Status as JSON") for cell in row for name in cell}
     status = run([ddlaunch, "status", "--json", "--sample=1", json.loads(fetch("status.json"))["job_id"]]).expect(0)
-    of_null_objects = {"lasted_s", "longest_pause_s", "have_exited", "age_s", "disk_step", "write_s", "steps", "time_s"}
+    of_null_objects = {"lasted_s", "longest_pause_s", "have_exited", "age_s", "disk_step", "write_s"}
     assert keys_in(json.loads(status.out)) == listed - of_null_objects

@@ -51,7 +51,7 @@ def test_new_processes_repeat_two_steps_and_each_resume_gets_its_own_verdict(sta
         assert mode != "saves" or [steps(job, "saves")[pid] for pid in old] == [step, step]
     status = json.loads(ask("status", "--json").expect(0).out)
     assert (status["restart_count"], status["account"]["failures"]) == (0, 0)
-    assert [event["event"] for event in status["history"]] == ["steered", "round_stopping"] * 2
+    assert [event["event"] for event in status["history"]] == ["steered", "round_stopping", "resume"] * 2
 
 
 @pytest.mark.parametrize("flags", [[], ["--strict"]], ids=["finished", "strict"])

@@ -86,8 +86,9 @@ Envelopes Inquiries::on_answer(Party from, control::Message answer) {
                 open.ranks_on_disk[*report->written_step] += static_cast<int>(node.ranks.size());
             }
             if (report->at_risk && std::ranges::any_of(node.ranks, &wire::RankStatus::is_alive)) {
-                const auto [steps, time] = status.at_risk.value_or(wire::WorkAtRisk());
-                status.at_risk = {std::max(steps, report->at_risk->steps), std::max(time, report->at_risk->time)};
+                const auto [steps, time, disk_age] = status.at_risk.value_or(wire::WorkAtRisk());
+                status.at_risk = {std::max(steps, report->at_risk->steps), std::max(time, report->at_risk->time),
+                                  std::max(disk_age, report->at_risk->disk_age)};
             }
             if (report->snapshot) {
                 status.snapshot = snapshot_of_both(status.snapshot.value_or(*report->snapshot), *report->snapshot);

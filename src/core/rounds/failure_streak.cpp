@@ -11,7 +11,23 @@
 namespace ddl::core {
 namespace {
 
-// Without the words that hold a digit: times, pids, ports and addresses are others each time.
+// Without steps, other numbers in the error are the only sign: "loss is nan at step 70".
+bool has_progressed(const wire::FailureStreak& before, const wire::FailureStreak& streak, const RoundWork& work) {
+    if (before.step && streak.step) {
+        return *streak.step > *before.step;
+    }
+    return work.wrote_checkpoint || streak.error_line != before.error_line || streak.round_age > kSteadyRound;
+}
+
+// The new node has to fail about as soon as the old one did. Else it is a fault of its own.
+bool follows_the_rank(const wire::FailureStreak& before, const wire::FailureStreak& streak) {
+    constexpr Duration kSlack = std::chrono::seconds(30);  // a spare has not imported the program before
+    return streak.rank >= 0 && streak.rank == before.rank && streak.node != before.node && !before.node.empty() &&
+           streak.round_age <= 3 * before.round_age + kSlack;
+}
+
+}  // namespace
+
 std::string lasting_part(std::string_view text) {
     constexpr auto kIsDigit = [](char c) {
         return c >= '0' && c <= '9';
@@ -34,23 +50,6 @@ std::string lasting_part(std::string_view text) {
     }
     return rest;
 }
-
-// Without steps, other numbers in the error are the only sign: "loss is nan at step 70".
-bool has_progressed(const wire::FailureStreak& before, const wire::FailureStreak& streak, const RoundWork& work) {
-    if (before.step && streak.step) {
-        return *streak.step > *before.step;
-    }
-    return work.wrote_checkpoint || streak.error_line != before.error_line || streak.round_age > kSteadyRound;
-}
-
-// The new node has to fail about as soon as the old one did. Else it is a fault of its own.
-bool follows_the_rank(const wire::FailureStreak& before, const wire::FailureStreak& streak) {
-    constexpr Duration kSlack = std::chrono::seconds(30);  // a spare has not imported the program before
-    return streak.rank >= 0 && streak.rank == before.rank && streak.node != before.node && !before.node.empty() &&
-           streak.round_age <= 3 * before.round_age + kSlack;
-}
-
-}  // namespace
 
 bool is_sent_by_others(int signal) {
     return signal == SIGKILL || signal == SIGTERM || signal == SIGINT;

@@ -5,6 +5,8 @@
 
 #include <cstdint>
 #include <optional>
+#include <string>
+#include <string_view>
 #include <vector>
 
 #include "wire/death.hpp"
@@ -20,6 +22,9 @@ struct RoundWork {
     std::optional<Instant> forked_at{};  // when workers last began as forks of a preloader with --preload=auto
     bool fork_differs = false;           // as in wire::RoundProgress
 };
+
+// Returns the text without the words that hold a digit, because times, pids, ports and addresses differ each time.
+[[nodiscard]] std::string lasting_part(std::string_view text);
 
 // Killed by an operator or another program, which tells nothing about the next try.
 [[nodiscard]] bool is_sent_by_others(int signal);

@@ -40,9 +40,6 @@ wire::Death hang_of_the_job(std::string message, Duration learned_limit = {}) {
 }  // namespace
 
 RoundStandstill::RoundStandstill(const Job& job) : opened_at_(job.now) {
-    if (job.settings.terms.auto_hang_timeout) {
-        steps_due_at_ = job.now + minutes(10);
-    }
 }
 
 // Most jobs write on one rank only, so it counts for how long all nodes were silent at the same time. A node that has
@@ -179,9 +176,6 @@ std::optional<wire::Death> RoundStandstill::on_time(Job& job, Ledger& ledger) {
     if (take_if_due(warn_of_silence_at_, job.now)) {
         warn_of_silence(job);
     }
-    if (take_if_due(steps_due_at_, job.now) && !ledger.record(job.now).account.steps_reported) {
-        job.notify_all("--hang-timeout=auto has no effect until the program reports steps through the library", true);
-    }
     if (!current_) {
         return std::nullopt;
     }
@@ -201,8 +195,7 @@ std::optional<wire::Death> RoundStandstill::on_time(Job& job, Ledger& ledger) {
 }
 
 std::optional<Instant> RoundStandstill::next_deadline() const {
-    const std::optional<Instant> warning = earliest({steps_due_at_, warn_of_silence_at_});
-    return current_ ? earliest({warning, current_->look_at, current_->end_at}) : warning;
+    return current_ ? earliest({warn_of_silence_at_, current_->look_at, current_->end_at}) : warn_of_silence_at_;
 }
 
 std::optional<wire::Standstill> RoundStandstill::status(Instant now) const {

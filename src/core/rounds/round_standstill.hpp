@@ -59,7 +59,6 @@ private:
     Duration allowed_{};  // by the paused nodes
     std::optional<std::int64_t> step_;
     std::optional<Current> current_;
-    std::optional<Instant> steps_due_at_;  // with --hang-timeout=auto, which needs them
 
     Instant opened_at_;
     std::map<PeerId, Span> silent_;

@@ -33,7 +33,7 @@ std::string snapshot_of_step(const SnapshotId& id) {
 }  // namespace
 
 SnapshotKeeper::SnapshotKeeper(std::string directory, const StopLimits& limits, Round round, Instant now)
-    : directory_(std::move(directory)), limits_(limits), round_(round), idle_since_(now) {
+    : directory_(std::move(directory)), limits_(limits), round_(round), share_written_at_(now), idle_since_(now) {
 }
 
 // ---- requests of the workers --------------------------------------------------------------------------------------
@@ -496,8 +496,15 @@ void SnapshotKeeper::on_written(const Running& write) {
         held.parts.at(part.name.index).is_written = true;
     }
     const bool is_whole = has_whole_share(id);
-    if (is_whole && held.queued != Reason::kLeftover) {
-        share_written_ = std::max(share_written_, id);
+    if (is_whole && held.queued != Reason::kLeftover && id > share_written_) {
+        share_written_ = id;
+        share_written_at_ = write.started_at;
+        parts_written_.clear();
+    }
+    for (const auto& [index, part] : held.parts) {
+        if (id == share_written_ && part.is_written) {
+            parts_written_.insert(index);
+        }
     }
     if (unwritten(id, false).empty()) {
         held.queued.reset();
@@ -521,13 +528,15 @@ void SnapshotKeeper::on_failed(const DiskJob& job, const std::string& error) {
         consequence = "it may not be preserved after all";
     }
     warnings_.push_back({concat({"cannot write ", snapshot_of_step(job.subject), " to ", printable(directory_), ": ",
-                                 error, "; ", consequence})});
+                                 error, "; ", consequence}),
+                         false, true});
 }
 
 void SnapshotKeeper::check_for_hang(Instant now) {
     if (running_ && now > running_->progress_at + kHungWrite && !std::exchange(running_->was_called_hung, true)) {
         warnings_.push_back({concat({"writing ", snapshot_of_step(running_->job.subject), " to ", printable(directory_),
-                                     " has made no progress for a minute; later ones stay in memory"})});
+                                     " has made no progress for a minute; later ones stay in memory"}),
+                             false, true});
     }
 }
 
@@ -557,15 +566,19 @@ std::optional<Duration> SnapshotKeeper::write_time() const {
     return speed_.time_for(share_bytes());
 }
 
+SavedWork SnapshotKeeper::saved_work() const {
+    if (share_written_ <= keep_ || parts_written_.size() == share_written_.part_count()) {
+        return {directory_, std::max(keep_, share_written_)};
+    }
+    return {directory_, keep_, share_written_, parts_written_};
+}
+
 std::string SnapshotKeeper::closing_line() const {
     const SnapshotId& id = share_written_;
     if (!id || !is_ending_) {
         return "";
     }
-    const std::uint64_t all_parts =
-        (id.has(SnapshotId::kHasOwnParts) ? id.world_size : 0) + (id.has(SnapshotId::kHasReplicatedPart) ? 1 : 0);
-    const auto own_files = static_cast<std::uint64_t>(std::ranges::count(files_, id, &wire::PartName::snapshot));
-    if (id == keep_ || (id == written_ && own_files == all_parts)) {
+    if (id == keep_ || parts_written_.size() == id.part_count()) {
         return concat(
             {"this node's snapshots up to step ", std::to_string(id.step), " are in ", printable(directory_)});
     }

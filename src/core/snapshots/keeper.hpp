@@ -29,6 +29,7 @@
 
 #include "core/snapshots/disk_job.hpp"
 #include "core/snapshots/load_failures.hpp"
+#include "core/snapshots/saved_work.hpp"
 #include "core/snapshots/write_speed.hpp"
 #include "wire/disk_order.hpp"
 
@@ -45,6 +46,7 @@ public:
     struct Warning {
         std::string text;
         bool is_about_job = false;  // the other nodes are likely to have the same warning
+        bool is_failed_write = false;
     };
 
     SnapshotKeeper(std::string directory, const StopLimits& limits, Round round, Instant now);
@@ -113,6 +115,10 @@ public:
         return share_written_.generation == round_.generation ? share_written_ : wire::SnapshotId();
     }
     [[nodiscard]] std::optional<Duration> write_time() const;  // for the share of the newest snapshot
+    [[nodiscard]] Duration disk_age(Instant now) const {
+        return now - share_written_at_;
+    }
+    [[nodiscard]] SavedWork saved_work() const;
     // A line on what a new launch will find; it is empty if nothing was written. It promises a whole snapshot only
     // if this node has seen to every part.
     [[nodiscard]] std::string closing_line() const;
@@ -196,6 +202,8 @@ private:
     wire::SnapshotId preserved_;
     bool has_preserved_in_round_ = false;
     wire::SnapshotId share_written_;
+    std::set<std::uint64_t> parts_written_;  // of that snapshot, with the copies
+    Instant share_written_at_;               // when its write began; before any, when the training did
     wire::SnapshotId written_;
     wire::SnapshotId note_due_;   // this snapshot has observations that are not on disk yet
     std::deque<DiskJob> chores_;  // marks, rejections and the final removal, which go before any write

@@ -19,7 +19,7 @@ _METHODS = {"transformers.trainer": "train", "lightning.pytorch.trainer.trainer"
             "pytorch_lightning.trainer.trainer": "fit"}
 _HOOK_VARIABLE = "DDLAUNCH_HOOK"
 _WARN, _PUT = 1, 2  # NoteRequest::Action in wire/job_note.hpp
-_TRAINER_NOTE = "trainer"  # kTrainerNote in core/snapshots/trainer_wait.hpp
+_TRAINER_NOTE = "trainer"  # kTrainerNote in core/agent/flag_wait.hpp
 _AGENT_TIMEOUT_SECONDS = 5
 
 

@@ -25,10 +25,11 @@ LiveJob::LiveJob(LiveParts parts)
       marks_(
           parts_.loop, [this](core::Party to, control::Message message) { send(to, std::move(message)); },
           [this] { return follows(); }),
-      notes_([this](core::Party to, control::Message message) { send(to, std::move(message)); },
-             [this] { return follows(); }, parts_.say_here,
-             [this](const core::SnapshotNeeds& needs) { parts_.happened(needs); },
-             [this](const wire::JobNote& call) { on_spares_called(call); }),
+      notes_(
+          parts_.plan.node_name, [this](core::Party to, control::Message message) { send(to, std::move(message)); },
+          [this] { return follows(); }, parts_.say_here,
+          [this](const core::SnapshotNeeds& needs) { parts_.happened(needs); },
+          [this](const wire::JobNote& call) { on_spares_called(call); }),
       spare_(parts_.children, parts_.plan, [this](const wire::JobNote& note) { notes_.put(note); }),
       client_checks_(parts_.loop, parts_.node, parts_.neighbours,
                      [this](core::Party to, control::Message message) { send(to, std::move(message)); }),
@@ -258,6 +259,7 @@ void LiveJob::obey(core::Party from, const control::Message& order) {
             const StepSpan steps = parts_.channel.steps();
             const auto newest = parts_.snapshots.has_snapshot() ? report.snapshot : std::nullopt;
             report.at_risk = core::work_at_risk(steps.first.value_or(0), steps.last.value_or(0), *trained_for, newest);
+            report.at_risk->disk_age = parts_.snapshots.disk_age();
         }
         reports_.complete(parts_.node.chronicle().ranks(), *wanted,
                           [this, from, id = order.id, report](RankReports::Ranks ranks) mutable {
@@ -380,6 +382,7 @@ core::Overview LiveJob::overview() const {
         view.peers = {PeerId::kLocal};
     }
     parts_.node.chronicle().describe(status, kShown, time_of_day_ms({}));
+    notes_.history().merge_into(status.history);
     if (!parts_.node.coordinates()) {
         status.nodes.resize(1);  // it is not told who has come back
     }
@@ -389,6 +392,7 @@ core::Overview LiveJob::overview() const {
 wire::JobStatus LiveJob::whole_history() const {
     wire::JobStatus status;
     parts_.node.chronicle().describe(status, core::Chronicle::kKept, time_of_day_ms({}));
+    notes_.history().merge_into(status.history);
     return status;
 }
 

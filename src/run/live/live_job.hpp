@@ -64,7 +64,10 @@ public:
     }
     void begin_round(const wire::Assignment& round) {
         spare_.begin_round(round.generation.number());
-        notes_.on_round(round.record ? round.record->account : wire::JobAccount{.failures = round.restart_count});
+        notes_.on_round(round);
+    }
+    void record(wire::EventKind kind, const std::string& warning) {
+        notes_.record(kind, warning);
     }
     void find_stuck_ranks();  // answers with core::StuckRanksFound
     void check_client(const net::SocketEnd& client, const net::SocketEnd& server, net::ClientVerdict done) {

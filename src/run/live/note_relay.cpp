@@ -3,15 +3,24 @@
 #include <algorithm>
 #include <utility>
 
+#include "os/wall_clock.hpp"
 #include "wire/fault_history.hpp"
 #include "wire/size_note.hpp"
 #include "wire/spare_notes.hpp"
 
 namespace ddl::run {
+namespace {
 
-NoteRelay::NoteRelay(Send send, std::function<bool()> follows, Say say, NeedsChanged needs_changed,
+std::int64_t note_time_ms() {
+    return os::wall_now().time_since_epoch() / std::chrono::milliseconds(1);
+}
+
+}  // namespace
+
+NoteRelay::NoteRelay(std::string host, Send send, std::function<bool()> follows, Say say, NeedsChanged needs_changed,
                      SparesCalled spares_called)
-    : send_(std::move(send)),
+    : history_(std::move(host)),
+      send_(std::move(send)),
       follows_(std::move(follows)),
       say_(std::move(say)),
       needs_changed_(std::move(needs_changed)),
@@ -26,11 +35,18 @@ std::string NoteRelay::on_request(std::string_view request) {
     }
     switch (decoded->action) {
         case Action::kInform:
+            say_(LogLevel::kInfo, decoded->note.text);
+            return wire::encode_fields(wire::NoteAnswer{});
         case Action::kWarn:
-            say_(decoded->action == Action::kWarn ? LogLevel::kWarning : LogLevel::kInfo, decoded->note.text);
+            say_(LogLevel::kWarning, decoded->note.text);
+            record(wire::EventKind::kWarning, decoded->note.text);
             return wire::encode_fields(wire::NoteAnswer{});
         case Action::kPut:
             put(decoded->note);
+            if (decoded->note.key.starts_with(wire::kResumeNotePrefix)) {
+                const auto resume = wire::decode_fields<wire::ResumeNote>(decoded->note.text);
+                put(history_.note_of(resume.value_or(wire::ResumeNote()), note_time_ms()));
+            }
             return wire::encode_fields(wire::NoteAnswer{});
         case Action::kList:
             if (decoded->note.key == wire::kFaultHistoryKey) {
@@ -52,6 +68,12 @@ void NoteRelay::put(const wire::JobNote& note) {
     }
 }
 
+void NoteRelay::record(wire::EventKind kind, const std::string& warning) {
+    if (const std::optional<wire::JobNote> note = history_.note_of(kind, warning, note_time_ms())) {
+        put(*note);
+    }
+}
+
 void NoteRelay::on_notes(core::Party from, std::string_view encoded) {
     std::vector<wire::JobNote> news;
     const wire::NoteAnswer received = wire::decode_fields<wire::NoteAnswer>(encoded).value_or(wire::NoteAnswer());
@@ -66,7 +88,10 @@ void NoteRelay::on_notes(core::Party from, std::string_view encoded) {
     act_on(news);
 }
 
-void NoteRelay::on_round(const wire::JobAccount& account) {
+void NoteRelay::on_round(const wire::Assignment& round) {
+    history_.begin_round(round.generation.number(), round.round());
+    const wire::JobAccount account =
+        round.record ? round.record->account : wire::JobAccount{.failures = round.restart_count};
     const wire::FaultHistory history{static_cast<std::uint64_t>(account.total / std::chrono::seconds(1)),
                                      static_cast<std::uint64_t>(account.failures)};
     fault_history_ = {std::string(wire::kFaultHistoryKey), wire::encode_fields(history)};
@@ -101,6 +126,9 @@ std::vector<wire::ResumeNote> NoteRelay::resumes(std::uint64_t first_generation)
 }
 
 void NoteRelay::act_on(const std::vector<wire::JobNote>& news) {
+    for (const wire::JobNote& note : news) {
+        history_.on_note(note, note_time_ms());
+    }
     if (const auto call = std::ranges::find(news, wire::kSpareCallKey, &wire::JobNote::key); call != news.end()) {
         spares_called_(*call);
     }

@@ -13,7 +13,8 @@
 #include "base/log_level.hpp"
 #include "core/live/envelope.hpp"
 #include "core/live/job_notes.hpp"
-#include "wire/job_account.hpp"
+#include "core/live/state_history.hpp"
+#include "wire/agent_message.hpp"
 
 namespace ddl::run {
 
@@ -25,20 +26,24 @@ public:
     using SparesCalled = std::function<void(const wire::JobNote&)>;
 
     // `follows`: whether another node coordinates.
-    NoteRelay(Send send, std::function<bool()> follows, Say say, NeedsChanged needs_changed,
+    NoteRelay(std::string host, Send send, std::function<bool()> follows, Say say, NeedsChanged needs_changed,
               SparesCalled spares_called);
 
     // A worker's request without its magic. Returns the answer; empty: the request is damaged.
     [[nodiscard]] std::string on_request(std::string_view request);
     void on_notes(core::Party from, std::string_view encoded);
     void put(const wire::JobNote& note);
+    void record(wire::EventKind kind, const std::string& warning);  // adds it to the history on all nodes
 
-    void on_round(const wire::JobAccount& account);
+    void on_round(const wire::Assignment& round);
     void on_welcome();  // a coordinator has admitted this node
     void on_node_ready(PeerId node);
     void on_node_gone(PeerId node);
 
     [[nodiscard]] std::vector<wire::ResumeNote> resumes(std::uint64_t first_generation = 0) const;  // earliest first
+    [[nodiscard]] const core::StateHistory& history() const {
+        return history_;
+    }
     [[nodiscard]] bool takes_snapshots() const {
         return needs_.takes_snapshots;
     }
@@ -51,6 +56,7 @@ private:
     void spread(const std::vector<wire::JobNote>& news);
     void tell(core::Party to, const std::vector<wire::JobNote>& notes);
 
+    core::StateHistory history_;
     Send send_;
     std::function<bool()> follows_;
     Say say_;

@@ -81,6 +81,8 @@ private:
             std::thread([this, request, passed = std::move(passed), handle = std::move(handle)]() mutable {
                 if (request->kind == Kind::kRemove) {
                     wait_for_earlier_writers(request);
+                } else if (request->kind == Kind::kReplace) {
+                    wait_for_earlier_version(request);
                 }
                 perform(*request, std::move(passed), std::move(handle));
                 remove_running(request);
@@ -212,6 +214,14 @@ private:
         };
         std::unique_lock lock(mutex_);
         changed_.wait(lock, [&] { return std::none_of(running_.cbegin(), removal, writes_inside); });
+    }
+
+    void wait_for_earlier_version(Request replacement) {
+        const auto is_same_file = [&replacement](const FileMessage& request) {
+            return request.kind == Kind::kReplace && request.words.at(1) == replacement->words.at(1);
+        };
+        std::unique_lock lock(mutex_);
+        changed_.wait(lock, [&] { return std::none_of(running_.cbegin(), replacement, is_same_file); });
     }
 
     void wait_for_the_rest() {

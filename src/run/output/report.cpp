@@ -10,9 +10,11 @@
 #include <nlohmann/json.hpp>
 #include <string_view>
 
+#include "base/concat.hpp"
 #include "base/text.hpp"
 #include "core/agent/job_exit.hpp"
 #include "core/agent/last_words.hpp"
+#include "core/rounds/failure_streak.hpp"
 #include "core/rounds/first_cause.hpp"
 #include "core/rounds/restart_policy.hpp"
 #include "core/stacks/deadlock.hpp"
@@ -371,11 +373,10 @@ nlohmann::ordered_json json_of(const Death& death, const Death& first, os::WallT
 }
 
 nlohmann::ordered_json json_of(const wire::ResumeNote& resume) {
-    const char* const check = resume.check == wire::ResumeCheck::kExact      ? "exact"
-                              : resume.check == wire::ResumeCheck::kDiffered ? "differed"
-                              : resume.check == wire::ResumeCheck::kRounding ? "rounding"
-                                                                             : "unchecked";
-    return {{"directory", resume.directory}, {"step", resume.step}, {"check", check}, {"text", resume.detail}};
+    return {{"directory", resume.directory},
+            {"step", resume.step},
+            {"check", wire::check_name(resume.check)},
+            {"text", resume.detail}};
 }
 
 // With the keys of its event.
@@ -386,6 +387,30 @@ nlohmann::ordered_json json_of(const wire::JobEvent& happening) {
                                  {"text", happening.text}};
     entry.update(nlohmann::ordered_json::parse(wire::event_json(happening), nullptr, false));
     return entry;
+}
+
+void add_saved_work(nlohmann::ordered_json& result, const core::SavedWork& work, const wire::JobStatus& past) {
+    const auto set_if = [&result](const char* key, bool is_known, const auto& value) {
+        result[key] = is_known ? nlohmann::ordered_json(value) : nlohmann::ordered_json();
+    };
+    result["job_id"] = past.job_id;
+    result["generation"] = past.generation;
+    set_if("last_step", work.last_step.has_value(), work.last_step.value_or(0));
+    set_if("disk_step", static_cast<bool>(work.complete), work.complete.step);
+    set_if("snapshot_directory", !work.directory.empty(), work.directory);
+    result["last_write_error"] = nullptr;
+    for (const wire::JobEvent& event : past.history) {
+        if (event.event == wire::EventKind::kWriteFailed) {
+            result["last_write_error"] = concat({event.host, ": ", event.text});
+        }
+    }
+    result["shares"] = nlohmann::ordered_json::array();
+    if (work.partial) {
+        result["shares"].push_back({{"step", work.partial.step},
+                                    {"snapshot", wire::to_text(work.partial)},
+                                    {"parts", work.parts},
+                                    {"part_count", work.partial.part_count()}});
+    }
 }
 
 }  // namespace
@@ -413,6 +438,22 @@ std::string verdict(const wire::JobOver& over, int reported) {
     return line +
            (over.origin == wire::ExitOrigin::kWorker ? "taken from a worker" : "set by ddlaunch, not by a worker") +
            (over.why.empty() ? "" : "; " + printable(over.why)) + "\n";
+}
+
+std::string earliest_failure(const wire::JobOver& over, const std::vector<wire::JobEvent>& history) {
+    const auto first = std::ranges::find(history, wire::EventKind::kRestart, &wire::JobEvent::event);
+    if (first == history.end() || over.deaths.empty() || (over.account && first->round == over.account->rounds)) {
+        return "";
+    }
+    // A restart's text goes on with the log file or with the decision.
+    const Death& last = over.deaths.front();
+    const std::string error = core::lasting_part(core::describe_with_error(last));
+    if (starts_with_any(core::lasting_part(first->text), {error + ";", error + " ("}) &&
+        first->status.value_or(last.status) == last.status) {
+        return "";
+    }
+    return concat({"ddlaunch: round ", std::to_string(first->round.value_or(1)),
+                   " had another failure: ", printable(first->text), "\n"});
 }
 
 std::string account_report(const wire::JobOver& over) {
@@ -447,7 +488,8 @@ std::string failure_report(const wire::JobOver& over, int reported, os::WallTime
 }
 
 std::string result_json(const wire::JobOver& over, os::WallTime now, const wire::JobStatus& past, bool by_coordinator,
-                        const std::vector<wire::ResumeNote>& resumes, const std::string& stopped_by) {
+                        const std::vector<wire::ResumeNote>& resumes, const std::string& stopped_by,
+                        const core::SavedWork& work) {
     nlohmann::ordered_json result{{"time", os::iso_time(now)},
                                   {"exit_code", over.exit_code},
                                   {"origin", origin_name(over.origin)},
@@ -479,6 +521,7 @@ std::string result_json(const wire::JobOver& over, os::WallTime now, const wire:
     if (!stopped_by.empty()) {
         result["stopped_by"] = stopped_by;
     }
+    add_saved_work(result, work, past);
     result["format"] = 1;
     result["release"] = DDLAUNCH_VERSION;
     return result.dump(2, ' ', false, nlohmann::ordered_json::error_handler_t::replace);

@@ -7,6 +7,7 @@
 #include <string>
 #include <string_view>
 
+#include "core/snapshots/saved_work.hpp"
 #include "os/wall_clock.hpp"
 #include "wire/agent_message.hpp"
 #include "wire/job_note.hpp"
@@ -18,9 +19,12 @@ namespace ddl::run {
 //   "ddlaunch: exit code 7: taken from rank 3 on n1"  /  "ddlaunch: exit code 64: set by ddlaunch, …".
 // `reported`: the exit status of this process, which --exit-code=class makes another number. `now`: when `over` was
 // made, from which the deaths' ages count. `served_store`: MASTER_ADDR:MASTER_PORT if an agent listened there.
-// `on_resumes`: the lines of resume_report.hpp.
+// `on_resumes`: the lines of earliest_failure() and of resume_report.hpp.
 [[nodiscard]] std::string failure_report(const wire::JobOver& over, int reported, os::WallTime now = os::wall_now(),
                                          std::string_view served_store = {}, std::string_view on_resumes = {});
+
+// Returns a line on the job's earliest failure if that differs from the last round's, which it may have caused.
+[[nodiscard]] std::string earliest_failure(const wire::JobOver& over, const std::vector<wire::JobEvent>& history);
 
 // Its lines on where the time went. Empty for a job of one round.
 [[nodiscard]] std::string account_report(const wire::JobOver& over);
@@ -32,6 +36,6 @@ namespace ddl::run {
 [[nodiscard]] std::string result_json(const wire::JobOver& over, os::WallTime now = os::wall_now(),
                                       const wire::JobStatus& past = {}, bool by_coordinator = false,
                                       const std::vector<wire::ResumeNote>& resumes = {},
-                                      const std::string& stopped_by = "");
+                                      const std::string& stopped_by = "", const core::SavedWork& work = {});
 
 }  // namespace ddl::run

@@ -5,7 +5,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include <array>
+#include <algorithm>
 #include <cerrno>
 #include <cstring>
 #include <ctime>
@@ -13,6 +13,7 @@
 #include "os/fd.hpp"
 #include "os/write_all.hpp"
 #include "run/output/report.hpp"
+#include "run/output/result_merge.hpp"
 #include "wire/error_report.hpp"
 
 namespace ddl::run {
@@ -29,38 +30,52 @@ std::optional<FileState> state_of(const os::Fd& file) {
 
 // The nodes of a job end at the same moment, with texts of different lengths. A file system without locks, or a holder
 // that does not let go, must not cost the result.
-void take_turn(const os::Fd& file) {
+// Returns false if another writer still holds the lock.
+bool take_turn(const os::Fd& file) {
     constexpr int kTries = 200;
     constexpr timespec kPause{0, 5'000'000};
-    for (int i = 0; i < kTries && ::flock(file.get(), LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK; ++i) {
+    for (int i = 0; i < kTries; ++i) {
+        if (::flock(file.get(), LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK) {
+            return true;
+        }
         ::nanosleep(&kPause, nullptr);
     }
+    return false;
 }
 
-bool knows_better(const FileText& target) {
-    if (target.better_mark.empty()) {
-        return true;
-    }
-    const os::Fd file(::open(target.path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
-    std::array<char, 512> start{};
-    const ssize_t count = file ? ::read(file.get(), start.data(), start.size()) : 0;
-    return count > 0 && std::string_view(start.data(), static_cast<std::size_t>(count)).find(target.better_mark) !=
-                            std::string_view::npos;
+std::string present_text(const std::string& path, std::int64_t size) {
+    constexpr std::int64_t kMaxResultBytes = 64 << 20;
+    const os::Fd file(::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
+    std::string text(static_cast<std::size_t>(std::min(size, kMaxResultBytes)), '\0');
+    const ssize_t count = file ? ::read(file.get(), text.data(), text.size()) : 0;
+    text.resize(static_cast<std::size_t>(std::max<ssize_t>(count, 0)));
+    return text;
+}
+
+bool knows_better(const std::string& present, const FileText& target) {
+    const std::string& mark = target.better_mark;
+    return mark.empty() || (present.find(mark) != std::string::npos && target.text.find(mark) == std::string::npos);
 }
 
 // Returns 0 or an errno.
 int overwrite(const os::Fd& file, const FileText& target) {
+    std::string text = target.text;
     if (state_of(file)) {
-        take_turn(file);
+        const bool has_turn = take_turn(file);
         const FileState now = state_of(file).value_or(FileState{});
-        if (target.if_still && now.size > 0 && now != *target.if_still && knows_better(target)) {
-            return 0;
+        if (target.if_still && now.size > 0 && now != *target.if_still) {
+            const std::string present = present_text(target.path, now.size);
+            const bool yields = knows_better(present, target);
+            text = yields ? merged_results(present, text) : merged_results(text, present);
+            if (text == present || (yields && !has_turn)) {
+                return 0;
+            }
         }
         if (::ftruncate(file.get(), 0) != 0) {
             return errno;
         }
     }
-    return os::write_all(file.get(), target.text);
+    return os::write_all(file.get(), text);
 }
 
 }  // namespace
@@ -76,10 +91,11 @@ Result<std::optional<FileState>> check_result_file(const std::string& path) {
 
 FileText result_text(const std::string& path, const wire::JobOver& over, const std::optional<FileState>& at_start,
                      const wire::JobStatus& past, bool coordinates, const std::vector<wire::ResumeNote>& resumes,
-                     const std::string& stopped_by) {
+                     const std::string& stopped_by, const core::SavedWork& work) {
     const bool by_coordinator = coordinates && !over.without_quorum;
-    return {"--result-file", path, result_json(over, os::wall_now(), past, by_coordinator, resumes, stopped_by) + "\n",
-            by_coordinator ? std::nullopt : at_start, over.without_quorum ? "" : "\n  \"coordinator\": true,"};
+    return {"--result-file", path,
+            result_json(over, os::wall_now(), past, by_coordinator, resumes, stopped_by, work) + "\n", at_start,
+            over.without_quorum ? "" : "\n  \"coordinator\": true,"};
 }
 
 FileText own_error_text(const std::string& path, const wire::JobOver& over) {

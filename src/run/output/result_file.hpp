@@ -1,6 +1,6 @@
 // --result-file, and the launcher's own TORCHELASTIC_ERROR_FILE: how the job ended, for whoever started it.
 //
-// Checked by launch(), given to the file process by run::Driver once, at the end. A disk that is full by then, or a
+// Checked by launch(), given to the file process by run::Driver at the end. A disk that is full by then, or a
 // pipe that nobody reads, costs the file, never the job's end. On a file system that the nodes share it is the same
 // file for all of them: one that had lost the job must not replace what those have written that ended it, and none
 // may replace what the coordinator has written, whose history is the fullest.
@@ -11,6 +11,7 @@
 #include <string>
 
 #include "base/result.hpp"
+#include "core/snapshots/saved_work.hpp"
 #include "wire/agent_message.hpp"
 #include "wire/job_note.hpp"
 #include "wire/job_status.hpp"
@@ -34,14 +35,14 @@ struct FileText {
     std::string what;  // for messages: "--result-file"
     std::string path;
     std::string text;
-    std::optional<FileState> if_still;  // else it stays as it is: somebody who knows better has written it
-    std::string better_mark{};          // if not empty: only a text with this near its start knows better
+    std::optional<FileState> if_still;  // else somebody has written it, and the results are merged
+    std::string better_mark{};          // if not empty: the present text wins only if it alone has this
 };
 
 [[nodiscard]] FileText result_text(const std::string& path, const wire::JobOver& over,
                                    const std::optional<FileState>& at_start, const wire::JobStatus& past = {},
                                    bool coordinates = false, const std::vector<wire::ResumeNote>& resumes = {},
-                                   const std::string& stopped_by = "");
+                                   const std::string& stopped_by = "", const core::SavedWork& work = {});
 
 // As torchrun, in torchelastic's format: the reason, with the whole report.
 [[nodiscard]] FileText own_error_text(const std::string& path, const wire::JobOver& over);

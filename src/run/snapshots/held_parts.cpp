@@ -188,6 +188,20 @@ bool HeldParts::has_snapshot() const {
     return last_resumed_ != nullptr && last_resumed_->keeper.has_committed();
 }
 
+std::optional<Duration> HeldParts::disk_age() const {
+    return last_resumed_ != nullptr ? std::optional(last_resumed_->keeper.disk_age(os::now())) : std::nullopt;
+}
+
+core::SavedWork HeldParts::saved_work(bool has_job_succeeded) const {
+    if (last_resumed_ == nullptr) {
+        return saved_at_end_;
+    }
+    const core::SavedWork work = last_resumed_->keeper.saved_work();
+    const bool is_removed =
+        (has_job_succeeded && last_resumed_->finished) || work.directory.starts_with(temporary_prefix_);
+    return is_removed ? core::SavedWork() : work;
+}
+
 state::SpareParts HeldParts::all_parts() const {
     state::SpareParts all;
     for (const auto& [key, series] : series_) {
@@ -509,6 +523,7 @@ std::string HeldParts::finish(bool has_job_succeeded, int signals, const std::fu
             written = series.keeper.closing_line();
         }
     }
+    saved_at_end_ = saved_work(has_job_succeeded);
     last_resumed_ = nullptr;
     series_.clear();
     return has_program_finished ? "" : written;

@@ -49,6 +49,8 @@ public:
     void describe_disk(wire::control::NodeReport& report) const;
     [[nodiscard]] std::optional<Duration> time_since_resume() const;  // unset: it is not running
     [[nodiscard]] bool has_snapshot() const;
+    [[nodiscard]] std::optional<Duration> disk_age() const;
+    [[nodiscard]] core::SavedWork saved_work(bool has_job_succeeded) const;  // it can be asked after finish() too
 
     [[nodiscard]] state::SpareParts all_parts() const;
     [[nodiscard]] bool is_ending() const {
@@ -105,6 +107,7 @@ private:
     bool awaits_choice_;  // --resume was passed, and no worker has shown that it knows the flag
     const Series* last_resumed_ = nullptr;
     Instant last_resumed_at_;
+    core::SavedWork saved_at_end_;
     bool has_announced_end_ = false;
     bool was_round_cut_short_ = false;  // the last one on this node
 };

@@ -198,6 +198,10 @@ std::string metrics_text(const wire::JobStatus& status) {
     add_metric_if(has_snapshot, text, "snapshot_age_seconds", "Time since it was taken.", thousandths(snapshot.age));
     add_metric_if(snapshot.disk_step.has_value(), text, "snapshot_disk_step",
                   "The step of the newest snapshot on disk.", snapshot.disk_step.value_or(0));
+    const std::optional<Duration> disk_age = status.at_risk.value_or(wire::WorkAtRisk()).disk_age;
+    add_metric_if(disk_age.has_value(), text, "snapshot_disk_age_seconds",
+                  "Its age, or the training's if this job has written none.",
+                  thousandths(disk_age.value_or(Duration())));
     add_metric_if(snapshot.write_time.has_value(), text, "snapshot_write_seconds",
                   "Time that writing a snapshot to disk takes.", thousandths(snapshot.write_time.value_or(Duration())));
     if (status.account) {

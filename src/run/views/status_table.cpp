@@ -73,8 +73,9 @@ std::string_view colour_of(wire::JobState state) {
 }
 
 std::string_view colour_of(wire::EventKind kind) {
-    const bool is_odd = kind == wire::EventKind::kRestart || kind == wire::EventKind::kStandstill;
-    return is_odd ? kYellow : is_failure(kind) ? kRed : "";
+    const bool is_odd =
+        kind == wire::EventKind::kRestart || kind == wire::EventKind::kStandstill || kind == wire::EventKind::kWarning;
+    return is_odd ? kYellow : is_failure(kind) || kind == wire::EventKind::kWriteFailed ? kRed : "";
 }
 
 std::string_view colour_of(wire::Pace pace) {
@@ -464,6 +465,15 @@ void draw_diagnosis(Screen& screen, const wire::Diagnosis& found) {
     }
 }
 
+// A failed write is shown until all nodes have written a later snapshot.
+void draw_failed_write(Screen& screen, const wire::JobStatus& status, Duration disk_age) {
+    const auto last = std::ranges::find(status.history.rbegin(), status.history.rend(), wire::EventKind::kWriteFailed,
+                                        &wire::JobEvent::event);
+    if (last != status.history.rend() && status.time_ms - last->time_ms < disk_age / std::chrono::milliseconds(1)) {
+        screen.add_long_fact("disk", filled("{}: {}", {last->host, last->text}), kRed);
+    }
+}
+
 void draw_summary(Screen& screen, const wire::JobStatus& status) {
     screen.add("job " + status.job_id, kBold).add("  ");
     screen.add(words_for(status.state), colour_of(status.state));
@@ -484,10 +494,11 @@ void draw_summary(Screen& screen, const wire::JobStatus& status) {
         screen.add_fact("snapshot", text);
     }
     if (status.at_risk) {
-        const auto& [steps, time] = *status.at_risk;
+        const auto& [steps, time, disk_age] = *status.at_risk;
         screen.add_fact("at risk", filled("a fault now would lose {} ({}){}",
                                           {counted_text(steps, "step"), duration_text(time),
                                            status.snapshot ? "" : "; there is no snapshot yet"}));
+        draw_failed_write(screen, status, disk_age.value_or(Duration()));
     }
     screen.add_fact("restarts", restarts_text(status));
     screen.add_fact("resized", status.resized_to ? "to " + counted_text(*status.resized_to, "node") : "");
@@ -535,7 +546,10 @@ void draw_history(Screen& screen, const wire::JobStatus& status, std::size_t mos
         screen.move_to(10);
         screen.add(std::to_string(round_shown(one.round.value_or(0), one.generation)) + " ").move_to(17);
         screen.add(words_for(one.event), colour_of(one.event)).add(" ").move_to(32);
-        const std::string& text = one.text.empty() ? one.host : one.text;
+        const bool needs_host = one.event == wire::EventKind::kWarning || one.event == wire::EventKind::kWriteFailed;
+        const std::string text = needs_host         ? filled("{}: {}", {one.host, one.text})
+                                 : one.text.empty() ? one.host
+                                                    : one.text;
         (whole ? screen.add_whole(text) : screen.add(text)).end_line();
     }
 }

@@ -117,6 +117,25 @@ TEST(ResultFile, AFollowerReplacesAllButTheCoordinatorsOfThisJob) {
     EXPECT_EQ(after_writing("late", false), "the coordinator");
 }
 
+TEST(ResultFile, ASnapshotIsOnDiskOnceAllNodesOfThisLaunchHaveNamedTheirParts) {
+    testing::ScratchDirectory directory;
+    const std::string path = directory / "result.json";
+    const wire::SnapshotId id{.run = 1, .step = 9, .world_size = 2, .layout = wire::SnapshotId::kHasOwnParts};
+    ASSERT_TRUE(replace_file(result_text(path, over(66, "a launch before"), {}, {}, true, {}, "", {"dir", id})));
+    const auto at_start = check_result_file(path);
+    ASSERT_TRUE(at_start && *at_start);
+    const auto disk_step_after = [&path, &at_start, &id](std::uint64_t rank, std::uint64_t generation) {
+        const wire::JobStatus past{.generation = generation};
+        const core::SavedWork work{"dir", {}, id, {rank}};
+        EXPECT_TRUE(replace_file(result_text(path, over(66, ""), *at_start, past, rank == 0, {}, "", work)));
+        return nlohmann::json::parse(testing::content_of(path))["disk_step"].dump();
+    };
+    EXPECT_EQ(disk_step_after(0, 0), "null");
+    EXPECT_EQ(disk_step_after(0, 2), "null");
+    EXPECT_EQ(disk_step_after(1, 1), "null") << "that node has missed the last round";
+    EXPECT_EQ(disk_step_after(1, 2), "9");
+}
+
 // On a file system that the nodes share.
 TEST(ResultFile, ADoubtfulEndReplacesNobodysWord) {
     testing::ScratchDirectory directory;

@@ -1,0 +1,96 @@
+#include "core/agent/flag_wait.hpp"
+
+#include <algorithm>
+#include <utility>
+
+#include "base/concat.hpp"
+#include "base/text.hpp"
+
+namespace ddl::core {
+namespace {
+
+constexpr std::chrono::minutes kFlagLookInterval(1);
+
+std::string given_value(const plan::LaunchPlan& plan, const char* flag) {
+    const auto found = std::ranges::find(plan.given_flags, flag, &plan::Variable::name);
+    return found == plan.given_flags.end() ? "" : found->value;
+}
+
+}  // namespace
+
+FlagWait::FlagWait(const plan::LaunchPlan& plan) : is_strict_(given_value(plan, "--strict") == "on") {
+    if (plan.test.when == plan::NodeTest::kOnly) {
+        return;
+    }
+    if (plan.job.snapshots) {
+        flags_.push_back(
+            {"--snapshots", &ProgramSigns::has_trainer,
+             "no call of Hugging Face's Trainer.train or Lightning's Trainer.fit was seen on rank 0. Other loops need "
+             "ddlaunch.Training; python -I, -E or -S, or a wrapper that resets variables, hides the call"});
+    }
+    if (plan.chooses_snapshot) {
+        const std::string choice = given_value(plan, "--resume");
+        flags_.push_back({"--resume=" + choice, &ProgramSigns::uses_snapshots,
+                          "the program has not looked for snapshots. A trainer needs --snapshots, and the program's "
+                          "own --resume goes behind its name"});
+        // A program that starts anew instead of going back may soon overwrite its own checkpoints.
+        if (parse_integer(choice) && !plan.job.snapshots) {
+            flags_.back().timeout = kFlagLookInterval;
+        }
+    }
+    if (plan.job.auto_hang_timeout) {
+        flags_.push_back({"--hang-timeout=auto", &ProgramSigns::reports_steps,
+                          "the program has reported no steps. Call ddlaunch.heartbeat() in each, or give a duration"});
+    }
+    const plan::Supervision& supervision = plan.supervision;
+    if (supervision.ends_at && supervision.end_notice > Duration::zero() &&
+        !given_value(plan, "--end-notice").empty()) {
+        flags_.push_back({"--end-notice", &ProgramSigns::asks_for_checkpoints,
+                          "the program has neither used snapshots nor called checkpoint_requested()"});
+    }
+}
+
+void FlagWait::begin_round(bool has_rank_0, Instant now) {
+    has_rank_0_ = has_rank_0;
+    if (!look_at_) {
+        began_ = now;
+        look_at_ = now + kFlagLookInterval;
+    }
+}
+
+std::vector<Say> FlagWait::on_deadline(const ProgramSigns& signs, bool coordinates, Instant now) {
+    look_at_ = now + kFlagLookInterval;
+    return look(signs, coordinates, now - began_);
+}
+
+std::vector<Say> FlagWait::on_job_end(const ProgramSigns& signs, bool coordinates) {
+    if (!std::exchange(look_at_, std::nullopt)) {  // no worker has run here
+        flags_.clear();
+    }
+    return look(signs, coordinates, std::nullopt);
+}
+
+std::string FlagWait::strict_error() const {
+    return is_strict_ && !flags_.empty() ? "--strict: the program has not used " + flags_.front().name : "";
+}
+
+std::vector<Say> FlagWait::look(const ProgramSigns& signs, bool coordinates, std::optional<Duration> elapsed) {
+    std::vector<Say> lines;
+    for (WaitingFlag& flag : flags_) {
+        // The steps of any rank count, and only the coordinator hears of them all.
+        const bool speaks = flag.sign == &ProgramSigns::reports_steps ? coordinates : has_rank_0_;
+        const bool is_due = !elapsed || *elapsed >= flag.timeout;
+        if (signs.*flag.sign && flag.has_warned) {
+            lines.push_back({LogLevel::kInfo, flag.name + ": the program has begun to use it"});
+        } else if (!(signs.*flag.sign) && speaks && is_due && !std::exchange(flag.has_warned, true)) {
+            const std::string finding =
+                elapsed ? concat({" has had no effect yet after ", std::to_string(flag.timeout.count()), " min: "})
+                        : " had no effect: ";
+            lines.push_back({LogLevel::kWarning, concat({flag.name, finding, flag.explanation})});
+        }
+    }
+    std::erase_if(flags_, [&signs](const WaitingFlag& flag) { return signs.*flag.sign; });
+    return lines;
+}
+
+}  // namespace ddl::core

@@ -1,0 +1,71 @@
+// When a flag that needs the program's help says that it has had no effect.
+#include "core/agent/flag_wait.hpp"
+
+#include <gmock/gmock.h>
+
+namespace ddl::core {
+namespace {
+
+plan::LaunchPlan plan_with_snapshots() {
+    plan::LaunchPlan launch;
+    launch.job.snapshots = true;
+    return launch;
+}
+
+FlagWait begun_wait(const plan::LaunchPlan& launch = plan_with_snapshots(), bool has_rank_0 = true) {
+    FlagWait wait(launch);
+    wait.begin_round(has_rank_0, Instant());
+    return wait;
+}
+
+std::string line_at_minute(FlagWait& wait, int minute, const ProgramSigns& signs = {}) {
+    const std::vector<Say> lines = wait.on_deadline(signs, true, Instant() + std::chrono::minutes(minute));
+    return lines.empty() ? "" : lines.front().text;
+}
+
+TEST(FlagWait, WarnsOnceAfterTenMinutesInSpiteOfRestarts) {
+    FlagWait wait = begun_wait();
+    EXPECT_EQ(line_at_minute(wait, 9), "");
+    wait.begin_round(true, Instant() + std::chrono::minutes(9));
+    EXPECT_TRUE(wait.next_deadline() == Instant() + std::chrono::minutes(10));
+    EXPECT_THAT(line_at_minute(wait, 10), ::testing::HasSubstr("no effect yet"));
+    EXPECT_EQ(line_at_minute(wait, 11), "");
+    EXPECT_TRUE(wait.on_job_end({}, true).empty());
+    EXPECT_EQ(wait.strict_error(), "");
+}
+
+TEST(FlagWait, AChosenStepWarnsSoonerAndALateResumeTakesThatBack) {
+    plan::LaunchPlan launch;
+    launch.chooses_snapshot = true;
+    launch.given_flags.push_back({"--resume", "200", ""});
+    FlagWait wait = begun_wait(launch);
+    EXPECT_THAT(line_at_minute(wait, 1), ::testing::StartsWith("--resume=200"));
+    EXPECT_THAT(line_at_minute(wait, 2, {.uses_snapshots = true}), ::testing::HasSubstr("has begun"));
+    EXPECT_FALSE(wait.next_deadline());
+}
+
+TEST(FlagWait, AShortJobIsToldAtItsEnd) {
+    EXPECT_EQ(begun_wait().on_job_end({}, false).size(), 1U);
+    EXPECT_TRUE(begun_wait().on_job_end({.has_trainer = true}, true).empty());
+    EXPECT_TRUE(FlagWait(plan_with_snapshots()).on_job_end({}, true).empty()) << "no worker has run";
+}
+
+TEST(FlagWait, OneNodeSpeaksAboutEachFlag) {
+    plan::LaunchPlan launch = plan_with_snapshots();
+    launch.job.auto_hang_timeout = true;
+    EXPECT_TRUE(begun_wait(launch, false).on_job_end({}, false).empty());
+    EXPECT_THAT(begun_wait(launch, false).on_job_end({}, true).at(0).text, ::testing::StartsWith("--hang-timeout"));
+    EXPECT_EQ(begun_wait(launch, true).on_job_end({}, false).size(), 1U);
+}
+
+TEST(FlagWait, ADefaultIsNotWaitedFor) {
+    plan::LaunchPlan launch;
+    launch.supervision.ends_at = std::chrono::hours(1);
+    launch.supervision.end_notice = std::chrono::minutes(2);
+    EXPECT_FALSE(begun_wait(launch).next_deadline());
+    launch.given_flags.push_back({"--end-notice", "2m", ""});
+    EXPECT_TRUE(begun_wait(launch).next_deadline());
+}
+
+}  // namespace
+}  // namespace ddl::core
