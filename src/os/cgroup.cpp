@@ -1,6 +1,7 @@
 #include "os/cgroup.hpp"
 
 #include <fcntl.h>
+#include <glob.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -33,8 +34,8 @@ std::string unescaped(std::string_view text) {
     return plain;
 }
 
-bool names(std::string_view list, std::string_view word) {
-    const auto words = split(list, ',');
+bool names(std::string_view list, std::string_view word, char separator = ',') {
+    const auto words = split(list, separator);
     return std::find(words.begin(), words.end(), word) != words.end();
 }
 
@@ -65,8 +66,15 @@ std::optional<std::string_view> below(std::string_view group, std::string_view r
     return group.substr(root.size());
 }
 
-std::optional<std::string> directory_of(std::string_view group, std::string_view mountinfo, std::string_view type,
-                                        std::string_view controller) {
+struct CgroupMount {
+    std::string_view root;  // the group that is mounted
+    std::string point;
+};
+
+// An empty `controller` stands for version 2.
+std::vector<CgroupMount> cgroup_mounts(std::string_view mountinfo, std::string_view controller) {
+    const std::string_view type = controller.empty() ? "cgroup2" : "cgroup";
+    std::vector<CgroupMount> mounts;
     for (const std::string_view line : split(mountinfo, '\n')) {
         const auto separator = line.find(" - ");
         if (separator == std::string_view::npos) {
@@ -79,28 +87,55 @@ std::optional<std::string> directory_of(std::string_view group, std::string_view
             (!controller.empty() && !names(more[2], controller))) {
             continue;
         }
-        if (const auto rest = below(group, fields[3])) {
-            return unescaped(fields[4]) + std::string(*rest);
+        mounts.push_back({fields[3], unescaped(fields[4])});
+    }
+    return mounts;
+}
+
+std::optional<std::string> directory_of(std::string_view mountinfo, std::string_view cgroup,
+                                        std::string_view controller) {
+    const auto group = own_group(cgroup, controller);
+    for (const CgroupMount& mount : cgroup_mounts(mountinfo, controller)) {
+        if (const auto rest = group ? below(*group, mount.root) : std::nullopt) {
+            return mount.point + std::string(*rest);
         }
     }
     return std::nullopt;
 }
 
+// A mount above this process's cgroup namespace has a "/.." in its root for each group between, whose name is hidden:
+// cgroup_namespaces(7). Returns the group at that depth that lists this process, or else the mount point.
+std::optional<std::string> search_own_group(const CgroupMount& mount, std::string_view group) {
+    if (!mount.root.ends_with("/..")) {
+        return std::nullopt;
+    }
+    std::string pattern = mount.point;
+    for (auto depth = std::ranges::count(mount.root, '/'); depth > 0; --depth) {
+        pattern += "/*";
+    }
+    pattern += group == "/" ? "" : group;
+    glob_t matches{};
+    ::glob(pattern.c_str(), GLOB_ONLYDIR, nullptr, &matches);
+    const std::vector<std::string> candidates(matches.gl_pathv, matches.gl_pathv + matches.gl_pathc);
+    ::globfree(&matches);
+    const auto own = std::ranges::find_if(candidates, [](const std::string& directory) {
+        return names(read_whole(directory + "/cgroup.procs").value_or(""), std::to_string(::getpid()), '\n');
+    });
+    return own != candidates.end() ? *own : mount.point;
+}
+
 }  // namespace
 
 std::optional<std::string> own_group_directory(std::string_view mountinfo, std::string_view cgroup) {
-    const auto group = own_group(cgroup, "");
-    return group ? directory_of(*group, mountinfo, "cgroup2", "") : std::nullopt;
+    return directory_of(mountinfo, cgroup, "");
 }
 
 std::optional<std::string> own_memory_group_directory(std::string_view mountinfo, std::string_view cgroup) {
-    const auto group = own_group(cgroup, "memory");
-    return group ? directory_of(*group, mountinfo, "cgroup", "memory") : std::nullopt;
+    return directory_of(mountinfo, cgroup, "memory");
 }
 
 std::optional<std::string> own_cpu_group_directory(std::string_view mountinfo, std::string_view cgroup) {
-    const auto group = own_group(cgroup, "cpu");
-    return group ? directory_of(*group, mountinfo, "cgroup", "cpu") : std::nullopt;
+    return directory_of(mountinfo, cgroup, "cpu");
 }
 
 // Above the mount point there is no cgroup.procs.
@@ -111,6 +146,24 @@ std::vector<std::string> group_and_parents(const std::optional<std::string>& gro
         groups.push_back(path);
     }
     return groups;
+}
+
+// One mount may cover another, so the one that shows the most groups counts.
+std::vector<std::string> visible_own_groups(std::string_view mountinfo, std::string_view cgroup,
+                                            std::string_view controller) {
+    const auto group = own_group(cgroup, controller);
+    if (!group) {
+        return {};
+    }
+    std::vector<std::string> most;
+    for (const CgroupMount& mount : cgroup_mounts(mountinfo, controller)) {
+        const auto rest = below(*group, mount.root);
+        auto groups = group_and_parents(rest ? mount.point + std::string(*rest) : search_own_group(mount, *group));
+        if (groups.size() > most.size()) {
+            most = std::move(groups);
+        }
+    }
+    return most;
 }
 
 std::optional<WorkerCgroup> WorkerCgroup::create(const std::string& nonce) {

@@ -59,5 +59,9 @@ void remove_cgroup(const std::string& path, std::chrono::milliseconds patience =
 [[nodiscard]] std::optional<std::string> own_cpu_group_directory(std::string_view mountinfo, std::string_view cgroup);
 // A group's directory and those of the groups above it.
 [[nodiscard]] std::vector<std::string> group_and_parents(const std::optional<std::string>& group);
+// The same for this process's group, even if the mount lies above its cgroup namespace, as under Enroot. That takes a
+// search. An empty `controller` stands for version 2.
+[[nodiscard]] std::vector<std::string> visible_own_groups(std::string_view mountinfo, std::string_view cgroup,
+                                                          std::string_view controller);
 
 }  // namespace ddl::os

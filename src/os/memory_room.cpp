@@ -1,6 +1,7 @@
 #include "os/memory_room.hpp"
 
 #include <algorithm>
+#include <cstdlib>
 #include <filesystem>
 #include <optional>
 #include <utility>
@@ -37,27 +38,58 @@ std::int64_t meminfo_bytes(std::string_view meminfo, const std::string& label) {
     return 1024 * labelled_amount(meminfo, label).value_or(0);
 }
 
+std::optional<std::int64_t> amount_in(const std::string& group, const char* file) {
+    return parse_integer(trim(read_whole(group + "/" + file).value_or("")));
+}
+
+MemoryLimit measure_group(const std::string& group, const MemoryFiles& files, std::int64_t total) {
+    const std::int64_t usage_before = amount_in(group, files.usage).value_or(0);
+    const std::string stat = read_whole(group + "/memory.stat").value_or("");
+    // Snapshots or cached files that come or go between the readings must not look like a peak of the program.
+    const std::int64_t usage = std::min(usage_before, amount_in(group, files.usage).value_or(0));
+    const auto amount_of = [&stat, &files](const char* name) {
+        return labelled_amount(stat, std::string(files.stat_prefix) + name).value_or(0);
+    };
+    const std::int64_t used = usage - amount_of("active_file") - amount_of("inactive_file");
+    return {group + "/" + files.limit, total, std::max<std::int64_t>(used, 0), amount_of("shmem"), files.kills};
+}
+
+// `hidden` is the limit of a group above `groups`. It counts if none of these has a limit.
 void add_group_limits(const std::vector<std::string>& groups, const MemoryFiles& files,
-                      std::vector<MemoryLimit>& limits) {
+                      std::optional<std::int64_t> hidden, std::vector<MemoryLimit>& limits) {
     for (const std::string& group : groups) {
-        const auto text_of = [&group](const char* name) {
-            return read_whole(group + "/" + name).value_or("");
-        };
-        const std::int64_t total = parse_integer(trim(text_of(files.limit))).value_or(kUnlimitedMemory);
-        if (total >= kUnlimitedMemory) {
-            continue;
+        if (const auto total = amount_in(group, files.limit); total && *total < kUnlimitedMemory) {
+            limits.push_back(measure_group(group, files, *total));
+            hidden.reset();
         }
-        const std::int64_t usage_before = parse_integer(trim(text_of(files.usage))).value_or(0);
-        const std::string stat = text_of("memory.stat");
-        // Snapshots or cached files that come or go between the readings must not look like a peak of the program.
-        const std::int64_t usage = std::min(usage_before, parse_integer(trim(text_of(files.usage))).value_or(0));
-        const auto amount_of = [&stat, &files](const char* name) {
-            return labelled_amount(stat, std::string(files.stat_prefix) + name).value_or(0);
-        };
-        const std::int64_t used = usage - amount_of("active_file") - amount_of("inactive_file");
-        limits.push_back(
-            {group + "/" + files.limit, total, std::max<std::int64_t>(used, 0), amount_of("shmem"), files.kills});
     }
+    if (hidden && *hidden < kUnlimitedMemory && !groups.empty()) {
+        // The real root of version 2 shows no use, and hides nothing. A limit that has been passed is not enforced.
+        if (MemoryLimit top = measure_group(groups.back(), files, *hidden); top.used > 0 && top.used <= top.total) {
+            limits.push_back(std::move(top));
+        }
+    }
+}
+
+// Only version 1 tells a group the smallest limit of those above it.
+std::optional<std::int64_t> inherited_memory_limit(const std::string& group) {
+    return labelled_amount(read_whole(group + "/memory.stat").value_or(""), "hierarchical_memory_limit");
+}
+
+// The variables are in MiB, and 0 stands for all of the node's memory.
+std::optional<std::int64_t> memory_granted_by_slurm() {
+    const auto number = [](const char* name) {
+        const char* const text = std::getenv(name);
+        return std::clamp<std::int64_t>(parse_integer(text != nullptr ? text : "").value_or(0), 0, INT32_MAX);
+    };
+    for (const std::int64_t mebibytes :
+         {number("SLURM_MEM_PER_NODE"), number("SLURM_MEM_PER_GPU") * number("SLURM_GPUS_ON_NODE"),
+          number("SLURM_MEM_PER_CPU") * number("SLURM_CPUS_ON_NODE")}) {
+        if (mebibytes > 0 && mebibytes < INT32_MAX) {
+            return mebibytes * 1024 * 1024;
+        }
+    }
+    return std::nullopt;
 }
 
 // The driver could name its nodes, but reading its files blocks while it hangs.
@@ -101,8 +133,10 @@ MemoryMeter::MemoryMeter()
 MemoryMeter::MemoryMeter(std::string_view mountinfo, std::string_view cgroup, std::string meminfo,
                          const std::string& nodes)
     : meminfo_path_(std::move(meminfo)),
-      version1_groups_(group_and_parents(own_memory_group_directory(mountinfo, cgroup))),
-      version2_groups_(group_and_parents(own_group_directory(mountinfo, cgroup))),
+      version1_groups_(visible_own_groups(mountinfo, cgroup, "memory")),
+      version2_groups_(visible_own_groups(mountinfo, cgroup, "")),
+      hidden_limit_(version1_groups_.empty() ? memory_granted_by_slurm()
+                                             : inherited_memory_limit(version1_groups_.back())),
       cpu_nodes_(nodes_with_cpus_unless_all(nodes)) {
 }
 
@@ -117,9 +151,10 @@ std::vector<MemoryLimit> MemoryMeter::read() const {
     if (MemoryLimit nodes = limit_of_nodes(cpu_nodes_); nodes.total > 0) {
         limits.push_back(std::move(nodes));
     }
-    add_group_limits(version2_groups_, {"memory.max", "memory.current", ""}, limits);
-    add_group_limits(version2_groups_, {"memory.high", "memory.current", "", false}, limits);
-    add_group_limits(version1_groups_, {"memory.limit_in_bytes", "memory.usage_in_bytes", "total_"}, limits);
+    add_group_limits(version2_groups_, {"memory.max", "memory.current", ""}, hidden_limit_, limits);
+    add_group_limits(version2_groups_, {"memory.high", "memory.current", "", false}, std::nullopt, limits);
+    add_group_limits(version1_groups_, {"memory.limit_in_bytes", "memory.usage_in_bytes", "total_"}, hidden_limit_,
+                     limits);
     return limits;
 }
 

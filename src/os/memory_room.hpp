@@ -2,9 +2,12 @@
 //
 // Owned by run::MemoryAdvisor. The limits are the machine's, and those of each cgroup from the process's own up, in
 // both versions of the hierarchy. Where GPUs are NUMA nodes, as on GH200, the machine's figures include their memory.
-// So if some nodes have no CPUs, the memory of the other nodes is one more limit.
+// So if some nodes have no CPUs, the memory of the other nodes is one more limit. A container may hide the group
+// that has the limit. Version 1 still tells it, and under version 2 Slurm's variables do.
 #pragma once
 
+#include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -26,7 +29,8 @@ private:
     std::string meminfo_path_;
     std::vector<std::string> version1_groups_;
     std::vector<std::string> version2_groups_;
-    std::vector<std::string> cpu_nodes_;  // their directories; empty: all NUMA nodes have CPUs
+    std::optional<std::int64_t> hidden_limit_;  // in bytes
+    std::vector<std::string> cpu_nodes_;        // their directories; empty: all NUMA nodes have CPUs
 };
 
 }  // namespace ddl::os

@@ -174,6 +174,13 @@ def with_allocation(with_slurm):
     return lambda command: with_slurm(["salloc", "--nodes=2", "--gpus-per-node=2", *command])
 
 
+@pytest.fixture
+def with_pyxis(with_allocation):
+    """Pyxis is not installed, so srun runs without the options for a container."""
+    srun = 'srun() { for arg; do shift; [[ $arg == --container-* ]] || set -- "$@" "$arg"; done; command srun "$@"; }'
+    return lambda command: with_allocation([*command[:-1], f"{srun}\n{command[-1]}"])
+
+
 def missing_output(page, block, process):
     """The lines that the page shows as the block's output and that the process has not printed."""
     following = page.blocks[page.blocks.index(block) + 1:][:1]

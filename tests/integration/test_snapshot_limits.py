@@ -41,8 +41,8 @@ def test_a_containers_shared_memory(probes, host, as_files):
     assert {step for source, step in found(probes.kill_worker(notes)) if source != "garbage"} == {2}
 
 
-@pytest.mark.parametrize("ranks", [in_release(1), 4])
-def test_a_cgroups_limit(probes, small, ranks):
+@pytest.mark.parametrize("ranks, container_sees", [in_release(1, None), (4, None), (1, "."), (1, "task")])
+def test_a_cgroups_limit(probes, small, ranks, container_sees):
     """The state is 130 MiB, of the group's 256."""
     launcher = probes.launch(f"""
 probe = Probe()
@@ -55,7 +55,7 @@ else:
     assert probe.snapshots.wait()
     ddlaunch.barrier()
     os._exit(3)
-""", "--max-restarts=1", ranks=ranks, start=small).expect(0, 90)
+""", "--max-restarts=1", ranks=ranks, start=small, container_sees=container_sees).expect(0, 90)
     assert "memory ran out" not in launcher.err and probes.lines_with("snapshot", "little memory")
 
 

@@ -1,6 +1,7 @@
 """A place with little memory, by the kernel's memory controller."""
 import os
 import time
+from pathlib import Path
 
 import pytest
 
@@ -23,7 +24,10 @@ def memory_hierarchy():
 
 @pytest.fixture
 def small(run):
-    """Makes a command line run in a group with little memory."""
+    """Makes a command line run in a group with little memory.
+
+    With `container_sees`, it runs as under Enroot: in the subgroup "task", with a cgroup namespace, and with that group
+    or "." mounted in place of the hierarchy."""
     hierarchy = memory_hierarchy()
     if hierarchy is None or not os.access(hierarchy[0], os.W_OK):
         pytest.skip("no memory controller that may be used here (needs root)")
@@ -39,11 +43,20 @@ def small(run):
     enter = f'echo $$ > {group}/cgroup.procs && exec "$@"'
     processes = []
 
-    def start(command):
-        processes.append(run(["/bin/sh", "-c", enter, "sh", *command]))
+    def start(command, container_sees=None):
+        shell = ["/bin/sh", "-c", enter]
+        if container_sees:
+            os.mkdir(f"{group}/task")
+            if version == 2:
+                Path(group, "cgroup.subtree_control").write_text("+memory", encoding="ascii")
+            shell = ["env", f"SLURM_MEM_PER_NODE={LIMIT >> 20}", "unshare", "--mount", "/bin/sh", "-ec",
+                     f"echo $$ > {group}/task/cgroup.procs; mount --bind {group}/{container_sees} {mounted}; "
+                     'exec unshare --cgroup "$@"']
+        processes.append(run([*shell, "sh", *command]))
         return processes[-1]
 
     yield start
     for process in processes:
         process.wait(10)
-    os.rmdir(group)
+    for folder, _, _ in os.walk(group, topdown=False):
+        os.rmdir(folder)

@@ -2,7 +2,9 @@
 #include "os/cpu_quota.hpp"
 
 #include <gmock/gmock.h>
+#include <unistd.h>
 
+#include <cstdlib>
 #include <filesystem>
 #include <fstream>
 
@@ -76,6 +78,44 @@ TEST_F(Hierarchy, MemoryIsLimitedByEachGroup) {
     group("memory", "/job", "memory.stat", "inactive_file 1\ntotal_inactive_file 100\ntotal_shmem 5\n");
     const std::string mount = "31 20 0:28 / " + root + "/memory rw - cgroup cgroup rw,memory\n";
     EXPECT_THAT(MemoryMeter(mount, "4:memory:/job\n", "", "").read(), ::testing::ElementsAre(is_limit(2000, 800, 5)));
+}
+
+TEST_F(Hierarchy, TheOwnGroupIsFoundInAMountAboveTheNamespace) {
+    group("v2", "", "memory.max", "3000\n");
+    group("v2", "/step_0", "memory.max", "1000\n");
+    group("v2", "/step_0/task_0", "", "");
+    group("v2", "/step_1", "memory.max", "2000\n");
+    const std::string mount = "30 20 0:27 /../.. " + root + "/v2 ro - cgroup2 cgroup2 rw\n";
+    EXPECT_THAT(MemoryMeter(mount, "0::/\n", "", "").read(), ::testing::ElementsAre(is_limit(3000, 0, 0)));
+    group("v2", "/step_1/task_0", "cgroup.procs", "1\n" + std::to_string(::getpid()) + "\n");
+    EXPECT_THAT(MemoryMeter(mount, "0::/\n", "", "").read(),
+                ::testing::ElementsAre(is_limit(2000, 0, 0), is_limit(3000, 0, 0)));
+}
+
+TEST_F(Hierarchy, SlurmsVariablesGiveALimitThatVersion2Hides) {
+    using Variables = std::vector<std::pair<const char*, const char*>>;
+    const auto mebibytes = [this](const Variables& variables) {
+        for (const auto& [name, value] : variables) {
+            ::setenv(name, value, 1);
+        }
+        const std::vector<MemoryLimit> limits = MemoryMeter(mounts(), "0::/\n", "", "").read();
+        for (const auto& [name, value] : variables) {
+            ::unsetenv(name);
+        }
+        return limits.empty() ? 0 : limits.back().total / 1024 / 1024;
+    };
+    group("v2", "", "", "");
+    EXPECT_EQ(mebibytes({{"SLURM_MEM_PER_NODE", "400"}}), 0) << "the whole hierarchy is visible";
+    group("v2", "", "memory.max", "max\n");
+    group("v2", "", "memory.current", "5000000\n");
+    EXPECT_EQ(mebibytes({{"SLURM_MEM_PER_NODE", "400"}}), 400);
+    EXPECT_EQ(mebibytes({{"SLURM_MEM_PER_CPU", "100"}, {"SLURM_CPUS_ON_NODE", "3"}}), 300);
+    EXPECT_EQ(mebibytes({{"SLURM_MEM_PER_GPU", "100"}, {"SLURM_GPUS_ON_NODE", "8"}}), 800);
+    for (const char* const no_limit : {"0", "4", "much", "99999999999999999"}) {
+        EXPECT_EQ(mebibytes({{"SLURM_MEM_PER_NODE", no_limit}}), 0) << no_limit;
+    }
+    group("v2", "", "memory.max", "524288000\n");
+    EXPECT_EQ(mebibytes({{"SLURM_MEM_PER_NODE", "400"}}), 500);
 }
 
 TEST_F(Hierarchy, TheMemoryOfGpusThatAreNumaNodesIsLeftOut) {
