@@ -3,9 +3,11 @@
 # The job goes on when a node dies: --no-kill keeps the allocation, --kill-on-bad-exit=0 the other tasks, and the spare
 # takes the place of the dead. The first node must live, since it runs this script and srun. For a job that also
 # shrinks, write --nnodes=MIN:MAX instead.
+# The job takes whole nodes. To share them, replace --exclusive --mem=0 with, say, --cpus-per-task=16 --mem=128G.
 #SBATCH --job-name=elastic
 #SBATCH --nodes=3
 #SBATCH --ntasks-per-node=1
+#SBATCH --exclusive --mem=0
 #SBATCH --no-kill
 #SBATCH --time=00:30:00
 

@@ -20,9 +20,11 @@
 # If the script ends early, its last line says why. It leaves the job's result in ddlaunch-JOBID.json.
 # In a job array, the program can read its task from SLURM_ARRAY_TASK_ID.
 # Do not add --no-kill: if the node of this script died, Slurm would leave the job running without it.
+# The job takes whole nodes. To share them, replace --exclusive --mem=0 with, say, --cpus-per-task=16 --mem=128G.
 #SBATCH --job-name=requeue
 #SBATCH --nodes=3
 #SBATCH --ntasks-per-node=1
+#SBATCH --exclusive --mem=0
 #SBATCH --time=00:30:00
 #SBATCH --signal=TERM@120
 #SBATCH --requeue

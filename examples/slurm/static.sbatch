@@ -3,9 +3,11 @@
 # One launcher per node; it takes nodes, order, endpoint and the number of workers (GPUs, else cpus) from Slurm.
 # --wait: if a launcher cannot even start on its node, the others end a minute later. --kill-on-bad-exit=1 would end them
 # at once, but then often their 143 is the job's exit code, not the 2 of a wrong flag.
+# The job takes whole nodes. To share them, replace --exclusive --mem=0 with, say, --cpus-per-task=16 --mem=128G.
 #SBATCH --job-name=static
 #SBATCH --nodes=3
 #SBATCH --ntasks-per-node=1
+#SBATCH --exclusive --mem=0
 #SBATCH --time=00:30:00
 
 exec srun --ntasks="$SLURM_JOB_NUM_NODES" --ntasks-per-node=1 --wait=60 ddlaunch "$@"

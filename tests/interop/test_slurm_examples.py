@@ -1,13 +1,52 @@
 """examples/slurm/*.sbatch, submitted as a user would. requeue.sbatch has test_slurm_requeue.py."""
+import re
+
+import pytest
+from harness.fixtures import ROOT, running_slurm
+from harness.slurm import BindingSlurm, why_no_slurm
 from harness.waiting import TIME_SCALE
+
+SHOW_RESOURCES = ("echo cpus=$(env -u OMP_NUM_THREADS nproc) "
+                  "$(scontrol -d show job $SLURM_JOB_ID | grep -om1 ' Mem=[0-9]*')")
+WHOLE_NODE = "cpus=2 Mem=100"
+
+
+@pytest.fixture(scope="module")
+def slurm_cluster(tmp_path_factory):
+    yield from running_slurm(BindingSlurm, why_no_slurm(), tmp_path_factory)
+
+
+@pytest.fixture
+def apptainer(submit, tmp_path):
+    """`apptainer exec IMAGE ...` gives the same view as a container without a name of its own."""
+    runtime = tmp_path / "bin" / "apptainer"
+    runtime.write_text('#!/bin/sh\nshift 2\nexec unshare --uts sh -c \'hostname container; exec "$@"\' sh "$@"\n')
+    runtime.chmod(0o755)
 
 
 def lines(out):
     return sorted(line for line in out.read_text().splitlines() if not line.startswith(("ddlaunch", "srun", "slurm")))
 
 
+@pytest.mark.parametrize("example", sorted(path.stem for path in (ROOT / "examples/slurm").glob("*.sbatch")))
+def test_each_script_gets_the_cpus_and_memory_of_its_nodes(submit, apptainer, example):
+    job, out = submit(example, SHOW_RESOURCES, "--nproc-per-node=2", options=["--gpus-per-node=2"])
+    job.expect(0)
+    assert set(lines(out)) == {WHOLE_NODE}, out.read_text()
+
+
+@pytest.mark.parametrize("options, granted", [("--exclusive --mem=0", WHOLE_NODE), ("", "cpus=1 Mem=10"),
+                                              ("--cpus-per-task=2 --mem=50", "cpus=2 Mem=50")])
+def test_the_line_of_the_guide_gets_them_or_is_told(slurm, ddlaunch, options, granted):
+    guide = (ROOT / "docs/guide/schedulers.md").read_text()
+    srun = re.search(r"^(srun .*) --exclusive --mem=0 ddlaunch", guide, re.M)[1]
+    step = slurm([*srun.split(), *options.split(), ddlaunch, "--no-python", "/bin/sh", "-c", SHOW_RESOURCES]).expect(0)
+    assert set(step.out.splitlines()) == {granted}
+    assert ("--cpus-per-task" in step.err) == (not options)
+
+
 def test_static(submit):
-    job, out = submit("static", "echo $RANK/$WORLD_SIZE on $SLURMD_NODENAME")
+    job, out = submit("static", "echo $RANK/$WORLD_SIZE on $SLURMD_NODENAME", options=["--gpus-per-node=2"])
     job.expect(0)
     assert lines(out) == [f"{rank}/6 on n{rank // 2 + 1}" for rank in range(6)], out.read_text()
 
@@ -28,11 +67,7 @@ def test_elastic(submit, mark, tmp_path):
     assert second == ["0/2", "1/2"], out.read_text()
 
 
-def test_container(submit, tmp_path):
-    """`apptainer exec IMAGE ...` gives the same view as a container without a name of its own."""
-    runtime = tmp_path / "bin" / "apptainer"
-    runtime.write_text('#!/bin/sh\nshift 2\nexec unshare --uts sh -c \'hostname container; exec "$@"\' sh "$@"\n')
-    runtime.chmod(0o755)
+def test_container(submit, apptainer):
     job, out = submit("container", "echo $(hostname) $RANK on $SLURMD_NODENAME", "--nproc-per-node=1")
     job.expect(0)
     assert lines(out) == [f"container {rank} on n{rank + 1}" for rank in range(3)], out.read_text()

@@ -1,5 +1,8 @@
 #include "plan/devices/device_check.hpp"
 
+#include <algorithm>
+
+#include "base/plural.hpp"
 #include "base/text.hpp"
 #include "plan/devices/amd_devices.hpp"
 
@@ -70,10 +73,26 @@ void compare(Asked& asked, const HostFacts& host, const Requested& requested, co
                          std::to_string(count) + " on (\"invalid device ordinal\")");
 }
 
+// Slurm gives a task one CPU by default, and a launcher is one task for all GPUs of its node.
+void check_cpus_from_slurm(const HostFacts& host, LaunchPlan& plan) {
+    constexpr int kSuggestedCpusPerWorker = 4;
+    const std::string listed(lookup(host.environment, "CUDA_VISIBLE_DEVICES").value);
+    const std::int64_t gpus = parse_integer(lookup(host.environment, "SLURM_GPUS_ON_NODE").value)
+                                  .value_or(std::ssize(visible_devices(listed, {})));
+    if (host.cpus < std::min<std::int64_t>(plan.workers, gpus)) {
+        plan.notes.push_back(std::to_string(plan.workers) + " workers share " + counted_text(host.cpus, "CPU") +
+                             ", so their GPUs will wait; ask Slurm for more, for example with --cpus-per-task=" +
+                             std::to_string(kSuggestedCpusPerWorker * plan.workers) + " for both sbatch and srun");
+    }
+}
+
 }  // namespace
 
 void check_devices(Asked& asked, const HostFacts& host, const Requested& requested, const Devices& devices,
                    LaunchPlan& plan) {
+    if (plan.platform.is_slurm && !host.is_another && !is_for_cpus(asked, host, plan)) {
+        check_cpus_from_slurm(host, plan);
+    }
     if (asked.given(Flag::kDevices)) {
         return std::ssize(plan.devices) < plan.workers ? check_chosen(asked, plan) : void();
     }

@@ -1,4 +1,4 @@
-// Whether there are GPUs enough for the workers of this node, said before anything starts.
+// Checks before anything starts that this node's workers have enough GPUs, and under Slurm enough CPUs for those.
 //
 // Called by make_plan() when both numbers are known. Programs without GPUs are as welcome on such a machine, so fewer
 // GPUs than workers are a note; a refusal only where somebody asked for a GPU for each worker.

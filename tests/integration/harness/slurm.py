@@ -31,11 +31,10 @@ AuthType=auth/munge
 AuthInfo=socket={folder}/munge/socket,cred_expire={credential_lifetime}
 CredType=cred/munge
 ProctrackType=proctrack/{proctrack}
-TaskPlugin=task/none
 SwitchType=switch/none
 MpiDefault=none
 SelectType=select/cons_tres
-SelectTypeParameters=CR_Core
+{resources}
 SchedulerParameters=batch_sched_delay=0,sched_min_interval=0,bf_interval=1
 StateSaveLocation={folder}/state
 SlurmdSpoolDir={folder}/spool-%n
@@ -97,6 +96,8 @@ class OneMachine:
 class Slurm:
     """Started at once; ready when all nodes are idle. `hosts`: of a Cluster; else `count` nodes on one machine."""
 
+    RESOURCES = "TaskPlugin=task/none\nSelectTypeParameters=CR_Core"
+
     def __init__(self, folder, environment, count=3, hosts=None, proctrack="linuxproc", kill_wait=KILL_WAIT):
         self.proctrack, self.kill_wait = proctrack, kill_wait
         self._freezer = None
@@ -128,7 +129,8 @@ class Slurm:
         controller = "machine" if self.machine else self.nodes[0][0]
         text = CONFIGURATION.format(controller=controller, controller_address=self.nodes[0][1], folder=self.folder,
                                     controller_port=CONTROLLER_PORT, kill_wait=self.kill_wait, nodes=nodes,
-                                    proctrack=self.proctrack, credential_lifetime=CREDENTIAL_LIFETIME)
+                                    proctrack=self.proctrack, credential_lifetime=CREDENTIAL_LIFETIME,
+                                    resources=self.RESOURCES)
         (self.folder / "slurm.conf").write_text(text, encoding="ascii")
         for i in range(GPUS):
             (self.folder / f"gpu{i}").touch()
@@ -226,3 +228,9 @@ class Slurm:
             kill_all(int(pid) for pid in members.read_text(encoding="ascii").split())
             wait_until(lambda members=members: not members.read_text(encoding="ascii"), f"{folder} is empty")
             os.rmdir(folder)
+
+
+class BindingSlurm(Slurm):
+    """Binds a task to the CPUs that it has asked for, and grants memory by the CPU, as most clusters do."""
+
+    RESOURCES = "TaskPlugin=task/affinity\nSelectTypeParameters=CR_Core_Memory\nDefMemPerCPU=10"

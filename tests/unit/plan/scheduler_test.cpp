@@ -80,6 +80,23 @@ TEST(SlurmPlan, OneEndpointWithoutTakeover) {
     EXPECT_EQ(plan.rendezvous.own_endpoint, -1);
 }
 
+TEST(SlurmPlan, TooFewCpusForTheGpusGetSlurmsOption) {
+    const auto advice = [](const Environment& environment, const Requested& requested) {
+        std::vector<std::string> notes = plan_of(environment, requested).notes;
+        std::erase_if(notes, [](const std::string& note) { return note.find("--cpus-per-task") == std::string::npos; });
+        return notes.empty() ? "" : notes.front();
+    };
+    const Environment eight_gpus = changed(srun_task(0), {{"SLURM_GPUS_ON_NODE", "8"}});
+    const Requested five = request({{Flag::kNprocPerNode, "5"}});
+    EXPECT_EQ(advice(eight_gpus, request({})),
+              "8 workers share 4 CPUs, so their GPUs will wait; ask Slurm for more, for example with "
+              "--cpus-per-task=32 for both sbatch and srun");
+    EXPECT_NE(advice(changed(batch_script(), {{"CUDA_VISIBLE_DEVICES", "0,1,2,3,4"}}), five), "");
+    EXPECT_EQ(advice(eight_gpus, request({{Flag::kNprocPerNode, "4"}})), "");
+    EXPECT_EQ(advice(srun_task(0), five), "");
+    EXPECT_EQ(advice({"CUDA_VISIBLE_DEVICES=0,1,2,3,4"}, five), "");
+}
+
 TEST(SlurmPlan, GpusOfTheStepAreTheWorkers) {
     EXPECT_EQ(plan_of(changed(srun_task(0), {{"SLURM_GPUS_ON_NODE", "8"}})).workers, 8);
     EXPECT_EQ(plan_of(changed(srun_task(0), {{"SLURM_STEP_GPUS", "0,3,4"}})).workers, 3);
