@@ -15,6 +15,7 @@
 #include "os/shared_memory.hpp"
 #include "os/unix_socket.hpp"
 #include "os/write_all.hpp"
+#include "run/snapshots/signal_path.hpp"
 #include "wire/word_codec.hpp"
 
 namespace ddl::run {
@@ -284,6 +285,7 @@ wire::PartAnswer HeldParts::act(Series& series, const wire::PartRequest& request
             return {.text = wire::encode_fields(keeper.outlook(os::now()))};
         case PartAction::kCommit:
             keeper.commit(id, wire::commit_terms_of(request.number));
+            check_signal_path_once(request.directory);
             return {};
         case PartAction::kFlush:
             keeper.flush(id, os::now());
@@ -310,6 +312,15 @@ wire::PartAnswer HeldParts::act(Series& series, const wire::PartRequest& request
             return answer_through(std::move(passed), series.observations.of({id, request.number}));
         default:
             return act_on_part(series, request, passed);
+    }
+}
+
+void HeldParts::check_signal_path_once(const std::string& directory) {
+    if (directory.starts_with(temporary_prefix_) || std::exchange(has_checked_signal_path_, true)) {
+        return;
+    }
+    if (const std::string warning = check_signal_path(); !warning.empty()) {
+        warn_({.text = warning, .is_about_job = true});
     }
 }
 

@@ -89,6 +89,7 @@ private:
     static void start_job(Series& series, DiskJob job);
     void on_poll(const wire::PartRequest& request);
     void watch_memory();
+    void check_signal_path_once(const std::string& directory);
     void announce_end();
     void await_disk(int signals, const std::function<bool()>& hurry);
 
@@ -109,6 +110,7 @@ private:
     Instant last_resumed_at_;
     core::SavedWork saved_at_end_;
     bool has_announced_end_ = false;
+    bool has_checked_signal_path_ = false;
     bool was_round_cut_short_ = false;  // the last one on this node
 };
 

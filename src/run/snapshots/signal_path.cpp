@@ -1,0 +1,87 @@
+#include "run/snapshots/signal_path.hpp"
+
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <csignal>
+#include <cstdlib>
+#include <filesystem>
+#include <vector>
+
+#include "base/concat.hpp"
+#include "base/text.hpp"
+#include "os/procfs.hpp"
+
+namespace ddl::run {
+namespace {
+
+constexpr std::array kShellNames = {"sh", "ash", "bash", "dash", "ksh", "zsh", "csh", "tcsh"};
+// As a container's first process, these pass a signal on to their child.
+constexpr std::array kInitNames = {"tini", "docker-init", "dumb-init", "catatonit", "podman-init"};
+
+// ProcessFacts::command would name a script, and not its interpreter.
+std::string program_name_of(const os::ProcessFacts& process) {
+    const std::string arguments = os::read_whole("/proc/" + std::to_string(process.pid) + "/cmdline").value_or("");
+    return std::filesystem::path(arguments.substr(0, arguments.find('\0'))).filename();
+}
+
+bool is_shell_or_init(const os::ProcessFacts& process) {
+    const std::string name = program_name_of(process);
+    return std::ranges::count(kShellNames, name) > 0 || std::ranges::count(kInitNames, name) > 0;
+}
+
+bool has_signal_bit(std::uint64_t mask, unsigned signal) {
+    return ((mask >> (signal - 1)) & 1U) != 0;
+}
+
+// Returns the processes from `top` down to this one, or none if `top` is not above it.
+std::vector<os::ProcessFacts> lineage_from(std::int64_t top) {
+    std::vector<os::ProcessFacts> lineage;
+    for (auto process = os::read_process(::getpid()); process; process = os::read_process(process->parent)) {
+        lineage.insert(lineage.begin(), *process);
+        if (process->pid == top) {
+            return lineage;
+        }
+    }
+    return {};
+}
+
+std::string warning_for_lineage(const std::vector<os::ProcessFacts>& lineage, std::string_view sender) {
+    for (std::size_t i = 0; i + 1 < lineage.size(); ++i) {
+        const os::ProcessFacts& parent = lineage[i];
+        const os::ProcessFacts& child = lineage[i + 1];
+        const std::string name = program_name_of(parent);
+        const bool is_shell = std::ranges::count(kShellNames, name) > 0;
+        if (!is_shell && name != "time" && !name.starts_with("python")) {
+            continue;
+        }
+        // A shell runs no trap while it waits for a command in the foreground. A command with "&" ignores SIGQUIT, and
+        // one of an interactive shell has its own process group.
+        const bool can_react =
+            !is_shell || has_signal_bit(child.ignored_signals, SIGQUIT) || child.group != parent.group;
+        if (can_react && has_signal_bit(parent.caught_signals | parent.ignored_signals, SIGTERM)) {
+            return "";
+        }
+        return concat({"a stop may lose the last snapshot, because ", printable(name), " (pid ",
+                       std::to_string(parent.pid), ") does not pass on the SIGTERM of ", sender,
+                       "; write `exec ddlaunch ...`, with no pipe and no other program around it"});
+    }
+    return "";
+}
+
+}  // namespace
+
+std::string check_signal_path() {
+    const char* const task = std::getenv("SLURM_TASK_PID");
+    if (const auto lineage = lineage_from(parse_integer(task != nullptr ? task : "").value_or(0)); !lineage.empty()) {
+        const std::string warning = warning_for_lineage(lineage, "Slurm");
+        return warning.empty() ? "" : warning + ", or let srun start ddlaunch directly";
+    }
+    // Below any other program, such as systemd, sshd or a notebook, this job is not a container's command.
+    const auto lineage = lineage_from(1);
+    const bool is_command = !lineage.empty() && std::all_of(lineage.begin(), lineage.end() - 1, is_shell_or_init);
+    return is_command ? warning_for_lineage(lineage, "the container's runtime") : "";
+}
+
+}  // namespace ddl::run
