@@ -13,6 +13,7 @@
 #   leaves too few nodes. Before Slurm 23.02, pass --shutdown-timeout=110 to use those two minutes.
 # - If a node is lost or an agent is killed, the job is requeued and goes on from the last snapshot on disk. The script
 #   gives up after ten such requeues with no planned stop between them.
+# - If snapshots fail to reach the disk in three runs in a row, as when it is full, the script gives up.
 # - If the program fails and --max-restarts is used up, the script ends with 67.
 # - After `scancel` or `ddlaunch stop`, the workers take their last snapshot and the script ends. Submit it again to
 #   go on.
@@ -31,6 +32,7 @@
 #SBATCH --open-mode=append
 
 max_faults=10 # requeues after a fault, such as a lost node, with no planned stop between them
+max_unsaved=3 # runs in a row whose snapshots do not reach the disk
 
 # One task of an array has the job id of the whole array, so that id would requeue all tasks.
 job=${SLURM_ARRAY_JOB_ID:-$SLURM_JOB_ID}${SLURM_ARRAY_TASK_ID:+_$SLURM_ARRAY_TASK_ID}
@@ -38,11 +40,12 @@ job=${SLURM_ARRAY_JOB_ID:-$SLURM_JOB_ID}${SLURM_ARRAY_TASK_ID:+_$SLURM_ARRAY_TAS
 [[ $SLURM_ARRAY_TASK_ID ]] && export DDLAUNCH_SEPARATE_ARRAY_TASKS=1
 result=$PWD/ddlaunch-$job.json
 first_run_file=$PWD/ddlaunch-$job.requeues # holds the number of the run that followed the last planned stop
+saved_file=$PWD/ddlaunch-$job.saved # holds the count of runs up to the last that saved, and its step
 run=${SLURM_RESTART_COUNT:-0}
 
 end() {
     echo "requeue.sbatch: job $job ends with $status: $1" >&2
-    rm -f "$first_run_file"
+    rm -f "$first_run_file" "$saved_file"
     exit "$status"
 }
 
@@ -56,6 +59,7 @@ scontrol_patiently() {
 }
 
 requeue() {
+    check_snapshots $((run + 1))
     check_faults
     scontrol_patiently requeue "$job" || end "Slurm has refused to requeue it"
     exit "$status"
@@ -66,10 +70,35 @@ result_key() {
     sed -nE "s/^  \"$1\": \"?([a-z0-9]+).*/\1/p" "$result"
 }
 
-# Slurm itself requeues a job that has lost a node, so the limit is also checked before each run.
+# Judges the result of the last run. $1 is the number of runs so far.
+check_snapshots() {
+    local saved_runs saved_step disk_step last_step reason
+    [[ -f $saved_file ]] && read -r saved_runs saved_step <"$saved_file"
+    if [[ -s $result ]]; then
+        disk_step=$(result_key disk_step)
+        last_step=$(result_key last_step)
+        reason=$(sed -nE 's/^  "last_write_error": "(.*)",?$/\1/p' "$result")
+        if grep -q '^  "snapshot_directory": "' "$result" && [[ ${last_step/null/0} -gt ${disk_step/null/0} ]]; then
+            reason=${reason:-the job was ended before it had written one}
+        fi
+        if [[ -z $reason || ($disk_step != null && $disk_step != "$saved_step") ]]; then
+            echo "$1 $disk_step" 1<>"$saved_file" # a write in place also works on a full disk
+            return
+        fi
+    elif ((status == 66)); then
+        reason="not even $result could be written"
+    else
+        return
+    fi
+    (($1 - saved_runs < max_unsaved)) ||
+        end "giving up, because no snapshot is known to have reached the disk in $(($1 - saved_runs)) runs: $reason"
+}
+
+# Slurm itself requeues a job that is preempted or has lost a node, so the limits are also checked before each run.
 first_run=$(cat "$first_run_file" 2>/dev/null)
 faults=$((run - ${first_run:-0}))
 status=65
+check_snapshots "$run"
 check_faults
 
 trap : TERM # this script has to outlive srun
@@ -83,7 +112,7 @@ status=$?
 [[ $(result_key exit_code) == 67 || $(result_key origin) == worker ]] && status=67
 
 if ((status == 0)); then
-    rm -f "$first_run_file"
+    rm -f "$first_run_file" "$saved_file"
     exit 0
 elif [[ $(result_key stopped_by) == command ]]; then
     end "it was stopped with \`ddlaunch stop\`"

@@ -98,6 +98,43 @@ def test_only_faults_count_towards_the_limit(requeueing, slurm, tmp_path):
     assert not list(tmp_path.glob("*.requeues"))
 
 
+@pytest.fixture
+def small_disk(slurm, tmp_path):
+    """The directory for snapshots has room for 1 MiB."""
+    directory = tmp_path / "snapshots"
+    directory.mkdir()
+    slurm(["mount", "-t", "tmpfs", "-o", "size=1m", "tmpfs", directory]).expect(0)
+    yield
+    slurm(["umount", "--lazy", directory]).expect(0)
+
+
+@pytest.mark.tier("release")
+@pytest.mark.parametrize("stop, restarts", [(["scancel", "--signal=TERM"], 3), (["scontrol", "requeue"], 4)])
+def test_it_gives_up_when_snapshots_keep_missing_the_disk(requeueing, slurm, training, small_disk, tmp_path, stop,
+                                                          restarts):
+    """Only the first run's state fits. A job that Slurm has requeued ends at its next start."""
+    (tmp_path / "train.py").write_text("""
+import ddlaunch, time
+snapshots = ddlaunch.Snapshots("snapshots")
+newest = snapshots.resume()
+for count, step in enumerate(range(newest.step if newest else 0, 9999)):
+    if snapshots.due(step):
+        snapshots.take(step, b"x" * (2_000_000 if newest else 1))
+    time.sleep(0.05)
+    if count == 5:
+        print("up", flush=True)
+""")
+    job = requeueing(training)
+    for run in range(1, 5):
+        job.await_runs(run)
+        slurm.cluster.ask(*stop, job.number)
+        if run <= restarts:
+            slurm.cluster.start_requeued(job.number, run)
+    job.await_end("FAILED", restarts)
+    assert re.search("giving up.* 3 runs: .*No space left", job.said().splitlines()[-1]), job.said()
+    assert not list(tmp_path.glob("*.saved"))
+
+
 def test_a_task_of_an_array_requeues_only_itself(requeueing, slurm):
     """The last task has the job id of the array."""
     job = requeueing(f"[ $SLURM_RESTART_COUNT ] && exit; {WAITS}", "--array=1-2")
