@@ -12,6 +12,7 @@
 #include "state/engine/part_transfer.hpp"
 #include "state/engine/resume_codec.hpp"
 #include "wire/spare_notes.hpp"
+#include "wire/stored_parts.hpp"
 #include "worker/agent_notes.hpp"
 
 namespace ddl::state {
@@ -102,7 +103,7 @@ std::vector<ResumeOffer> ask_spares(const SnapshotSession& session, wire::Lineag
 }
 
 std::optional<wire::SnapshotId> snapshot_of_unfinished_file(std::string_view name) {
-    return name.find(".partial") == std::string_view::npos ? std::nullopt : wire::snapshot_in_name(name);
+    return wire::is_unfinished_file(name) ? wire::snapshot_in_name(name) : std::nullopt;
 }
 
 void await_writes_of_leavers(const SnapshotSession& session, const WaitLimit& limit) {

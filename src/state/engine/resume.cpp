@@ -12,7 +12,6 @@
 #include "base/concat.hpp"
 #include "base/text.hpp"
 #include "ddlaunch/report.hpp"
-#include "os/durable_file.hpp"
 #include "state/engine/check_notes.hpp"
 #include "state/engine/leavers.hpp"
 #include "state/engine/part_transfer.hpp"
@@ -21,6 +20,7 @@
 #include "state/engine/staging.hpp"
 #include "state/peers/agreement.hpp"
 #include "state/peers/exchange.hpp"
+#include "wire/stored_parts.hpp"
 #include "worker/tls_keys.hpp"
 
 namespace ddl::state {
@@ -32,8 +32,7 @@ using FailedLoads = std::map<wire::SnapshotId, std::uint64_t>;
 
 // A directory that is there and cannot be read is not taken for an empty one.
 void list_disk(const AgentParts& agent, ResumeOffer& offer, FailedLoads& failed) {
-    std::set<wire::PartName> parts;
-    std::set<std::string> unfinished_files;
+    wire::StoredParts parts;
     std::set<wire::TrainingKey> other_keys;
     std::set<wire::TrainingKey> recorded_keys;  // keys that have a record, which choose_training() has judged
     std::set<wire::SnapshotId> unfinished;
@@ -47,9 +46,9 @@ void list_disk(const AgentParts& agent, ResumeOffer& offer, FailedLoads& failed)
             most = std::max(most, count);
         } else if (const auto id = snapshot_of_unfinished_file(name)) {
             unfinished.insert(*id);
-            unfinished_files.insert(name);
+            parts.add(name);
         } else if (part && part->snapshot.key == agent.key()) {
-            parts.insert(*part);
+            parts.add(name);
         } else if (part) {
             other_keys.insert(part->snapshot.key);
         } else if (const auto marked = wire::snapshot_in_name(name);
@@ -59,12 +58,8 @@ void list_disk(const AgentParts& agent, ResumeOffer& offer, FailedLoads& failed)
             recorded_keys.insert(*key);
         }
     }
-    // Where there is no rename, an unfinished part has its final name already.
-    std::erase_if(parts, [&unfinished_files](const wire::PartName& part) {
-        return unfinished_files.contains(concat({wire::to_text(part), os::kInPlaceMark}));
-    });
     offer.sees_other_key = !std::ranges::includes(recorded_keys, other_keys);
-    offer.on_disk = ranges_of(parts);
+    offer.on_disk = ranges_of(parts.finished());
     offer.unfinished.assign(unfinished.begin(), unfinished.end());
     if (error && error != std::errc::no_such_file_or_directory) {
         offer.disk_error = concat({"cannot read ", agent.directory(), ": ", error.message()});
