@@ -38,6 +38,30 @@ def test_sigterm_during_an_evaluation_writes_what_is_held_at_once(probes):
     assert probes.load() == {("disk", 2)}
 
 
+def test_a_write_that_a_stop_gives_up_leaves_nothing(probes, gated_disk, gate):
+    """The small own parts pass the gate, and the stripes of the replicated part do not."""
+    script = """
+probe = Probe(own=100, replicated=8 << 20)
+probe.resume()
+probe.take_all(1)
+probe.note("idle")
+while not os.path.exists("go"):
+    time.sleep(0.01)
+probe.take_all(2)
+"""
+    launcher = probes.launch(script, "--shutdown-timeout=600", env=gated_disk)
+    probes.next_round(2)
+    launcher.signal(signal.SIGTERM)
+    wait_until(lambda: parts_on_disk(probes.directory) == {1: {"rank0", "rank1"}}, probes.describe, 30)
+    wait_until(lambda: list(probes.directory.glob("*.partial-*/data")), probes.describe, 30)
+    (probes.folder / "go").touch()
+    wait_until(lambda: 2 in parts_on_disk(probes.directory), probes.describe, 30)
+    gate.unlink()
+    launcher.wait(60)
+    assert not list(probes.directory.glob("*-step1-*"))
+    probes.verify()
+
+
 def test_each_node_begins_with_its_own_parts(probes, cluster, gated_disk, gate):
     probes.launch_on(probes.with_own_disks(cluster(2)), holding(), "--shutdown-timeout=600", env=gated_disk)
     notes = probes.next_round(4)

@@ -85,6 +85,27 @@ def test_all_nodes_stop(probes, cluster, ddlaunch, how):
     assert_the_disk_has_the_last_step(probes)
 
 
+@pytest.mark.tier("full")
+@pytest.mark.parametrize(("nodes", "stops"), [(1, 3), (2, 2), in_release(1, 50), in_release(3, 10)])
+def test_each_stop_leaves_a_directory_that_passes_verify(probes, request, nodes, stops):
+    """The replicated part takes long enough to write that the last snapshot often cancels the one before it."""
+    script = "probe = Probe(replicated=40 << 20, stall_budget=1e-9)\nprobe.resume()\n"
+    script += "probe.take_all(probe.step + 1)\nprobe.note('idle')\nprobe.train()"
+    hosts = request.getfixturevalue("cluster")(nodes) if nodes > 1 else None
+    for _ in range(stops):
+        if hosts:
+            probes.launch_on(hosts, script, workers=[1] * nodes)
+        else:
+            probes.launch(script, ranks=1)
+        probes.next_round(nodes)
+        probes.wait_for_steps()
+        probes.stop()
+        probes.verify()
+        on_disk = parts_on_disk(probes.directory)
+        assert len(on_disk) <= 6 and max(on_disk) == probes.steps()[0][-1] + 1
+        assert not probes.lines_with("cannot write")
+
+
 @pytest.mark.parametrize("own_call", ["", in_release("before=save"), in_release("after=save")])
 def test_nodes_leave_and_spares_go_on(probes, cluster, ddlaunch, own_call):
     """One is drained and the other gets SIGTERM, so one of them is the coordinator."""

@@ -54,6 +54,11 @@ void SnapshotWorld::advance(Host& host) {
     if (!job) {
         return;
     }
+    if (job->is_cleanup()) {
+        remove_obsolete_files(host, *job);
+        host.keeper->on_job_ended("", now_);
+        return advance(host);
+    }
     print(host.name + " begins to write " + (job->parts.empty() ? "a note" : wire::to_text(job->parts.front().name)));
     host.failed_writes.erase(job->subject);
     remove_obsolete_files(host, *job);
@@ -63,6 +68,13 @@ void SnapshotWorld::advance(Host& host) {
 // Among files, any complete snapshot is as safe as another, so the loss of a node is not considered.
 void SnapshotWorld::remove_obsolete_files(Host& host, const core::DiskJob& job) {
     std::set<wire::SnapshotId> obsolete;
+    if (job.kind == core::DiskJob::Kind::kTidy) {
+        wire::StoredParts parts;
+        for (const auto& [name, file] : disk_of(host)) {
+            parts.add(file.content ? wire::to_text(name) : "");
+        }
+        obsolete = core::replaced_fragments(job, parts);
+    }
     for (const auto& [name, file] : disk_of(host)) {
         if (core::is_obsolete(job, name.snapshot)) {
             obsolete.insert(name.snapshot);

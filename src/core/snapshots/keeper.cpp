@@ -148,6 +148,7 @@ void SnapshotKeeper::preserve(const SnapshotId& id) {
 }
 
 void SnapshotKeeper::keep_on_disk(const SnapshotId& newest, std::vector<SnapshotId> older) {
+    is_prune_due_ = !older.empty() && (is_prune_due_ || newest != keep_);
     keep_ = newest;
     older_ = std::move(older);
 }
@@ -208,10 +209,12 @@ void SnapshotKeeper::set_retiring(bool is_retiring) {
 void SnapshotKeeper::write_all_and_end() {
     is_ending_ = true;
     is_retiring_ = false;
+    is_tidy_due_ = !held_.empty();
     // Report a repeated error again, because a failed write now loses the snapshot.
     last_error_.clear();
     // A periodic write may be long ago, and somebody may have removed its files. A job skips those that are there.
-    if (const auto newest = held_.find(newest_that_counts()); newest != held_.end() && !is_leaving_ && !running_) {
+    const bool is_writing = running_ && !running_->job.is_cleanup();
+    if (const auto newest = held_.find(newest_that_counts()); newest != held_.end() && !is_leaving_ && !is_writing) {
         for (auto& [index, part] : newest->second.parts) {
             part.is_written = false;
         }
@@ -324,7 +327,9 @@ bool SnapshotKeeper::can_wait(const SnapshotId& id) const {
 void SnapshotKeeper::queue_all() {
     const SnapshotId newest = newest_that_counts();
     for (const auto& [id, held] : held_) {
-        if (id >= newest) {
+        const bool has_all_ranks = held.round.generation == id.generation && held.round.ranks == id.world_size;
+        const bool was_cut_short = id != committed_ && has_all_ranks && !has_whole_share(id);
+        if (id >= newest && !was_cut_short) {
             queue(id, id == newest ? Reason::kStop : Reason::kLeftover);
         }
     }
@@ -406,7 +411,17 @@ std::optional<SnapshotKeeper::Running> SnapshotKeeper::next_job() {
         }
         return Running{std::move(job)};
     }
-    if (std::optional<Running> write = next_write()) {
+    std::optional<Running> write = next_write();
+    // A share is more urgent than the clean-up, unless it would have to wait for this node's own stale claims.
+    const bool is_urgent = write && write->writes_share &&
+                           std::ranges::count(cancelled_, write->job.subject, &wire::PartName::snapshot) == 0;
+    if (!cancelled_.empty() && !is_urgent) {
+        DiskJob job{DiskJob::Kind::kRelease, directory_, cancelled_.front().snapshot};
+        job.cancelled = std::exchange(cancelled_, {});
+        return Running{std::move(job)};
+    }
+    if (write) {
+        is_prune_due_ = is_prune_due_ && write->job.keep != keep_;
         return write;
     }
     if (const SnapshotId id = std::exchange(note_due_, {})) {
@@ -415,6 +430,27 @@ std::optional<SnapshotKeeper::Running> SnapshotKeeper::next_job() {
     if (is_retiring_ && !held_.empty() && last_error_.empty()) {
         held_.clear();
         return Running{{DiskJob::Kind::kFree, directory_}};
+    }
+    return next_cleanup();
+}
+
+// A snapshot that is no longer kept goes at once, or a user could pick it from the list and lose it at the stop.
+std::optional<SnapshotKeeper::Running> SnapshotKeeper::next_cleanup() {
+    if (held_.empty() || loads_.is_in_doubt(keep_)) {
+        return std::nullopt;
+    }
+    if (!is_ending_ && std::exchange(is_prune_due_, false)) {
+        DiskJob job{
+            .kind = DiskJob::Kind::kPrune, .directory = directory_, .subject = keep_, .keep = keep_, .older = older_};
+        job.earlier.push_back({keep_, round_.first_rank});  // this spares most nodes a listing before their first write
+        return Running{std::move(job)};
+    }
+    if (std::exchange(is_tidy_due_, false) && share_written_) {
+        return Running{{.kind = DiskJob::Kind::kTidy,
+                        .directory = directory_,
+                        .subject = share_written_,
+                        .keep = keep_,
+                        .older = older_}};
     }
     return std::nullopt;
 }
@@ -437,7 +473,7 @@ std::optional<DiskJob> SnapshotKeeper::start_job(Instant now) {
             job.small_files.push_back({wire::failed_loads_name(id, count)});
         }
     }
-    job.earlier.assign(files_.begin(), files_.end());
+    job.earlier.insert(job.earlier.end(), files_.begin(), files_.end());
     std::erase_if(files_, [&job](const wire::PartName& name) { return is_obsolete(job, name.snapshot); });
     for (const DiskJob::Part& part : job.parts) {
         files_.insert(part.name);
@@ -479,7 +515,13 @@ void SnapshotKeeper::on_job_ended(const std::string& error, Instant now) {
         idle_since_ = now;
         busy_time_ += now - ended.started_at;
     }
-    if (ended.is_cancelled || (ended.has_moved_part && !error.empty()) || ended.job.kind == DiskJob::Kind::kNote) {
+    if (ended.is_cancelled) {
+        for (const DiskJob::Part& part : ended.job.parts) {
+            cancelled_.push_back(part.name);
+        }
+        return;
+    }
+    if ((ended.has_moved_part && !error.empty()) || ended.job.kind == DiskJob::Kind::kNote || ended.job.is_cleanup()) {
         return;
     }
     if (!error.empty()) {

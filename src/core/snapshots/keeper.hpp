@@ -16,6 +16,8 @@
 //   retire, end                adds all that is held; after retire the memory is then freed
 //   end of a finished training removes all but the preserved snapshot; a job removes the files
 //   stop writing               empties the queue for good
+//
+// Further jobs only remove files: of a cancelled write, of snapshots that are no longer kept, and fragments at the end.
 #pragma once
 
 #include <cstdint>
@@ -59,7 +61,7 @@ public:
     void flush(const wire::SnapshotId& id, Instant now);  // a library of 0.3.0 sends this, and no commit
     void reject(const wire::SnapshotId& id);
     void preserve(const wire::SnapshotId& id);  // its resume has differed; each round tries the write once
-    // Records that `newest` is complete on disk. The next write removes all earlier snapshots except those in `older`.
+    // Records that `newest` is complete on disk. The next job removes all earlier snapshots except those in `older`.
     void keep_on_disk(const wire::SnapshotId& newest, std::vector<wire::SnapshotId> older);
     void on_observed(const wire::SnapshotId& id);  // a rank has noted a step after the snapshot of this run and step
     [[nodiscard]] LoadFailures& loads() {
@@ -176,6 +178,7 @@ private:
 
     [[nodiscard]] std::optional<Running> next_write() const;
     [[nodiscard]] std::optional<Running> next_job();
+    [[nodiscard]] std::optional<Running> next_cleanup();
     [[nodiscard]] DiskJob write_job(const wire::SnapshotId& id, std::vector<DiskJob::Part> parts) const;
     void on_written(const Running& write);
     void on_failed(const DiskJob& job, const std::string& error);
@@ -194,7 +197,10 @@ private:
     // The disk.
     wire::SnapshotId keep_;
     std::vector<wire::SnapshotId> older_;
-    std::set<wire::PartName> files_;  // this node's jobs were to write these, and they may still be there
+    std::set<wire::PartName> files_;         // this node's jobs were to write these, and they may still be there
+    std::vector<wire::PartName> cancelled_;  // writes of these were killed, and may have left files
+    bool is_prune_due_ = false;
+    bool is_tidy_due_ = false;
     wire::SnapshotId last_periodic_;
     wire::SnapshotId periodic_before_last_;
     wire::SnapshotId share_before_periodic_;  // share_written_ when the last periodic write was ordered

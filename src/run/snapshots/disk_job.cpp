@@ -20,6 +20,7 @@
 #include "os/procfs.hpp"
 #include "os/write_all.hpp"
 #include "run/snapshots/part_writer.hpp"
+#include "run/snapshots/write_claim.hpp"
 
 namespace ddl::run {
 namespace {
@@ -133,6 +134,87 @@ void clear_directory(const DiskJob& job, const std::filesystem::path& rejected, 
     }
 }
 
+static_assert(wire::StoredParts::kMark == os::kInPlaceMark);
+
+// A part that was written in place goes before its mark, so that it never passes for a whole one.
+void remove_with_marked_part(const DiskJob& job, const std::string& name, DiskWork& work) {
+    const std::string path = concat({job.directory, "/", name});
+    std::error_code error;
+    if (path.ends_with(os::kInPlaceMark) && !os::is_absent(path)) {
+        std::filesystem::remove(path.substr(0, path.size() - os::kInPlaceMark.size()), error);
+    }
+    if (!error) {
+        std::filesystem::remove_all(path, error);
+    }
+    work.check(error.value(), kRemoveOld, job);
+}
+
+// The claims go last, since they keep other nodes from starting on the part meanwhile.
+void release_cancelled(const DiskJob& job, DiskWork& work) {
+    for (const wire::PartName& part : job.cancelled) {
+        const WriteClaim claim(concat({job.directory, "/", wire::to_text(part)}), job.agent);
+        if (!claim.is_of_this_agent()) {
+            continue;
+        }
+        std::vector<std::string> names = files_of_training(job, work);
+        std::erase_if(names, [prefix = wire::to_text(part) + "."](const std::string& name) {
+            return !name.starts_with(prefix) || !wire::is_unfinished_file(name);
+        });
+        std::ranges::sort(names, {},
+                          [](const std::string& name) { return name.find(kClaimSuffix) != std::string::npos; });
+        if (claim.is_of_this_agent()) {  // another node may have taken over during the listing
+            for (const std::string& name : names) {
+                remove_with_marked_part(job, name, work);
+            }
+        }
+    }
+}
+
+// A node that still writes will tidy up later. Sampling for one spares most nodes of a large job the listing.
+bool is_still_being_written(const DiskJob& job) {
+    constexpr std::uint64_t kSamples = 32;
+    for (std::uint64_t rank = 0; rank < job.subject.world_size; rank += 1 + job.subject.world_size / kSamples) {
+        const std::string path = concat({job.directory, "/", wire::to_text(wire::PartName{job.subject, rank})});
+        if (WriteClaim(path).read(0) && os::is_absent(path)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+// Unfinished files of this run are left to their writers, whose writes would otherwise fail.
+void remove_fragments(const DiskJob& job, DiskWork& work) {
+    const std::vector<std::string>& names = files_of_training(job, work);
+    if (!work.failed_actions.empty()) {  // in half a listing, complete snapshots look like fragments
+        return;
+    }
+    wire::StoredParts parts;
+    for (const std::string& name : names) {
+        parts.add(name);
+    }
+    const std::set<wire::PartName> finished = parts.finished();
+    const std::set<wire::SnapshotId> fragments = replaced_fragments(job, parts);
+    for (const std::string& name : names) {
+        const wire::SnapshotId id = wire::snapshot_in_name(name).value_or(wire::SnapshotId());
+        const std::optional<wire::PartName> part = wire::parse_part_name(name);
+        const bool is_finished = part ? finished.contains(*part) : !wire::is_unfinished_file(name);
+        if (fragments.contains(id) && (is_finished || id.run < job.subject.run) &&
+            os::is_absent(preserved_mark_path(job, id))) {
+            remove_with_marked_part(job, name, work);
+        }
+    }
+}
+
+void run_cleanup(const DiskJob& job, DiskWork& work) {
+    if (job.kind == DiskJob::Kind::kPrune) {
+        clear_directory(job, job.directory, work);
+    } else if (job.kind == DiskJob::Kind::kRelease) {
+        release_cancelled(job, work);
+    } else if (!is_still_being_written(job)) {
+        remove_fragments(job, work);
+    }
+}
+
 bool is_room_short(const DiskJob& job) {
     std::uint64_t bytes = 0;
     for (const DiskJob::Part& part : job.parts) {
@@ -157,11 +239,11 @@ Result<void> make_room_and_write(DiskJob& job, const std::filesystem::path& targ
             on_progress(bytes);
         }
     };
-    int error = write_parts(target, job.parts, report_change);
+    int error = write_parts(target, job.parts, report_change, job.agent);
     if ((error == ENOSPC || error == EDQUOT) && !job.older.empty()) {
         job.older.clear();
         clear_directory(job, target, work, true);
-        error = write_parts(target, job.parts, report_change);
+        error = write_parts(target, job.parts, report_change, job.agent);
     }
     if (error == 0) {
         return {};
@@ -229,6 +311,10 @@ Result<void> run_disk_job(DiskJob job, const std::function<void(std::uint64_t)>&
     std::ranges::for_each(job.parts, lock_for_reading);
     std::filesystem::path target = job.directory;
     if (job.kind == DiskJob::Kind::kFree) {
+        return {};
+    }
+    if (job.is_cleanup()) {
+        run_cleanup(job, work);
         return {};
     }
     if (job.kind == DiskJob::Kind::kRemove) {

@@ -2,6 +2,7 @@
 
 #include <poll.h>
 
+#include <random>
 #include <vector>
 
 #include "os/clock.hpp"
@@ -44,10 +45,12 @@ DiskProcess::DiskProcess(Children& children, Callbacks callbacks)
     : callbacks_(std::move(callbacks)),
       helper_(
           children, [this](std::string_view message) { on_message(message); },
-          [this] { callbacks_.on_ended("the process that writes was killed"); }) {
+          [this] { callbacks_.on_ended("the process that writes was killed"); }),
+      agent_(std::uint64_t{std::random_device()()} + 1) {
 }
 
-Result<void> DiskProcess::start(const DiskJob& job) {
+Result<void> DiskProcess::start(DiskJob job) {
+    job.agent = agent_;
     std::vector<int> descriptors;
     for (const DiskJob::Part& part : job.parts) {
         descriptors.push_back(part.fd);

@@ -23,7 +23,7 @@ public:
 
     DiskProcess(Children& children, Callbacks callbacks);
 
-    [[nodiscard]] Result<void> start(const DiskJob& job);
+    [[nodiscard]] Result<void> start(DiskJob job);
     // For DiskJob::Kind::kFree: the agent has closed the parts, so the process is the last one to have them.
     void tell_parts_are_closed() const;
     void kill() const;  // on_ended follows when the process is gone, which takes long on a disk that hangs
@@ -38,6 +38,7 @@ private:
 
     Callbacks callbacks_;
     HelperProcess helper_;
+    std::uint64_t agent_;  // for DiskJob::agent
 };
 
 }  // namespace ddl::run

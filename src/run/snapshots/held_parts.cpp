@@ -478,8 +478,8 @@ void HeldParts::await_disk(int signals, const std::function<bool()>& hurry) {
             }
             any.push_back({series.process.fd(), POLLIN, 0});
             if (os::now() > began + kSlowFlush && !std::exchange(has_said_so, true)) {
-                const std::string awaited = job->kind == DiskJob::Kind::kRemove
-                                                ? "the snapshots of finished trainings are removed"
+                const std::string awaited = job->kind == DiskJob::Kind::kRemove || job->is_cleanup()
+                                                ? "snapshots that are no longer needed are removed"
                                                 : concat({"the snapshot of step ", std::to_string(job->subject.step),
                                                           " is written to ", printable(job->directory)});
                 warn_({concat({"waiting until ", awaited, "; signal twice to give it up"})});

@@ -34,8 +34,10 @@ constexpr int kMaxFailedWriters = 4;
 
 class PartWrite {
 public:
-    PartWrite(const std::string& directory, const DiskJob::Part& part)
-        : directory_(directory), source_{directory + "/" + wire::to_text(part.name), part.fd}, claim_(source_.path) {
+    PartWrite(const std::string& directory, const DiskJob::Part& part, std::uint64_t agent)
+        : directory_(directory),
+          source_{directory + "/" + wire::to_text(part.name), part.fd},
+          claim_(source_.path, agent) {
         struct stat facts {};
         source_.size = ::fstat(part.fd, &facts) == 0 ? static_cast<std::uint64_t>(facts.st_size) : 0;
         is_divisible_ = part.name.index == part.name.snapshot.replicated_index() &&
@@ -204,10 +206,10 @@ std::uint64_t done_bytes_of(const std::deque<PartWrite>& writes) {
 }  // namespace
 
 int write_parts(const std::string& directory, const std::vector<DiskJob::Part>& parts,
-                const std::function<void(std::uint64_t)>& on_progress) {
+                const std::function<void(std::uint64_t)>& on_progress, std::uint64_t agent) {
     std::deque<PartWrite> writes;
     for (const DiskJob::Part& part : parts) {
-        writes.emplace_back(directory, part);
+        writes.emplace_back(directory, part, agent);
     }
     std::atomic<std::size_t> next = 0;
     std::atomic<int> error = 0;

@@ -20,6 +20,6 @@ inline constexpr int kMarkStays = -2;  // a part that was written in place still
 // Returns 0 when all parts are complete, else errno or one of these constants. The caller syncs the directory.
 // `on_progress` is called on the caller's thread, about ten times a second, with the bytes that any node has written.
 [[nodiscard]] int write_parts(const std::string& directory, const std::vector<DiskJob::Part>& parts,
-                              const std::function<void(std::uint64_t)>& on_progress);
+                              const std::function<void(std::uint64_t)>& on_progress, std::uint64_t agent = 0);
 
 }  // namespace ddl::run

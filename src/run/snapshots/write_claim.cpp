@@ -12,12 +12,13 @@
 namespace ddl::run {
 
 std::string WriteClaim::path_of(unsigned attempt) const {
-    return part_path_ + ".partial-claim" + std::to_string(attempt);
+    return part_path_ + kClaimSuffix + std::to_string(attempt);
 }
 
 // If this fails, another node takes over.
 void WriteClaim::store(int file) const {
-    static_cast<void>(os::write_all(file, wire::encode_words({state_.writer, state_.heartbeats, state_.done_bytes})));
+    static_cast<void>(
+        os::write_all(file, wire::encode_words({state_.writer, state_.heartbeats, state_.done_bytes, agent_})));
 }
 
 int WriteClaim::acquire(unsigned attempt) {
@@ -58,11 +59,25 @@ std::optional<ClaimState> WriteClaim::read(unsigned attempt) const {
     if (!file && errno == ENOENT) {
         return std::nullopt;
     }
-    std::string bytes(3 * wire::kWordBytes, '\0');
-    if (::read(file.get(), bytes.data(), bytes.size()) != static_cast<ssize_t>(bytes.size())) {
+    std::string bytes(4 * wire::kWordBytes, '\0');
+    if (::read(file.get(), bytes.data(), bytes.size()) < static_cast<ssize_t>(3 * wire::kWordBytes)) {
         return ClaimState();
     }
-    return ClaimState{wire::word_at(bytes, 0), wire::word_at(bytes, 1), wire::word_at(bytes, 2)};
+    return ClaimState{wire::word_at(bytes, 0), wire::word_at(bytes, 1), wire::word_at(bytes, 2),
+                      wire::word_at(bytes, 3)};
+}
+
+bool WriteClaim::is_of_this_agent() const {
+    constexpr unsigned kMaxAttempts = 64;  // in a directory that cannot be read, every claim seems to exist
+    bool is_own = false;
+    for (unsigned attempt = 0; attempt < kMaxAttempts; ++attempt) {
+        const std::optional<ClaimState> state = read(attempt);
+        if (!state) {
+            return is_own;
+        }
+        is_own = state->agent == agent_;
+    }
+    return false;
 }
 
 }  // namespace ddl::run

@@ -13,17 +13,21 @@
 
 namespace ddl::run {
 
+inline constexpr char kClaimSuffix[] = ".partial-claim";
+
 struct ClaimState {
     std::uint64_t writer = 0;  // differs from one holder of the claim to the next; 0: it has written nothing yet
     std::uint64_t heartbeats = 0;
     std::uint64_t done_bytes = 0;
+    std::uint64_t agent = 0;  // DiskJob::agent; 0 in the claims of release 0.4.0
 
     friend bool operator==(const ClaimState&, const ClaimState&) = default;
 };
 
 class WriteClaim {
 public:
-    explicit WriteClaim(std::string part_path) : part_path_(std::move(part_path)) {
+    explicit WriteClaim(std::string part_path, std::uint64_t agent = 0)
+        : part_path_(std::move(part_path)), agent_(agent) {
     }
 
     [[nodiscard]] int acquire(unsigned attempt);  // 0 or errno; EEXIST: another node has it
@@ -31,12 +35,14 @@ public:
     void heartbeat(std::uint64_t done_bytes);  // from any thread; does nothing unless the claim is held
 
     [[nodiscard]] std::optional<ClaimState> read(unsigned attempt) const;  // nullopt: nobody has it
+    [[nodiscard]] bool is_of_this_agent() const;  // one of its processes has claimed the part, and no node took over
 
 private:
     [[nodiscard]] std::string path_of(unsigned attempt) const;
     void store(int file) const;
 
     const std::string part_path_;
+    const std::uint64_t agent_;
     std::mutex mutex_;       // for what follows
     std::string held_path_;  // empty: no claim is held
     ClaimState state_;

@@ -215,6 +215,9 @@ class Probes:
         for process in self.agents:
             process.wait(60)
 
+    def verify(self):
+        self._run([self.ddlaunch, "snapshots", "verify", self.directory]).expect(0, 60)
+
     def load(self, arguments="", ranks=2, at_least=0):
         """What a new launch on this machine finds."""
         self.launch(f"probe = Probe({arguments})\nprobe.resume({at_least})\nprobe.snapshots.due(probe.step)",

@@ -92,6 +92,58 @@ TEST_F(Keeper, ARoundCancelsTheWriteOfALongWaitAndThePeriodicOneStaysDue) {
     EXPECT_TRUE(keeper_.is_write_due(300s, now_));
 }
 
+TEST_F(Keeper, ACancelledWriteIsReleasedBeforeItIsTriedAgain) {
+    commit(at(1));
+    keeper_.on_long_wait();
+    start();
+    keeper_.begin_round({2, 1, 1});
+    keeper_.on_notice(30s, now_);
+    end();
+    start();
+    EXPECT_THAT(job_.cancelled, testing::ElementsAre(wire::PartName{at(1), 1}));
+    end(1s, "killed");
+    EXPECT_EQ(run_jobs(), "1.1 1.0 ");
+    EXPECT_EQ(warnings(), "");
+}
+
+TEST_F(Keeper, AStopWritesItsShareBeforeItCleansUp) {
+    using Kind = DiskJob::Kind;
+    commit(at(1));
+    keeper_.on_leaving(30s, now_);
+    start();
+    commit(at(2), {DiskOrder::kWriteInstead});
+    keeper_.write_all_and_end();
+    for (const Kind kind : {Kind::kLast, Kind::kRelease, Kind::kLast, Kind::kTidy}) {
+        end();
+        start();
+        EXPECT_EQ(job_.kind, kind);
+    }
+    end();
+    EXPECT_FALSE(keeper_.start_job(now_));
+}
+
+TEST_F(Keeper, WhatIsNoLongerKeptGoesOnceTheLoadHasWorked) {
+    commit(at(3));
+    keeper_.loads().on_loading(at(3), 0);
+    keeper_.keep_on_disk(at(3), {at(1)});
+    EXPECT_FALSE(keeper_.start_job(now_));
+    keeper_.loads().on_loaded(at(3));
+    start();
+    EXPECT_TRUE(is_obsolete(job_, at(2)));
+    EXPECT_FALSE(is_obsolete(job_, at(1)) || is_obsolete(job_, at(3)) || is_obsolete(job_, at(4)));
+    end();
+    keeper_.keep_on_disk(at(3), {at(1)});
+    EXPECT_FALSE(keeper_.start_job(now_));
+}
+
+TEST_F(Keeper, ASoleNodeDoesNotWriteASnapshotThatWasCutShort) {
+    keeper_ = {"dir", {}, {1, 0, 2}, now_};
+    commit(at(1, 1, 2));
+    keeper_.hold({at(2, 1, 2), 0}, kPartBytes);
+    keeper_.write_all_and_end();
+    EXPECT_EQ(run_jobs(), "1.0 1.1 ");
+}
+
 TEST_F(Keeper, ANoticeMakesTheWriteOfALongWaitOutlastARound) {
     commit(at(1));
     keeper_.on_long_wait();

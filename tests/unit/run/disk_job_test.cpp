@@ -5,6 +5,7 @@
 #include <sys/mman.h>
 
 #include "os/write_all.hpp"
+#include "run/snapshots/write_claim.hpp"
 #include "unit/run/scratch.hpp"
 
 namespace ddl::run {
@@ -83,6 +84,60 @@ TEST_F(DiskJobFiles, TwoOfTheNodesThatShareADirectoryListIt) {
             }
             EXPECT_EQ(listings, is_shared ? 2 : nodes);
         }
+    }
+}
+
+TEST_F(DiskJobFiles, ReleasesOnlyAPartWhoseLastClaimIsItsOwn) {
+    ASSERT_EQ(WriteClaim(path, 1).acquire(0), 0);
+    ASSERT_EQ(WriteClaim(path, 2).acquire(1), 0);
+    std::filesystem::create_directory(path + ".partial-5");
+    for (const char* const suffix : {"", ".begun.partial", ".9.partial", ".partial-5/data"}) {
+        std::ofstream(path + suffix) << "half";
+    }
+    for (const std::uint64_t agent : {1U, 2U}) {
+        const DiskJob job{.kind = Kind::kRelease,
+                          .directory = directory.path(),
+                          .subject = name.snapshot,
+                          .cancelled = {name},
+                          .agent = agent};
+        ASSERT_TRUE(run_disk_job(job, [](std::uint64_t) {}));
+        EXPECT_EQ(std::distance(std::filesystem::directory_iterator(directory.path()), {}), agent == 1 ? 6 : 0);
+    }
+}
+
+TEST_F(DiskJobFiles, TidiesOnlyFragmentsThatACompleteSnapshotReplaces) {
+    const auto of_two = [](wire::SnapshotId id) {
+        id.world_size = 2;
+        return id;
+    };
+    struct File {
+        wire::SnapshotId id;
+        std::string suffix;
+        bool stays;
+    };
+    const std::vector<File> files{
+        {stored(2, 30), ".rank0", true},
+        {stored(2, 30), ".rank1", true},
+        {stored(2, 29), ".rank0", false},
+        {stored(2, 29), ".rank1.9.partial", true},  // its writer may be alive
+        {stored(1, 25), ".rank0", false},
+        {stored(1, 25), ".rank1", false},
+        {stored(1, 25), ".rank1.begun.partial", false},
+        {stored(1, 20), ".rank0", true},  // the ranks keep it
+        {stored(1, 15), ".rank0", true},
+        {stored(1, 15), ".preserved", true},
+        {stored(1, 40), ".rank0", true},  // it is further, and an absent node may have the rest
+        {stored(2, 31), ".rank0", true},
+        {stored(1, 10, 8), ".rank0", true},
+    };
+    for (const File& file : files) {
+        std::ofstream(directory / (wire::to_text(of_two(file.id)) + file.suffix)) << "state";
+    }
+    const DiskJob job{Kind::kTidy, directory.path(), of_two(stored(2, 30)), of_two(stored(1, 20))};
+    ASSERT_TRUE(run_disk_job(job, [](std::uint64_t) {}));
+    for (const File& file : files) {
+        const std::string text = wire::to_text(of_two(file.id)) + file.suffix;
+        EXPECT_EQ(std::filesystem::exists(directory / text), file.stays) << text;
     }
 }
 
