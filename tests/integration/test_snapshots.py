@@ -386,6 +386,12 @@ def test_the_end_of_a_program_waits_for_its_last_snapshot(probes):
     assert probes.load() == {("disk", 1)}
 
 
+def test_short_launches_keep_the_old_snapshots(probes):
+    for step in (1000, 2000, 3000, 4000, 4001, 4003, 4008, 4020):
+        probes.save(steps=step, ranks=1)
+    assert set(parts_on_disk(probes.directory)) == {1000, 2000, 3000, 4008, 4020}
+
+
 def test_the_directory_does_not_grow(probes):
     for step in "12345678":
         probes.save("replicated=1000", step)

@@ -261,28 +261,33 @@ Committer::Action Committer::on_disk_state(const DiskState& state) {
 
 Committer::Action Committer::on_disk_vote(const Values& greatest) {
     const auto all = result_of_vote<DiskVote>(greatest);
+    const bool is_stopping = draft_.is_before_stop || all.outlook.has_notice;
     if (all.written_nonce.is_unanimous() && all.written_nonce.greatest != 0) {
         SnapshotId written = task_.next;
         written.step = all.written_step;
         written.nonce = all.written_nonce.greatest;
         written.layout = all.written_layout;
-        on_complete_on_disk(written);
+        on_complete_on_disk(written, is_stopping);
     }
     wire::CommitTerms terms{.is_less_safe = is_less_safe_};
-    if (draft_.is_before_stop || all.outlook.has_notice) {
+    if (is_stopping) {
         terms.order = wire::order_before_stop(all.outlook);
     } else if (all.is_due && !all.is_busy) {
         terms.order = wire::DiskOrder::kPeriodicWrite;
+        last_periodic_ = candidate_;
     }
     phase_ = Phase::kIdle;
     newest_ = last_decided_ = candidate_;
     return Commit{newest_, terms};
 }
 
-void Committer::on_complete_on_disk(const SnapshotId& id) {
+void Committer::on_complete_on_disk(const SnapshotId& id, bool is_stopping) {
     if (on_disk_ && id != on_disk_) {
+        // A run's first periodic write may come at once, to measure the disk.
+        const bool is_periodic = id == last_periodic_ && id.run == on_disk_.run;
+        const Thinning usual = is_periodic ? Thinning::kPeriodic : Thinning::kIrregular;
         older_on_disk_.insert(older_on_disk_.begin(), on_disk_);
-        older_on_disk_ = thin_out(id, std::move(older_on_disk_));
+        older_on_disk_ = thin_out(id, std::move(older_on_disk_), is_stopping ? Thinning::kAtStop : usual);
     }
     on_disk_ = id;
 }

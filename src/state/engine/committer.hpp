@@ -148,7 +148,7 @@ private:
     [[nodiscard]] Action next_copy();
     [[nodiscard]] Action fail();
     void add_delivery(const wire::PartName& part);
-    void on_complete_on_disk(const wire::SnapshotId& id);
+    void on_complete_on_disk(const wire::SnapshotId& id, bool is_stopping);
 
     Place place_;
     ResumeTask task_;
@@ -170,7 +170,8 @@ private:
     wire::SnapshotId last_decided_;  // parts of other snapshots up to this one are unwanted
     bool had_copy_ = true;           // false: the copy of this rank's part of `newest_` has failed
     wire::SnapshotId handed_over_;
-    bool is_adopted_ = false;  // each part of the resumed snapshot has the two holders that the task names
+    bool is_adopted_ = false;         // each part of the resumed snapshot has the two holders that the task names
+    wire::SnapshotId last_periodic_;  // the last snapshot whose order was kPeriodicWrite
     wire::SnapshotId on_disk_;
     std::vector<wire::SnapshotId> older_on_disk_;
     bool have_replicas_differed_ = false;

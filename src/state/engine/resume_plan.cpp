@@ -336,7 +336,7 @@ private:
                 common_.older.push_back(id);
             }
         }
-        common_.older = thin_out(common_.on_disk, std::move(common_.older));
+        common_.older = thin_out(common_.on_disk, std::move(common_.older), Thinning::kIrregular);
     }
 
     void choose_preserved() {

@@ -75,6 +75,20 @@ TEST_F(Committing, OnlyASnapshotThatCountsReplacesTheOneBefore) {
     EXPECT_TRUE(committer_.counts() && committer_.is_unwanted(first));
 }
 
+TEST_F(Committing, TheWritesOfAStopReplaceEachOtherOnDisk) {
+    disk_.is_due = true;
+    for (const std::uint64_t step : {1000U, 2000U, 3000U, 4000U, 4001U, 4002U, 4003U, 4004U}) {
+        disk_.outlook.has_notice = step > 4000;
+        take(step);
+        disk_.written = sealed_.snapshot;
+    }
+    std::vector<std::uint64_t> steps{committer_.on_disk().step};
+    for (const wire::SnapshotId& id : committer_.older_on_disk()) {
+        steps.push_back(id.step);
+    }
+    EXPECT_THAT(steps, testing::ElementsAre(4003U, 4000U, 3000U, 2000U, 1000U));
+}
+
 TEST_F(Committing, TheJobsStallLeavesOutTheWaitForALateRank) {
     const auto job_stall = [this](const Committer::Draft& own, const Committer::Draft& other) {
         Committer::Values votes = std::get<Committer::Vote>(committer_.on_draft(own, now_)).values;

@@ -136,12 +136,62 @@ TEST(Retention, KeepsThreeOlderSnapshotsThatReachFarBack) {
     std::vector<SnapshotId> older;
     for (std::uint64_t writes = 2; writes <= 3000; ++writes) {
         older.insert(older.begin(), snapshot_of(100 * (writes - 1), 1));
-        older = thin_out(snapshot_of(100 * writes, 1), older);
+        older = thin_out(snapshot_of(100 * writes, 1), older, Thinning::kPeriodic);
         ASSERT_EQ(older.size(), std::min<std::size_t>(writes - 1, kOlderSnapshotsOnDisk));
         const auto age = [writes](const SnapshotId& id) {
             return writes - id.step / 100;
         };
         ASSERT_TRUE(writes < 100 || (age(older.back()) >= 10 && age(older.front()) <= writes / 8)) << writes;
+    }
+}
+
+// The snapshots that a training keeps, with the newest first.
+struct KeptSnapshots {
+    void thin(Thinning when) {
+        const SnapshotId newest = all.front();
+        all = thin_out(newest, all, when);
+        all.insert(all.begin(), newest);
+    }
+    void write_after(std::uint64_t steps, Thinning when) {
+        all.insert(all.begin(), snapshot_of(steps + (all.empty() ? 0 : all.front().step), 1));
+        thin(when);
+    }
+
+    std::vector<SnapshotId> all;
+};
+
+// The launches together make fewer steps than lie between two periodic writes.
+TEST(Retention, StopsAndShortLaunchesCostNoOldSnapshot) {
+    for (unsigned seed = 0; seed < 200; ++seed) {
+        std::mt19937 dice(seed);
+        KeptSnapshots kept;
+        for (auto writes = 4 + dice() % 200; writes > 0; --writes) {
+            kept.write_after(3000 + dice() % 500, Thinning::kPeriodic);
+        }
+        const std::vector<SnapshotId> old(kept.all.begin() + 1, kept.all.end());
+        for (int launch = 0; launch < 50; ++launch) {
+            const std::vector<SnapshotId> listed = kept.all;
+            for (auto writes = 1 + dice() % 3; writes > 0; --writes) {
+                kept.write_after(1 + dice() % 10, Thinning::kAtStop);
+            }
+            ASSERT_EQ(std::vector<SnapshotId>(kept.all.begin() + 1, kept.all.end()), listed) << seed;
+            kept.thin(Thinning::kIrregular);
+            kept.write_after(dice() % 10, Thinning::kIrregular);
+            ASSERT_EQ(std::vector<SnapshotId>(kept.all.begin() + 1, kept.all.end()), old) << seed;
+        }
+    }
+}
+
+TEST(Retention, ShortLaunchesAloneSpreadTheSnapshotsOverTheTraining) {
+    for (unsigned seed = 0; seed < 20; ++seed) {
+        std::mt19937 dice(seed);
+        KeptSnapshots kept;
+        for (int launch = 0; launch < 500; ++launch) {
+            kept.write_after(50 + dice() % 50, Thinning::kIrregular);
+            const std::uint64_t half = kept.all.front().step / 2;
+            ASSERT_LE(kept.all.size(), kOlderSnapshotsOnDisk + 1);
+            ASSERT_TRUE(launch < 10 || (kept.all.back().step <= half && kept.all[1].step >= half)) << seed;
+        }
     }
 }
 
