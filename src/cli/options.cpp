@@ -120,6 +120,7 @@ void declare(CLI::App& app, plan::ManageSnapshots& request) {
             return std::string(text.empty() ? "is empty" : "");
         });
     app.add_option("FILE", request.output, "The safetensors file that export writes");
+    app.add_flag("--json", request.json, "Print the list as one line of JSON");
 }
 
 void declare(CLI::App& app, plan::MakeToken& request) {
@@ -280,6 +281,9 @@ Result<Command> parse_snapshots(const std::vector<std::string>& args) {
     plan::ManageSnapshots request;
     if (std::optional<Result<Command>> other = read_into(request, args, "snapshots")) {
         return std::move(*other);
+    }
+    if (request.json && request.verb != "list") {
+        return fail("snapshots: only list takes --json");
     }
     const bool exports = request.verb == "export";
     if (exports && request.output.empty()) {

@@ -1,6 +1,7 @@
 // `ddlaunch snapshots`: lists, verifies, exports and discards the snapshots in a directory, without a running job.
 #include <fcntl.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <array>
@@ -17,16 +18,24 @@
 #include "base/text.hpp"
 #include "commands/export_snapshot.hpp"
 #include "commands/subcommands.hpp"
+#include "plan/secrets.hpp"
+#include "plan/typed_text.hpp"
 #include "run/views/view_text.hpp"
 #include "state/pieces/part_file.hpp"
 #include "state/training/directory.hpp"
 #include "state/training/ownership.hpp"
+#include "wire/stored_parts.hpp"
 
 namespace ddl::commands {
 namespace {
 
+struct StoredSnapshot {
+    std::vector<wire::PartName> parts;  // the finished ones
+    std::uint64_t missing = 0;
+};
+
 using StoredTrainings = std::map<wire::TrainingKey, state::TrainingFiles>;
-using StoredSnapshots = std::map<wire::SnapshotId, std::vector<wire::PartName>, std::greater<>>;  // the newest first
+using StoredSnapshots = std::map<wire::SnapshotId, StoredSnapshot, std::greater<>>;  // the newest first
 using SnapshotRow = std::array<std::string, 7>;
 
 constexpr char kTrainersFolder[] = "_snapshots";
@@ -52,9 +61,19 @@ std::string place_of(const std::string& directory) {
 }
 
 StoredSnapshots snapshots_of(const state::TrainingFiles& files) {
-    StoredSnapshots snapshots;
+    wire::StoredParts stored;
     for (const wire::PartName& part : files.parts) {
-        snapshots[part.snapshot].push_back(part);
+        stored.add(wire::to_text(part));
+    }
+    for (const std::string& name : files.others) {
+        stored.add(name);
+    }
+    StoredSnapshots snapshots;
+    for (const auto& [id, count] : stored.missing()) {
+        snapshots[id].missing = count;
+    }
+    for (const wire::PartName& part : stored.finished()) {
+        snapshots[part.snapshot].parts.push_back(part);
     }
     return snapshots;
 }
@@ -69,19 +88,46 @@ std::string size_text(std::uint64_t bytes) {
     return unit == 0 ? run::filled("{} B", {bytes}) : run::filled("{}.{} {}", {tenths / 10, tenths % 10, kUnits[unit]});
 }
 
-std::uint64_t parts_needed(const wire::SnapshotId& id) {
-    return (id.has(wire::SnapshotId::kHasOwnParts) ? id.world_size : 0) +
-           (id.has(wire::SnapshotId::kHasReplicatedPart) ? 1 : 0);
-}
-
 // "complete", or how many of its parts the directory has.
-std::string completeness(const wire::SnapshotId& id, std::size_t present) {
-    return present >= parts_needed(id) ? "complete" : run::filled("{} of {} parts", {present, parts_needed(id)});
+std::string completeness(const wire::SnapshotId& id, std::uint64_t missing) {
+    return missing == 0 ? "complete" : run::filled("{} of {} parts", {id.part_count() - missing, id.part_count()});
 }
 
 bool is_abandoned(const wire::SnapshotId& id, const std::optional<state::TrainingRecord>& record) {
     return record && id.run <= record->history.abandoned_run &&
            (id.step > record->history.went_back_to || id.run > record->history.went_back_run);
+}
+
+// An identity is free text, so all of it is hidden if any word suggests a secret.
+state::Description shown_description(const std::optional<state::TrainingRecord>& record) {
+    state::Description shown = record ? record->description : state::Description();
+    shown.identity = plan::without_secret(shown.identity, shown.identity);
+    shown.arguments = plan::without_secrets(std::move(shown.arguments));
+    return shown;
+}
+
+std::vector<std::string> remarks_on(const wire::SnapshotId& id, const state::TrainingFiles& files,
+                                    const std::optional<state::TrainingRecord>& record) {
+    std::vector<std::string> remarks;
+    if (is_abandoned(id, record)) {
+        remarks.emplace_back("abandoned");
+    }
+    if (std::ranges::count(files.others, wire::preserved_mark_name(id)) > 0) {
+        remarks.emplace_back("preserved");
+    }
+    if (std::ranges::count(files.others, wire::failed_loads_name(id, wire::kMaxFailedLoads)) > 0) {
+        remarks.emplace_back("rejected");
+    }
+    return remarks;
+}
+
+std::string literal_or_null(const std::string& text) {
+    return text.empty() ? "null" : run::string_literal(text);
+}
+
+std::string array_of_literals(std::vector<std::string> texts) {
+    std::ranges::transform(texts, texts.begin(), run::string_literal);
+    return concat({"[", join(texts, ","), "]"});
 }
 
 std::string line_of_names(std::string_view heading, std::vector<std::string> names) {
@@ -154,36 +200,64 @@ public:
         for (const auto& [key, files] : trainings_) {
             const std::optional<state::TrainingRecord> record = read_record(files);
             const std::string name = wire::training_name(key);
-            const std::string command = record ? command_of(record->description) : "(unknown)";
+            const std::string command = record ? command_of(shown_description(record)) : "(unknown)";
             if (files.is_finished) {
-                rows.push_back({"-", age_of(files.record), "-", "-", "finished", name, command});
+                rows.push_back({"-", age_of(time_of(files.record)), "-", "-", "finished", name, command});
             }
-            for (const auto& [id, parts] : snapshots_of(files)) {
-                const bool is_preserved = std::ranges::count(files.others, wire::preserved_mark_name(id)) > 0;
-                const std::string state =
-                    concat({completeness(id, parts.size()), is_abandoned(id, record) ? ", abandoned" : "",
-                            is_preserved ? ", preserved" : ""});
-                rows.push_back({std::to_string(id.step), age_of(wire::to_text(parts.front())), size_of(parts),
-                                std::to_string(id.world_size), state, name, command});
+            for (const auto& [id, stored] : snapshots_of(files)) {
+                std::vector<std::string> state = remarks_on(id, files, record);
+                state.insert(state.begin(), completeness(id, stored.missing));
+                rows.push_back({std::to_string(id.step), age_of(time_of(stored)), size_text(size_of(stored.parts)),
+                                std::to_string(id.world_size), join(state, ", "), name, command});
             }
         }
         return finish(rows.size() > 1 ? table_text(rows) : nothing_found());
+    }
+
+    [[nodiscard]] int list_as_json() {
+        std::vector<std::string> trainings;
+        for (const auto& [key, files] : trainings_) {
+            const std::optional<state::TrainingRecord> record = read_record(files);
+            std::vector<std::string> snapshots;
+            for (const auto& [id, stored] : snapshots_of(files)) {
+                const std::optional<std::int64_t> written_at = time_of(stored);
+                snapshots.push_back(run::filled(
+                    R"({"step":{},"time":{},"bytes":{},"world_size":{},"complete":{},"missing_parts":{},"remarks":{}})",
+                    {std::to_string(id.step), written_at ? std::to_string(*written_at) : "null", size_of(stored.parts),
+                     id.world_size, stored.missing == 0 ? "true" : "false", stored.missing,
+                     array_of_literals(remarks_on(id, files, record))}));
+            }
+            const state::Description shown = shown_description(record);
+            trainings.push_back(run::filled(
+                R"({"name":"{}","identity":{},"command":{},"array_task":{},"finished":{},"snapshots":[{}]})",
+                {wire::training_name(key), literal_or_null(shown.identity), array_of_literals(shown.arguments),
+                 literal_or_null(shown.array_task), files.is_finished ? "true" : "false", join(snapshots, ",")}));
+        }
+        return finish(concat({R"({"trainings":[)", join(trainings, ","), "]}\n"}));
     }
 
     [[nodiscard]] int verify() {
         std::string text;
         for (const auto& [key, files] : trainings_) {
             static_cast<void>(read_record(files));
-            for (const auto& [id, parts] : snapshots_of(files)) {
-                const std::string state = completeness(id, parts.size());
-                const std::string damage = damage_in(parts);
-                has_found_fault_ = has_found_fault_ || state != "complete" || !damage.empty();
+            for (const auto& [id, stored] : snapshots_of(files)) {
+                const std::string state = completeness(id, stored.missing);
+                const std::string damage = damage_in(stored.parts);
+                has_found_fault_ = has_found_fault_ || stored.missing > 0 || !damage.empty();
                 text += run::filled("step {} of {}: {}{}\n",
                                     {id.step, wire::training_name(key), state, damage.empty() ? ", intact" : damage});
             }
         }
         has_found_fault_ = has_found_fault_ || trainings_.empty();  // probably the wrong directory
         return finish(text.empty() ? nothing_found() : text);
+    }
+
+    [[nodiscard]] int export_named(const wire::SnapshotId& id, const std::string& output) {
+        if (const std::uint64_t missing = snapshots_of(trainings_[id.key])[id].missing; missing > 0) {
+            report_fault(run::filled("step {} has only {}", {id.step, completeness(id, missing)}));
+            return 1;
+        }
+        return export_and_report(path_, id, output);
     }
 
     [[nodiscard]] int export_newest(const std::string& output) {
@@ -203,9 +277,9 @@ public:
         }
         const state::TrainingFiles& files = trainings_.begin()->second;
         const std::optional<state::TrainingRecord> record = read_record(files);
-        for (const auto& [id, parts] : snapshots_of(files)) {
-            if (parts.size() < parts_needed(id)) {
-                report_fault(run::filled("step {} has only {}", {id.step, completeness(id, parts.size())}));
+        for (const auto& [id, stored] : snapshots_of(files)) {
+            if (stored.missing > 0) {
+                report_fault(run::filled("step {} has only {}", {id.step, completeness(id, stored.missing)}));
             } else if (is_one_step_ || !is_abandoned(id, record)) {
                 return export_and_report(path_, id, output);
             }
@@ -229,8 +303,7 @@ public:
         }
         std::size_t count = 0;
         for (const auto& [key, files] : trainings_) {
-            count += snapshots_of(files).size();
-            remove_files(files);
+            count += remove_files(files) ? snapshots_of(files).size() : 0;
         }
         return finish(concat({"Discarded ", counted_text(count, "snapshot"), " in ", printable(path_), ".\n"}));
     }
@@ -280,25 +353,34 @@ private:
 
     [[nodiscard]] static std::string command_of(const state::Description& description) {
         const std::string task = description.array_task.empty() ? "" : " (array task " + description.array_task + ")";
-        return printable(state::command_text(description.arguments) + task);
+        constexpr std::size_t kIdentityColumns = 200;
+        const std::string identity = run::cut_to_columns(printable(description.identity), kIdentityColumns);
+        return printable(state::command_text(description.arguments) + task) +
+               (identity.empty() ? "" : concat({" (identity ", identity, ")"}));
     }
 
-    [[nodiscard]] std::string age_of(const std::string& name) const {
+    // Returns the Unix time of the file's last change.
+    [[nodiscard]] std::optional<std::int64_t> time_of(const std::string& name) const {
         struct stat facts {};
-        if (::stat(path_of(name).c_str(), &facts) != 0) {
-            return "-";
-        }
-        return run::span_text(std::max<std::int64_t>(std::time(nullptr) - facts.st_mtime, 0) * 1000);
+        return ::stat(path_of(name).c_str(), &facts) == 0 ? std::optional<std::int64_t>(facts.st_mtime) : std::nullopt;
     }
 
-    [[nodiscard]] std::string size_of(const std::vector<wire::PartName>& parts) const {
+    [[nodiscard]] std::optional<std::int64_t> time_of(const StoredSnapshot& stored) const {
+        return stored.parts.empty() ? std::nullopt : time_of(wire::to_text(stored.parts.front()));
+    }
+
+    [[nodiscard]] static std::string age_of(std::optional<std::int64_t> changed_at) {
+        return changed_at ? run::span_text((std::time(nullptr) - *changed_at) * 1000) : "-";
+    }
+
+    [[nodiscard]] std::uint64_t size_of(const std::vector<wire::PartName>& parts) const {
         std::uint64_t bytes = 0;
         for (const wire::PartName& part : parts) {
             std::error_code gone;
             const std::uint64_t size = std::filesystem::file_size(path_of(wire::to_text(part)), gone);
             bytes += gone ? 0 : size;
         }
-        return size_text(bytes);
+        return bytes;
     }
 
     [[nodiscard]] std::string damage_in(const std::vector<wire::PartName>& parts) const {
@@ -312,11 +394,12 @@ private:
     }
 
     // The record goes last. Without it, parts that an interrupted call leaves would look like those of release 0.3.0.
-    void remove_files(const state::TrainingFiles& files) {
-        std::vector<std::string> names = files.others;
+    [[nodiscard]] bool remove_files(const state::TrainingFiles& files) {
+        std::vector<std::string> names;
         for (const wire::PartName& part : files.parts) {
             names.push_back(wire::to_text(part));
         }
+        names.insert(names.end(), files.others.begin(), files.others.end());  // an unfinished part goes before its mark
         if (!is_one_step_) {
             names.insert(names.end(), files.owners.begin(), files.owners.end());
             names.push_back(files.record);
@@ -324,9 +407,10 @@ private:
         for (const std::string& name : names) {
             if (std::error_code error; !name.empty() && (std::filesystem::remove_all(path_of(name), error), error)) {
                 report_fault(concat({"cannot remove ", path_of(name), ": ", error.message()}));
-                return;
+                return false;
             }
         }
+        return true;
     }
 
     std::string path_;
@@ -335,6 +419,22 @@ private:
     bool has_found_fault_ = false;
 };
 
+// Only a person is asked. The caller lists the directory again, since a job may have started meanwhile.
+bool may_discard_all(const std::string& path) {
+    if (::isatty(STDIN_FILENO) != 1 || ::isatty(STDOUT_FILENO) != 1) {
+        return true;
+    }
+    const StoredTrainings trainings = state::list_trainings(path).value_or(StoredTrainings());
+    if (trainings.size() < 2) {
+        return true;
+    }
+    static_cast<void>(SnapshotDirectory(path, trainings).list());
+    const std::string answer =
+        ask_on_terminal(run::filled("Discard all {} trainings? [y/N] ", {trainings.size()})).value_or("");
+    const std::string word = plan::lower_case(trim(answer));
+    return word == "y" || word == "yes";
+}
+
 }  // namespace
 
 int perform(const plan::ManageSnapshots& request, const plan::HostFacts& /*host*/) {
@@ -342,15 +442,19 @@ int perform(const plan::ManageSnapshots& request, const plan::HostFacts& /*host*
     if (std::error_code error; !std::filesystem::is_directory(path, error)) {
         return complain({concat({"snapshots: ", path, ": ", error ? error.message() : "Not a directory"})});
     }
-    const auto named = wire::snapshot_in_name(std::filesystem::path(request.selection).filename().native());
-    if (request.verb == "export" && named) {
-        return export_and_report(path, *named, request.output);
+    if (request.verb == "discard" && request.selection.empty() && !may_discard_all(path)) {
+        static_cast<void>(print("Nothing was discarded. To discard one training, add its name.\n"));
+        return 1;
     }
+    const auto named = wire::snapshot_in_name(std::filesystem::path(request.selection).filename().native());
     Result<StoredTrainings> trainings = state::list_trainings(path);
     if (!trainings) {
         return complain({"snapshots: " + trainings.error().message});
     }
     SnapshotDirectory directory(path, std::move(*trainings));
+    if (request.verb == "export" && named) {
+        return directory.export_named(*named, request.output);
+    }
     if (!request.selection.empty() && !directory.select(request.selection)) {
         return complain({concat({"snapshots: ", path, " has no step or training ", request.selection,
                                  "; `ddlaunch snapshots list` shows what it has"})});
@@ -359,7 +463,7 @@ int perform(const plan::ManageSnapshots& request, const plan::HostFacts& /*host*
         return directory.export_newest(request.output);
     }
     if (request.verb == "list") {
-        return directory.list();
+        return request.json ? directory.list_as_json() : directory.list();
     }
     return request.verb == "verify" ? directory.verify() : directory.discard();
 }

@@ -3,6 +3,7 @@
 // Called by main; each returns the process's exit code and says on stdout what it has done, on stderr why not.
 #pragma once
 
+#include <optional>
 #include <string>
 
 #include "base/result.hpp"
@@ -31,5 +32,8 @@ namespace ddl::commands {
 // Also for main: a text for stdout, and the one line for stderr that goes with exit code 2.
 [[nodiscard]] int print(const std::string& text);
 [[nodiscard]] int complain(const Error& error);
+
+// Prints the question, and returns the next line of stdin unless that ends first.
+[[nodiscard]] std::optional<std::string> ask_on_terminal(const std::string& question);
 
 }  // namespace ddl::commands

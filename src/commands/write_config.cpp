@@ -28,17 +28,6 @@ Result<void> check_free(const std::string& path, bool force) {
     return {};
 }
 
-std::optional<std::string> read_line() {
-    std::string line;
-    for (int byte = std::getchar(); byte != '\n'; byte = std::getchar()) {
-        if (byte == EOF) {
-            return std::nullopt;
-        }
-        line += static_cast<char>(byte);
-    }
-    return line;
-}
-
 Result<std::vector<plan::ConfigLine>> gather(const plan::WriteConfig& wish, const plan::HostFacts& host) {
     if (wish.lines) {
         return *wish.lines;
@@ -46,10 +35,7 @@ Result<std::vector<plan::ConfigLine>> gather(const plan::WriteConfig& wish, cons
     if (::isatty(STDIN_FILENO) != 1) {
         return fail("config: needs a terminal to ask its questions; try --default, or --from accelerate");
     }
-    const plan::Person person{[](const std::string& question) -> std::optional<std::string> {
-                                  return print(question) == 0 ? read_line() : std::nullopt;
-                              },
-                              [](const std::string& line) {
+    const plan::Person person{ask_on_terminal, [](const std::string& line) {
                                   static_cast<void>(print(line + "\n"));
                               }};
     person.tell("Press Enter to accept the default in [].\n");
@@ -64,6 +50,20 @@ Result<void> write_file(const std::string& path, const std::string& text, bool f
 }
 
 }  // namespace
+
+std::optional<std::string> ask_on_terminal(const std::string& question) {
+    if (print(question) != 0) {
+        return std::nullopt;
+    }
+    std::string line;
+    for (int byte = std::getchar(); byte != '\n'; byte = std::getchar()) {
+        if (byte == EOF) {
+            return std::nullopt;
+        }
+        line += static_cast<char>(byte);
+    }
+    return line;
+}
 
 int perform(const plan::WriteConfig& wish, const plan::HostFacts& host) {
     const std::string path = wish.output.empty() ? kUsualName : wish.output;

@@ -41,6 +41,7 @@ struct ManageSnapshots {
     std::string directory;
     std::string selection;  // a step, or the name of a training; empty: all
     std::string output;     // the file that export writes
+    bool json = false;
 };
 
 // `ddlaunch token`: make a token file.

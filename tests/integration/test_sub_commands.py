@@ -1,36 +1,15 @@
 """`config`, `env` and `test`: what people use before and after a launch, and --config FILE with a real launch."""
 import os
-import pty
 import re
-import subprocess
 
 import pytest
 
 from harness import messages
+from harness.dialogue import talk
 from harness.launching import PORT, no_trace
 from harness.procfs import assert_nothing_left
-from harness.process import die_with_parent
-from harness.waiting import TIME_SCALE
 
 SHOW = ["--no-python", "/bin/sh", "-c", 'echo "$RANK of $WORLD_SIZE: $A $B"']
-
-
-def talk(command, answers, folder, environment):
-    """Runs a command on a terminal of its own, with all answers typed ahead; (exit status, what was to be seen)."""
-    master, terminal = pty.openpty()
-    with subprocess.Popen(command, stdin=terminal, stdout=terminal, stderr=terminal, cwd=folder, env=environment,
-                          start_new_session=True, preexec_fn=die_with_parent) as process:
-        os.close(terminal)
-        os.write(master, answers.encode())
-        seen = b""
-        while True:
-            try:
-                seen += os.read(master, 4096)
-            except OSError:  # the other side is closed
-                break
-        status = process.wait(30 * TIME_SCALE)
-    os.close(master)
-    return status, seen.decode()
 
 
 def test_config_asks_and_its_file_starts_a_job(run, ddlaunch, tmp_path, environment):

@@ -8,6 +8,7 @@ import subprocess
 from pathlib import Path
 
 import pytest
+from harness.dialogue import talk
 from harness.fixtures import PYTHON, python_package
 from harness.snapshots import children, damage, found, holding, mount, parts_on_disk
 from harness.waiting import wait_until
@@ -288,6 +289,44 @@ def test_list_verify_and_discard(probes, project):
     assert set(parts_on_disk(project.directory)) == {1}
     project.command("discard", "snapshots")
     assert list(project.files()) == ["notes.txt"]
+
+
+def test_a_part_with_the_mark_of_an_unfinished_file_counts_nowhere(probes, project):
+    for step in "12":
+        probes.save(steps=step)
+    (part,) = project.directory.glob("*-step2-*.rank1")
+    Path(f"{part}.begun.partial").touch()
+    assert "1 of 2 parts" in project.command("list", "snapshots").out
+    project.command("verify", "snapshots", status=1)
+    for which in ("2", part):
+        assert "1 of 2 parts" in project.command("export", "snapshots", which, "file", status=1).err
+    (training,) = json.loads(project.command("list", "snapshots", "--json").out)["trainings"]
+    assert [(one["step"], one["complete"]) for one in training["snapshots"]] == [(2, False), (1, True)]
+    assert probes.load() == {("disk", 1)}
+
+
+def test_the_list_shows_identities_without_secrets(probes, project):
+    for number, identity in enumerate(['fold "1" {}', '{"hf_token": "hunter2"}']):
+        (project.folder / str(number)).write_text(identity)
+        probes.save(f"identity=open('{number}').read()", ranks=1)
+    table, line = (project.command("list", "snapshots", *flags).out for flags in ([], ["--json"]))
+    assert 'fold "1" {}' in table and "hunter2" not in table + line
+    assert {one["identity"] for one in json.loads(line)["trainings"]} == {'fold "1" {}', "***"}
+    assert json.loads(project.command("list", ".", "--json").out) == {"trainings": []}
+    project.command("discard", "snapshots", "--json", status=2)
+
+
+@pytest.mark.parametrize(("redirect", "answer"), [("", "y\n"), ("</dev/null", "")])
+def test_discard_asks_on_a_terminal_before_it_removes_several_trainings(probes, project, environment, redirect, answer):
+    def discard(typed, rest=""):
+        command = ["sh", "-c", f'"$0" snapshots discard snapshots {rest}', project.ddlaunch]
+        return talk(command, typed, project.folder, environment)[0]
+
+    for identity in "ab":
+        probes.save(f"identity='{identity}'", ranks=1)
+    before = project.files()
+    assert [discard(refusal) for refusal in ("\n", "no\n", "\x04")] == [1, 1, 1] and project.files() == before
+    assert discard(answer, redirect) == 0 and not project.files()
 
 
 def test_older_snapshots_give_way_when_room_is_short(probes, cluster):
