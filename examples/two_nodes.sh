@@ -14,6 +14,7 @@ digits=$here/../build/examples/digits/digits
 if [ "$EUID" -ne 0 ]; then
     exec sudo --preserve-env=DDLAUNCH_BIN "$0" "$@"
 fi
+export XDG_STATE_HOME=/dev/null # a demonstration leaves no record for `ddlaunch status`
 if [ $# -eq 0 ]; then
     set -- --nproc_per_node=4 "$digits" --data "$here/digits/digits.csv"
 fi

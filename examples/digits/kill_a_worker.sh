@@ -5,6 +5,7 @@
 # It uses the programs that examples/run has built, or those in DDLAUNCH_BIN and DIGITS_BIN.
 # In its output, "..." stands for lines that it leaves out.
 set -euo pipefail
+export XDG_STATE_HOME=/dev/null # a demonstration leaves no record for `ddlaunch status`
 top=$(readlink -f "$(dirname "$(readlink -f "$0")")/../..")
 ddlaunch=$(realpath -sm --relative-base="$top" "${DDLAUNCH_BIN:-$top/build/ddlaunch}")
 digits=$(realpath -sm --relative-base="$top" "${DIGITS_BIN:-$top/build/examples/digits/digits}")

@@ -3,9 +3,11 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <cstdio>
 #include <thread>
 
 #include "base/text.hpp"
+#include "commands/ended_jobs.hpp"
 #include "commands/job_client.hpp"
 #include "commands/slurm/relay_step.hpp"
 #include "commands/subcommands.hpp"
@@ -19,6 +21,15 @@ namespace {
 
 int not_done(const plan::AskJob& wish, const std::string& why) {
     static_cast<void>(complain({wish.verb + ": " + printable(why)}));
+    return 1;
+}
+
+// An id that no job here has is also tried as a host's name. If it is on record, that attempt's error is left out.
+int not_running(const plan::AskJob& wish, const plan::HostFacts& host, const NoAnswer& error) {
+    const std::string ended = wish.verb == "status" && !wish.json ? ask_ended_jobs(wish, host.environment) : "";
+    const bool is_id = error.is_unreached && !ended.empty() && wish.job.find(':') == std::string::npos;
+    not_done(wish, is_id ? "no job with the id " + wish.job + " runs here" : error.message);
+    std::fputs(ended.c_str(), stderr);
     return 1;
 }
 
@@ -107,7 +118,8 @@ int watch_job(const JobAddress& job, const control::Request& request, const plan
                 return 1;
             }
         } else if (!seen) {
-            return not_done(wish, answer.error().message);
+            return job.endpoints.empty() ? not_done(wish, answer.error().message)
+                                         : not_running(wish, host, answer.error());
         } else if (!answer.error().may_be_there) {
             not_done(wish, "the job has ended, or " + answer.error().message);
             return 0;
@@ -176,7 +188,7 @@ int perform(const plan::AskJob& wish, const plan::HostFacts& host) {
     const bool root_lists = host.user_id == 0 && !request.steers() && !wish.watch && !wish.stacks && !wish.sample;
     Result<std::vector<JobAddress>> jobs = find_jobs(wish, root_lists);
     if (!jobs) {
-        return not_done(wish, jobs.error().message);
+        return not_running(wish, host, {jobs.error().message});
     }
     for (JobAddress& job : *jobs) {
         job.may_lack_token = token->is_standard;
@@ -196,7 +208,9 @@ int perform(const plan::AskJob& wish, const plan::HostFacts& host) {
     }
     int exit_code = 0;
     for (const JobAddress& job : *jobs) {
-        if (const JobAnswer answer = ask_and_measure(job, request, wish); !answer) {
+        if (const JobAnswer answer = ask_and_measure(job, request, wish); !answer && !job.endpoints.empty()) {
+            exit_code = not_running(wish, host, answer.error());
+        } else if (!answer) {
             exit_code = not_done(wish, (jobs->size() > 1 ? job.name + ": " : "") + answer.error().message);
         } else if (request.steers()) {
             exit_code |= print(printable(std::get<control::Done>(*answer).summary) + "\n");

@@ -139,6 +139,7 @@ JobAnswer ask_at(const JobAddress& job, const plan::Endpoint& endpoint, control:
     };
     callbacks.retrying = [&](const std::string& why, bool nobody_listens) {
         give_up(nobody + " (" + why + "); if the job has not ended, try it on one of its nodes", !nobody_listens);
+        answer.error().is_unreached = true;
     };
     callbacks.refused = [&](const std::string& why, bool other_job) {
         answer = unexpected<NoAnswer>(NoAnswer{why, false, !other_job});

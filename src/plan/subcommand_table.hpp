@@ -16,7 +16,8 @@ struct SubcommandInfo {
 };
 
 inline constexpr std::array<SubcommandInfo, 15> kSubcommands = {{
-    {"status", "[ENDPOINT]", "Show the state of a running job", "Shows a running job's nodes, ranks and history.",
+    {"status", "[ENDPOINT]", "Show the state of a running job",
+     "Shows a running job's nodes, ranks and history, or how a job has ended.",
      "ddlaunch status\nddlaunch status h0:29400 --stacks"},
     {"stop", "[ENDPOINT]", "Stop a running job", "Stops a running job, as if each of its nodes had received SIGTERM.",
      "ddlaunch stop h0:29400"},

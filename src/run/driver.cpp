@@ -161,6 +161,7 @@ int Driver::run() {
     }
     say_farewell();
     finish_files();
+    recorder_.finish();
     hooks_.finish(parts_.signals.fd(), [this] { return is_told_to_hurry(); });
     drain_console();
     return *exit_code_;
@@ -324,6 +325,9 @@ void Driver::step(const core::NodeEvent& event) {
     }
     live_.flush_events();
     journal_.write_news();
+    if (node_.coordinates()) {
+        recorder_.begin(children_, plan_, node_.job_id());
+    }
     if (was_healthy && !node_.fault().empty()) {
         hooks_.on_node_excluded(node_.fault());
     }
@@ -605,6 +609,7 @@ core::SavedWork Driver::saved_work() const {
 // A job with snapshots writes its result before the last one, since SIGKILL may follow, and amends it afterwards.
 // A pipe gets only the final result.
 void Driver::write_result(bool is_final) {
+    recorder_.write(result_.text);
     if (!result_.path.empty() && (is_final || parts_.result_file)) {
         files_.replace(result_);
     }
@@ -648,6 +653,7 @@ void Driver::perform(const core::Report& effect) {
     }
     result_ = result_text(plan_.result_file, over, parts_.result_file, past, node_.coordinates(), resumes,
                           exit.stopped_by, saved_work());
+    recorder_.note_reason(over);
     write_result(!uses_snapshots_);
     if (over.exit_code != 0 && !plan_.error_file.empty()) {
         files_.replace(own_error_text(plan_.error_file, over));

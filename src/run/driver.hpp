@@ -24,6 +24,7 @@
 #include "plan/launch_plan.hpp"
 #include "run/children/guard.hpp"
 #include "run/children/hooks.hpp"
+#include "run/ended/job_recorder.hpp"
 #include "run/live/hardware_watch.hpp"
 #include "run/live/live_job.hpp"
 #include "run/neighbours.hpp"
@@ -156,6 +157,7 @@ private:
     Journal journal_;
     LiveJob live_;
     Hooks hooks_;
+    JobRecorder recorder_;
     os::TerminalSettings terminal_;
     core::SignalPolicy signal_policy_{plan_};
     core::FlagWait flag_wait_{plan_};

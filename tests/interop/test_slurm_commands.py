@@ -120,6 +120,17 @@ def test_tasks_of_an_array_on_one_node(site):
     assert site.status(f"{job}_1")["job_id"] == first
 
 
+def test_ended_tasks_and_steps_are_asked_from_the_login_node(site):
+    home = {"HOME": str(site.folder)}
+    launch = "srun ddlaunch --nproc-per-node=1 --no-python sh -c"
+    job = site.submit("#SBATCH -N1 --array=1-2", f"export HOME={site.folder}", f"{launch} true",
+                      f'{launch} "exit 1$SLURM_ARRAY_TASK_ID"')
+    for task in (1, 2):
+        site.wait_for_state(f"{job}_{task}", "FAILED")
+    for name, codes in (("_1", {"0", "11"}), ("_2.0", {"0"}), ("_2.1", {"12"}), ("", {"0", "11", "12"})):
+        assert set(re.findall(r"exit code (\d+)", site.ask("status", job + name, code=1, env=home).err)) == codes
+
+
 def test_a_heterogeneous_job(site):
     job = site.submit("#SBATCH --nodelist=h0", "#SBATCH hetjob", "#SBATCH --nodelist=h1",
                       f"srun --het-group=0,1 ddlaunch --nproc-per-node=1 {WORKER}", workers=2)

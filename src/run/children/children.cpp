@@ -69,6 +69,16 @@ std::optional<os::ExitStatus> Child::wait(Duration limit) {
     return status_;
 }
 
+bool Child::wait_or_abandon(Duration limit) {
+    if (wait(limit)) {
+        return true;
+    }
+    kill(SIGKILL);
+    owner_.running_.erase(pid_);
+    status_ = os::ExitStatus();
+    return false;
+}
+
 Children::Children(net::Loop& loop)
     : loop_(loop),
       inherited_(os::has_children() ? os::children_of(::getpid()) : std::vector<pid_t>()),

@@ -2,7 +2,7 @@
 //
 // The agent has one, on its main thread, to which parent-death signals are bound. It also knows the children that the
 // process had before its exec, such as the tee of `exec > >(tee log)`, and never signals them. Every other child is an
-// orphan that came to the agent as subreaper. Only Child::wait() and the destructor block.
+// orphan that came to the agent as subreaper. Only the waits of Child and the destructor block.
 #pragma once
 
 #include <functional>
@@ -37,6 +37,8 @@ public:
     void kill(int signal) const;        // unless it is reaped
     // Blocks until it is reaped, or for `limit`. OnExit is not called.
     std::optional<os::ExitStatus> wait(Duration limit);
+    // The same, but then kills it and returns false. Nothing waits for it again, since it may be stuck in the kernel.
+    bool wait_or_abandon(Duration limit);
 
 private:
     friend class Children;

@@ -25,5 +25,5 @@ class SharedHosts:
         become = ["setpriv", f"--reuid={UIDS[user]}", f"--regid={UIDS[user]}", "--clear-groups"]
         variables = {"TMPDIR": str(self.folder), "USER": user, "HOME": str(self.folder / user),
                      "PYTHONPATH": str(self.folder / "ddlaunch_python"), **(env or {})}
-        forget = [f"--unset=XDG_{name}" for name in ("RUNTIME_DIR", "CONFIG_HOME", "CACHE_HOME")]
+        forget = [f"--unset=XDG_{name}" for name in ("RUNTIME_DIR", "CONFIG_HOME", "CACHE_HOME", "STATE_HOME")]
         return self.hosts[index].run([*become, "env", f"--chdir={self.folder}", *forget, *command], env=variables)

@@ -1,5 +1,9 @@
 """The environment of programs under test: the caller's, without what would change the outcome."""
+import atexit
 import os
+import shutil
+import tempfile
+import uuid
 
 # Variables that would change what is tested when the caller's shell has them.
 FOREIGN = ("PET_", "DDL_", "DDLAUNCH_", "TORCHELASTIC_", "SLURM_", "OMPI_", "PMI", "OMP_NUM", "GLOO_", "MASTER_",
@@ -7,7 +11,13 @@ FOREIGN = ("PET_", "DDL_", "DDLAUNCH_", "TORCHELASTIC_", "SLURM_", "OMPI_", "PMI
            "KUBERNETES_", "PBS_", "LSB_", "SGE_", "PE_HOSTFILE", "FLUX_", "PALS_", "SM_", "TRAINING_JOB_", "AWS_BATCH_",
            "AZUREML_", "CLUSTER_SPEC", "SKYPILOT_")
 
+# Each clean environment has its own folder for the records of ended jobs. Other launches keep none.
+RECORDS = f"{tempfile.gettempdir()}/test-records-{uuid.uuid4().hex}"
+atexit.register(shutil.rmtree, RECORDS, ignore_errors=True)
+os.environ["XDG_STATE_HOME"] = "/dev/null"
+
 
 def clean_environment(**more):
     kept = {name: value for name, value in os.environ.items() if not name.startswith(FOREIGN)}
+    kept["XDG_STATE_HOME"] = f"{RECORDS}/{uuid.uuid4().hex}"
     return {**kept, "XDG_CONFIG_HOME": "/dev/null/config", **more}  # no token can be there, or be put there

@@ -43,6 +43,7 @@ public:
             ::dup2(::open("/dev/null", O_RDONLY), STDIN_FILENO);
             ::dup2(::open(out_.c_str(), O_WRONLY | O_CREAT | O_TRUNC, 0600), STDOUT_FILENO);
             ::dup2(::open(err_.c_str(), O_WRONLY | O_CREAT | O_TRUNC, 0600), STDERR_FILENO);
+            ::setenv("XDG_STATE_HOME", (scratch / "state").c_str(), 1);
             ::_exit(body());
         }
         pidfd_ = os::Fd(static_cast<int>(::syscall(SYS_pidfd_open, pid_, 0U)));

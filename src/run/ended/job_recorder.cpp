@@ -1,0 +1,93 @@
+#include "run/ended/job_recorder.hpp"
+
+#include <sys/prctl.h>
+#include <sys/socket.h>
+
+#include <array>
+#include <climits>
+#include <csignal>
+
+#include "base/slurm_step.hpp"
+#include "os/clock.hpp"
+#include "os/host.hpp"
+#include "os/unix_socket.hpp"
+#include "os/wall_clock.hpp"
+#include "plan/host_facts.hpp"
+#include "run/ended/record_folder.hpp"
+
+namespace ddl::run {
+namespace {
+
+JobRecord describe_launch(const plan::LaunchPlan& plan, const std::string& job_id,
+                          const std::vector<std::string>& environment) {
+    const auto variable = [&environment](const char* name) {
+        return std::string(plan::lookup(environment, name).value);
+    };
+    std::array<char, PATH_MAX> directory{};
+    JobRecord launch{{"job_id", job_id},
+                     {"node", plan.node_name},
+                     {"max_nodes", std::to_string(plan.rendezvous.max_nodes)},
+                     {"program", plan.program.target},
+                     {"directory", ::getcwd(directory.data(), directory.size()) != nullptr ? directory.data() : ""},
+                     {"time", os::iso_time(os::wall_now())}};
+    if (const std::string job = variable("SLURM_JOB_ID"); !job.empty()) {
+        const std::string step = variable("SLURM_STEP_ID");
+        const std::string task = variable("SLURM_ARRAY_TASK_ID");
+        launch["slurm_step"] = job + "." + (is_slurm_step(step) ? step : "batch");
+        launch["slurm_task"] = task.empty() ? "" : variable("SLURM_ARRAY_JOB_ID") + "_" + task;
+    }
+    return launch;
+}
+
+// Each packet is a whole record, and is confirmed with one byte.
+void serve_records(const os::Fd& socket, const std::string& folder) {
+    ::prctl(PR_SET_PDEATHSIG, SIGKILL);
+    std::array<char, 32768> packet;
+    std::string path;
+    for (ssize_t size = 0; (size = ::recv(socket.get(), packet.data(), packet.size(), 0)) > 0;) {
+        path = store_job_record(folder, path, {packet.data(), static_cast<std::size_t>(size)});
+        static_cast<void>(os::send_whole(socket.get(), "."));
+    }
+}
+
+}  // namespace
+
+void JobRecorder::begin(Children& children, const plan::LaunchPlan& plan, const std::string& job_id) {
+    if (began_) {
+        return;
+    }
+    began_ = os::now();
+    const std::vector<std::string> environment = os::environment();
+    const std::string folder = record_folder(environment);
+    if (folder.empty() || plan.test.when == plan::NodeTest::kOnly) {
+        return;
+    }
+    launch_ = describe_launch(plan, job_id, environment);
+    if (auto helper = children.fork("ddl-record", [&folder](const os::Fd& socket) { serve_records(socket, folder); })) {
+        helper_ = std::move(*helper);
+        write("");
+    }
+}
+
+void JobRecorder::note_reason(const wire::JobOver& over) {
+    launch_["why"] = unquoted_reason(over);
+}
+
+void JobRecorder::write(const std::string& result) const {
+    if (helper_.socket) {
+        static_cast<void>(os::send_whole(helper_.socket.get(), job_record_text(launch_, result)));
+    }
+}
+
+// The record cannot be left to a process that outlives the agent, because Slurm and containers would kill that.
+void JobRecorder::finish() {
+    constexpr Duration kTimeout = std::chrono::milliseconds(500);
+    if (began_ && helper_.process) {
+        char byte = 0;
+        const bool has_written = ::recv(helper_.socket.get(), &byte, 1, MSG_DONTWAIT) == 1;
+        ::shutdown(helper_.socket.get(), SHUT_WR);
+        helper_.process->wait_or_abandon(has_written ? kTimeout : *began_ + kTimeout - os::now());
+    }
+}
+
+}  // namespace ddl::run
