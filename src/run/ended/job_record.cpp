@@ -22,7 +22,8 @@ std::string unquoted_reason(const wire::JobOver& over) {
     } else if (over.origin == wire::ExitOrigin::kLauncher && over.exit_code == core::kExitInternal) {
         return rest;
     }
-    return cause + rest.substr(0, std::min(rest.find(": "), rest.find(" (")));
+    const std::size_t after_flag = rest.starts_with("--") ? rest.find(' ') : 0;
+    return cause + rest.substr(0, std::min(rest.find(": ", after_flag), rest.find(" (")));
 }
 
 std::string job_record_text(const JobRecord& launch, std::string_view result) {
