@@ -49,10 +49,12 @@ struct DiskWork {
     // Warns of a failure that leaves the job's parts usable. Nodes that remove the same files cause the errors that
     // are left out.
     void check(int error, std::string_view action, const DiskJob& job) {
-        if (error == 0 || error == ENOENT || error == ESTALE || error == ENOTEMPTY || error == EBUSY) {
-            return;
+        if (error != ESTALE && error != ENOTEMPTY && error != EBUSY) {
+            check_strictly(error, action, job);
         }
-        if (on_warning && failed_actions.insert(action).second) {
+    }
+    void check_strictly(int error, std::string_view action, const DiskJob& job) {
+        if (error != 0 && error != ENOENT && failed_actions.insert(action).second && on_warning) {
             on_warning(concat({"cannot ", action, " in ", printable(job.directory), ": ", std::strerror(error)}));
         }
     }
@@ -75,7 +77,7 @@ const std::vector<std::string>& files_of_training(const DiskJob& job, DiskWork& 
                 work.listings[job.directory][id->key].push_back(name);
             }
         }
-        work.check(error.value(), "list the snapshots", job);
+        work.check_strictly(error.value(), "list the snapshots", job);
     }
     return work.listings[job.directory][job.subject.key];
 }
@@ -222,7 +224,8 @@ bool is_room_short(const DiskJob& job) {
         bytes += ::fstat(part.fd, &facts) == 0 ? static_cast<std::uint64_t>(facts.st_size) : 0;
     }
     struct statvfs disk {};
-    return ::statvfs(job.directory.c_str(), &disk) == 0 && disk.f_bavail * disk.f_frsize < kRoomInWrites * bytes;
+    const bool has_size = ::statvfs(job.directory.c_str(), &disk) == 0 && disk.f_blocks > 0;  // some mounts tell none
+    return has_size && disk.f_bavail * disk.f_frsize < kRoomInWrites * bytes;
 }
 
 // A quota, and what other nodes write at the same time, show only when a write fails.
@@ -292,7 +295,7 @@ void finish_trainings(const std::vector<DiskJob>& jobs, DiskWork& work,
         if (error == 0 || error == ENOENT || os::is_absent(record)) {  // another node may have moved it
             finished.push_back(job);
         } else {
-            work.check(error, "mark the training as finished", job);
+            work.check_strictly(error, "mark the training as finished", job);
         }
         on_progress(0);
     }
