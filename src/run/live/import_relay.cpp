@@ -54,11 +54,11 @@ void ImportRelay::on_wanted(core::Party from, const control::ImportRecordWanted&
 }
 
 void ImportRelay::on_record(const control::ImportRecord& record) {
+    is_from_first_node_ = true;
     if (record.encoded == record_) {
         return;
     }
     record_ = record.encoded;
-    is_from_first_node_ = true;
     digest_ = digest(record_);
     if (take_ && node_.job_users().size() == 1) {
         take_(record_);
