@@ -77,10 +77,14 @@ def test_a_pipe_gets_one_result(probes, run):
 @pytest.mark.parametrize("flag, script", [("--resume=latest", "Probe().resume()"),
                                           ("--hang-timeout=auto", "for _ in range(9): ddlaunch.heartbeat()")])
 def test_a_flag_that_the_program_does_not_use(probes, tmp_path, flag, script):
-    assert flag in probes.launch("", flag, RESULT, ranks=1).expect(0).err
+    assert flag in probes.launch("", flag, "--strict", RESULT, ranks=1).expect(0).err
     assert hosts_with("warning", result_in(tmp_path))
-    probes.launch("", flag, "--strict", ranks=1).expect(2)
     assert flag not in probes.launch(script, flag, "--strict", ranks=1).expect(0).err
+
+
+def test_strict_fails_a_job_that_has_not_gone_back(probes):
+    probes.launch("", "--resume=200", ranks=1).expect(0)
+    probes.launch("", "--resume=200", "--strict", ranks=1).expect(2)
 
 
 @pytest.mark.parametrize("later, count", [("KeyError", 1), ("OSError", 0)])

@@ -18,7 +18,7 @@ std::string given_value(const plan::LaunchPlan& plan, const char* flag) {
 
 }  // namespace
 
-FlagWait::FlagWait(const plan::LaunchPlan& plan) : is_strict_(given_value(plan, "--strict") == "on") {
+FlagWait::FlagWait(const plan::LaunchPlan& plan) {
     if (plan.test.when == plan::NodeTest::kOnly) {
         return;
     }
@@ -33,6 +33,7 @@ FlagWait::FlagWait(const plan::LaunchPlan& plan) : is_strict_(given_value(plan, 
         flags_.push_back({"--resume=" + choice, &ProgramSigns::uses_snapshots,
                           "the program has not looked for snapshots. A trainer needs --snapshots, and the program's "
                           "own --resume goes behind its name"});
+        flags_.back().is_required = parse_integer(choice) && given_value(plan, "--strict") == "on";
         // A program that starts anew instead of going back may soon overwrite its own checkpoints.
         if (parse_integer(choice) && !plan.job.snapshots) {
             flags_.back().timeout = kFlagLookInterval;
@@ -71,7 +72,8 @@ std::vector<Say> FlagWait::on_job_end(const ProgramSigns& signs, bool coordinate
 }
 
 std::string FlagWait::strict_error() const {
-    return is_strict_ && !flags_.empty() ? "--strict: the program has not used " + flags_.front().name : "";
+    const auto unused = std::ranges::find(flags_, true, &WaitingFlag::is_required);
+    return unused != flags_.end() ? "--strict: the program has not used " + unused->name : "";
 }
 
 std::vector<Say> FlagWait::look(const ProgramSigns& signs, bool coordinates, std::optional<Duration> elapsed) {

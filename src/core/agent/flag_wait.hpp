@@ -37,7 +37,8 @@ public:
     [[nodiscard]] std::vector<Say> on_deadline(const ProgramSigns& signs, bool coordinates, Instant now);
     // The caller skips this if a worker has failed, because the program may not have got as far as its training.
     [[nodiscard]] std::vector<Say> on_job_end(const ProgramSigns& signs, bool coordinates);
-    // After on_job_end(), returns why --strict fails the job, or "" if it does not.
+    // After on_job_end(), returns why --strict fails the job, or "" if it does not. Only an unread --resume=STEP does,
+    // because the job has then computed something else than it was asked to.
     [[nodiscard]] std::string strict_error() const;
 
 private:
@@ -47,13 +48,13 @@ private:
         std::string_view explanation;
         std::chrono::minutes timeout{10};  // most programs have loaded their model and data by then
         bool has_warned = false;
+        bool is_required = false;
     };
 
     // Without `elapsed`, the job has ended.
     [[nodiscard]] std::vector<Say> look(const ProgramSigns& signs, bool coordinates, std::optional<Duration> elapsed);
 
     std::vector<WaitingFlag> flags_;
-    bool is_strict_ = false;
     bool has_rank_0_ = false;
     Instant began_{};
     std::optional<Instant> look_at_;  // unset before the first round and after the end
