@@ -26,11 +26,14 @@ int not_done(const plan::AskJob& wish, const std::string& why) {
 
 // An id that no job here has is also tried as a host's name. If it is on record, that attempt's error is left out.
 int not_running(const plan::AskJob& wish, const plan::HostFacts& host, const NoAnswer& error) {
-    const std::string ended = wish.verb == "status" && !wish.json ? ask_ended_jobs(wish, host.environment) : "";
-    const bool is_id = error.is_unreached && !ended.empty() && wish.job.find(':') == std::string::npos;
+    if (wish.verb != "status" || wish.json) {
+        return not_done(wish, error.message);
+    }
+    const Result<std::string> ended = ask_ended_jobs(wish, host.environment);
+    const bool is_id = error.is_unreached && ended && !ended->empty() && wish.job.find(':') == std::string::npos;
     not_done(wish, is_id ? "no job with the id " + wish.job + " runs here" : error.message);
-    std::fputs(ended.c_str(), stderr);
-    return 1;
+    std::fputs(ended.value_or("").c_str(), stderr);
+    return ended ? 1 : not_done(wish, ended.error().message);
 }
 
 control::Request request_of(const plan::AskJob& wish, const plan::HostFacts& host, const std::string& token) {

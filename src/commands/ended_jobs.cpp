@@ -73,7 +73,8 @@ std::string recorded_snapshot(JobRecord& job) {
 
 std::string how_to_go_on(JobRecord& job) {
     if (job["exit_code"].empty()) {
-        return "it was killed, could not write its result, or runs out of reach; try ddlaunch status on " + job["node"];
+        return "it may still run, so ask on " + job["node"] +
+               "; otherwise it was killed, or could not write its result";
     }
     std::string text = is_end_of_whole_job(job) ? "" : "other nodes may have gone on; if not, ";
     if (job["stopped_by"].empty()) {
@@ -132,7 +133,7 @@ std::string ended_jobs_text(const plan::AskJob& command, const std::vector<std::
     return details + (list.empty() ? "" : heading + list);
 }
 
-std::string ask_ended_jobs(const plan::AskJob& command, const std::vector<std::string>& environment) {
+Result<std::string> ask_ended_jobs(const plan::AskJob& command, const std::vector<std::string>& environment) {
     const std::string folder = run::record_folder(environment);
     net::Loop loop;
     run::Children children(loop);
@@ -141,7 +142,7 @@ std::string ask_ended_jobs(const plan::AskJob& command, const std::vector<std::s
         static_cast<void>(os::send_whole(socket.get(), ended_jobs_text(command, run::load_job_records(folder))));
     });
     if (!reader || !reader->process->wait_or_abandon(std::chrono::seconds(2))) {
-        return "The records of earlier jobs in " + printable(folder) + " could not be read in time.\n";
+        return fail("the records of earlier jobs in " + folder + " could not be read in time");
     }
     std::string text(65536, '\0');
     const ssize_t size = ::recv(reader->socket.get(), text.data(), text.size(), MSG_DONTWAIT);

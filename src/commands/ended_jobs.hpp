@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "base/result.hpp"
 #include "plan/subcommands.hpp"
 
 namespace ddl::commands {
@@ -15,6 +16,7 @@ namespace ddl::commands {
 [[nodiscard]] std::string ended_jobs_text(const plan::AskJob& command, const std::vector<std::string>& texts);
 
 // The same for this user's records. Blocks for at most two seconds, also if the home directory hangs.
-[[nodiscard]] std::string ask_ended_jobs(const plan::AskJob& command, const std::vector<std::string>& environment);
+[[nodiscard]] Result<std::string> ask_ended_jobs(const plan::AskJob& command,
+                                                 const std::vector<std::string>& environment);
 
 }  // namespace ddl::commands

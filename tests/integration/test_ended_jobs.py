@@ -11,6 +11,7 @@ import pytest
 from harness.fixtures import PYTHON, python_package
 from harness.fuse import INIT, Mount
 from harness.launching import UNTIL_GO, agent, launch_on
+from harness.procfs import assert_nothing_left
 from harness.waiting import TIME_SCALE, wait_until
 
 TRUE = ["--no-python", "/bin/true"]
@@ -35,7 +36,7 @@ def test_a_failure_is_kept_privately_and_scripts_see_no_change(run, ddlaunch, re
     assert [path.stat().st_mode & 0o777 for path in (record, record.parent)] == [0o600, 0o700]
     assert "hush" not in record.read_text()
     status = run([ddlaunch, "status", name]).expect(1)
-    assert "exit code 7" in status.err and "rank 0" in status.err and not status.out
+    assert "exit code 7" in status.err and "ValueError" in status.err and not status.out
     after = run([ddlaunch, "status", "--json", name]).expect(1)
     assert (after.out, after.err) == (before.out, before.err)
 
@@ -74,7 +75,7 @@ def test_one_node_writes_and_each_can_ask(cluster, ddlaunch, records):
         assert "job run7" in text and "finished" in text and ":29400" not in text
 
 
-def test_jobs_that_end_at_once_leave_the_last_hundred(run, ddlaunch, records, tmp_path):
+def test_jobs_that_end_at_once_leave_the_last_hundred(run, ddlaunch, records, tmp_path, mark):
     jobs = [run(agent(ddlaunch, UNTIL_GO, workers_here=1)) for _ in range(8)]
     wait_until(lambda: len(records()) == 8, "all are on record")
     folder = records()[0].parent
@@ -83,6 +84,7 @@ def test_jobs_that_end_at_once_leave_the_last_hundred(run, ddlaunch, records, tm
     (tmp_path / "go").touch()
     for job in jobs:
         job.expect(0)
+    assert_nothing_left(mark)
     assert 92 <= len(records()) <= 100  # a listing may show a file under both its names
     assert [json.loads(path.read_text()).get("exit_code") for path in records()[-8:]] == [0] * 8
 

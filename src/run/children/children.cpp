@@ -73,7 +73,6 @@ bool Child::wait_or_abandon(Duration limit) {
     if (wait(limit)) {
         return true;
     }
-    kill(SIGKILL);
     owner_.running_.erase(pid_);
     status_ = os::ExitStatus();
     return false;

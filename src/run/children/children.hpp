@@ -37,7 +37,7 @@ public:
     void kill(int signal) const;        // unless it is reaped
     // Blocks until it is reaped, or for `limit`. OnExit is not called.
     std::optional<os::ExitStatus> wait(Duration limit);
-    // The same, but then kills it and returns false. Nothing waits for it again, since it may be stuck in the kernel.
+    // The same, but then forgets the process and returns false. It is neither killed nor waited for again.
     bool wait_or_abandon(Duration limit);
 
 private:

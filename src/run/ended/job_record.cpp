@@ -1,24 +1,40 @@
 #include "run/ended/job_record.hpp"
 
 #include <algorithm>
+#include <cctype>
 #include <nlohmann/json.hpp>
 
+#include "core/agent/last_words.hpp"
 #include "core/rounds/restart_policy.hpp"
 #include "wire/json_text.hpp"
 
 namespace ddl::run {
+namespace {
 
-// A reason quotes others in the message of the death that it begins with, after a colon, or in parentheses.
+// Returns "KeyError" for "KeyError: 'x'", and nothing unless the error begins with such a name.
+std::string exception_type(const wire::Death& death) {
+    const std::string error = core::last_words(death).error;
+    const std::string type = error.substr(0, error.find(": "));
+    const bool is_name =
+        std::ranges::all_of(type, [](unsigned char c) { return std::isalpha(c) != 0 || c == '.' || c == '_'; });
+    const bool is_cause = death.kind == wire::DeathKind::kExited && !core::exited_without_known_error(death);
+    return is_name && is_cause && (type.ends_with("Error") || type.ends_with("Exception")) ? type : "";
+}
+
+}  // namespace
+
+// The first death is described anew from its fields. The rest ends before a colon or parenthesis, where quotes begin.
 std::string unquoted_reason(const wire::JobOver& over) {
     std::string cause;
     std::string rest = over.why;
     if (!over.deaths.empty() && rest.starts_with(core::describe(over.deaths.front()))) {
         wire::Death first = over.deaths.front();
         rest.erase(0, core::describe(first).size());
-        if (first.kind != wire::DeathKind::kStartFailed) {  // that message is the system's
-            first.message.clear();
+        if (first.kind == wire::DeathKind::kNodeLost && first.status != 0) {  // a hook or the program gave this message
+            first.message = first.hardware;
         }
-        cause = core::describe(first);
+        const std::string type = exception_type(first);
+        cause = core::describe(first) + (type.empty() ? "" : ": " + type);
     } else if (over.origin == wire::ExitOrigin::kLauncher && over.exit_code == core::kExitInternal) {
         return rest;
     }
@@ -30,8 +46,8 @@ std::string job_record_text(const JobRecord& launch, std::string_view result) {
     nlohmann::json record = launch;
     if (!result.empty()) {
         nlohmann::json whole = wire::parse_json(result);
-        for (const char* key : {"time", "exit_code", "origin", "stopped_by", "coordinator", "restart_count",
-                                "last_step", "disk_step", "snapshot_directory", "last_write_error", "format"}) {
+        for (const char* key : {"time", "exit_code", "stopped_by", "coordinator", "restart_count", "last_step",
+                                "disk_step", "snapshot_directory", "last_write_error", "format"}) {
             record[key] = whole[key];
         }
         for (nlohmann::json& share : whole["shares"]) {

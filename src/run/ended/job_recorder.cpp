@@ -1,6 +1,5 @@
 #include "run/ended/job_recorder.hpp"
 
-#include <sys/prctl.h>
 #include <sys/socket.h>
 
 #include <array>
@@ -39,14 +38,21 @@ JobRecord describe_launch(const plan::LaunchPlan& plan, const std::string& job_i
     return launch;
 }
 
-// Each packet is a whole record, and is confirmed with one byte.
+// Each packet is a whole record. The process may outlive the agent, so an alarm ends it if a write hangs.
 void serve_records(const os::Fd& socket, const std::string& folder) {
-    ::prctl(PR_SET_PDEATHSIG, SIGKILL);
+    constexpr unsigned kWriteSeconds = 10;
+    sigset_t blocked;
+    ::sigfillset(&blocked);
+    ::sigdelset(&blocked, SIGALRM);
+    ::signal(SIGALRM, SIG_DFL);
+    ::pthread_sigmask(SIG_SETMASK, &blocked, nullptr);
     std::array<char, 32768> packet;
     std::string path;
     for (ssize_t size = 0; (size = ::recv(socket.get(), packet.data(), packet.size(), 0)) > 0;) {
+        ::alarm(kWriteSeconds);
         path = store_job_record(folder, path, {packet.data(), static_cast<std::size_t>(size)});
-        static_cast<void>(os::send_whole(socket.get(), "."));
+        ::alarm(0);
+        ::shutdown(socket.get(), SHUT_WR);  // this tells the agent that the first write has returned
     }
 }
 
@@ -79,12 +85,12 @@ void JobRecorder::write(const std::string& result) const {
     }
 }
 
-// The record cannot be left to a process that outlives the agent, because Slurm and containers would kill that.
+// The agent waits a little, because Slurm and containers kill the processes that outlive it.
 void JobRecorder::finish() {
-    constexpr Duration kTimeout = std::chrono::milliseconds(500);
+    constexpr Duration kTimeout = std::chrono::milliseconds(100);
     if (began_ && helper_.process) {
         char byte = 0;
-        const bool has_written = ::recv(helper_.socket.get(), &byte, 1, MSG_DONTWAIT) == 1;
+        const bool has_written = ::recv(helper_.socket.get(), &byte, 1, MSG_DONTWAIT) == 0;
         ::shutdown(helper_.socket.get(), SHUT_WR);
         helper_.process->wait_or_abandon(has_written ? kTimeout : *began_ + kTimeout - os::now());
     }

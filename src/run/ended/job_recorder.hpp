@@ -19,7 +19,7 @@ public:
     void begin(Children& children, const plan::LaunchPlan& plan, const std::string& job_id);
     void note_reason(const wire::JobOver& over);
     void write(const std::string& result) const;  // does nothing before begin()
-    // Blocks for at most half a second, and not at all if the first write has already hung for that long.
+    // Blocks for at most 0.1 s, and not at all if the first write has already hung for that long.
     void finish();
 
 private:

@@ -52,6 +52,7 @@ TEST(EndedJobs, TheReasonQuotesNobody) {
     EXPECT_EQ(run::unquoted_reason(over), "rank 0 gave up");
     wire::Death& death = over.deaths.emplace_back();
     death.kind = wire::DeathKind::kNodeLost;
+    death.status = core::kExitTooFewNodes;
     const std::string plain = core::describe(death);
     death.message = "hush";
     over.why = core::describe(death) + "; then it gave up (hush)";
