@@ -143,6 +143,7 @@ int Driver::run() {
     live_line_.reset();
     web_views_.reset();
     signal_watch_.reset();
+    pump_.stdout_reader().release();
     lifeline_watch_.reset();
     workers_.end_preload();
     pump_.close_round();
@@ -386,6 +387,7 @@ void Driver::signal_ready() {
 void Driver::pass_signal(int signal) {
     const auto decision = signal_policy_.decide(
         signal, [this, signal] { return !workers_.ranks_that_catch(signal).empty(); }, os::now());
+    pump_.stdout_reader().on_signal(signal_policy_.is_stopping());
     if (signal_policy_.is_stopping()) {
         snapshots_.on_stopping();
         channel_.await_last_snapshot();

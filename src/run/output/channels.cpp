@@ -64,8 +64,12 @@ os::Spool::Piece read_pipe(Channel& channel, std::span<char> room) {
 
 }  // namespace
 
-Channels::Channels(net::Loop& loop, std::function<void(std::string)> warn)
-    : loop_(loop), warn_(std::move(warn)), soon_(loop), buffer_(std::make_unique_for_overwrite<char[]>(kReadBytes)) {
+Channels::Channels(net::Loop& loop, StdoutReader& reader, std::function<void(std::string)> warn)
+    : loop_(loop),
+      reader_(reader),
+      warn_(std::move(warn)),
+      soon_(loop),
+      buffer_(std::make_unique_for_overwrite<char[]>(kReadBytes)) {
 }
 
 Channel& Channels::add(Channel channel) {
@@ -262,7 +266,8 @@ void Channels::show(Channel& channel, std::string_view bytes) {
     const bool armed = channel.stream.flush_at().has_value();
     channel.stream.show(bytes, last_output_);
     // As for `| head`. A lost terminal or reader of stderr alone must not end a worker that is saving its state.
-    if (channel.has_stdout && channel.pipe && !channel.is_terminal && !channel.stream.is_shown()) {
+    if (channel.has_stdout && channel.pipe && !channel.is_terminal && !channel.stream.is_shown() &&
+        !reader_.hides_loss()) {
         close_pipe(channel);
     }
     if (output_came_) {

@@ -2,7 +2,7 @@
 //
 // Owned by LogPump, which decides where each stream goes. The loop reads a channel when it was written to, never by
 // polling, and not while its console or file is full. If the console's reader goes away, a pipe that stands in for
-// stdout is closed, so its writers notice. Nothing here blocks.
+// stdout is closed when StdoutReader says that its writers must notice. Nothing here blocks.
 #pragma once
 
 #include <functional>
@@ -16,6 +16,7 @@
 #include "net/timer.hpp"
 #include "os/spool.hpp"
 #include "os/write_notifier.hpp"
+#include "run/output/stdout_reader.hpp"
 #include "run/output/worker_stream.hpp"
 
 namespace ddl::run {
@@ -38,7 +39,7 @@ struct Channel {
 
 class Channels {
 public:
-    Channels(net::Loop& loop, std::function<void(std::string)> warn);
+    Channels(net::Loop& loop, StdoutReader& reader, std::function<void(std::string)> warn);
 
     // The reference holds until remove(). One of the next two functions must follow.
     Channel& add(Channel channel);
@@ -88,6 +89,7 @@ private:
     void show(Channel& channel, std::string_view bytes);
 
     net::Loop& loop_;
+    StdoutReader& reader_;
     std::function<void(std::string)> warn_;
     std::function<void()> earlier_;
     std::optional<os::WriteNotifier> notifier_;  // made when first needed: closing it takes milliseconds

@@ -64,7 +64,8 @@ struct LogPump::Impl {
           files(the_plan.logs.directory, the_plan.node_name),
           subject("log files below " + the_plan.logs.directory),
           writes(loop),
-          channels(loop, [this](std::string text) {
+          reader(loop, the_outputs.out.inherited_fd()),
+          channels(loop, reader, [this](std::string text) {
               consoles[1].end_line();
               warn(std::move(text));
           }) {
@@ -206,6 +207,7 @@ struct LogPump::Impl {
         const bool has_no_logging_flag = !err && !tee && !listens && !wants_file && !may_share;
         if (has_no_logging_flag && !(shown && stdout_leads_to_log())) {
             shared_stdout = shared_stdout || shown;
+            reader.on_inherited();
             return shown ? os::Fd() : os::Fd(::open("/dev/null", O_WRONLY | O_CLOEXEC));
         }
         StreamTargets targets;
@@ -278,6 +280,7 @@ struct LogPump::Impl {
     std::array<std::shared_ptr<LineFilter>, 2> filters;
     std::map<int, WorkerLogs> workers;  // by local rank
     WriteTimes writes;
+    StdoutReader reader;
     Channels channels;
 };
 
@@ -452,6 +455,10 @@ void LogPump::tick(Instant now) {
 
 void LogPump::when_deadline_is_earlier(std::function<void()> earlier) {
     impl_->channels.when_deadline_is_earlier(std::move(earlier));
+}
+
+StdoutReader& LogPump::stdout_reader() {
+    return impl_->reader;
 }
 
 void LogPump::resize() {

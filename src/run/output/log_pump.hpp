@@ -26,6 +26,7 @@
 #include "plan/launch_plan.hpp"
 #include "run/output/console_output.hpp"
 #include "run/output/file_process.hpp"
+#include "run/output/stdout_reader.hpp"
 #include "run/workers/worker_files.hpp"
 
 namespace ddl::run {
@@ -93,6 +94,8 @@ public:
     [[nodiscard]] std::optional<Instant> next_deadline() const;
     void tick(Instant now);
     void when_deadline_is_earlier(std::function<void()> earlier);
+
+    [[nodiscard]] StdoutReader& stdout_reader();
 
     // The terminal's window has another size now.
     void resize();
