@@ -120,17 +120,19 @@ void kill_group_but_dumps(pid_t group) {
     }
 }
 
+bool is_wrapper(pid_t pid) {
+    constexpr auto kWrappers = std::to_array<std::string_view>({"sh", "bash", "dash", "ksh", "zsh", "time", "timeout"});
+    const std::string command = read_process(pid).value_or(ProcessFacts()).command;
+    std::error_code error;  // a script's process has the script's name
+    const std::string file = std::filesystem::read_symlink("/proc/" + std::to_string(pid) + "/exe", error).filename();
+    return std::ranges::count(kWrappers, command) + std::ranges::count(kWrappers, file) > 0;
+}
+
 // Of a pipeline such as `./train | tee log`, the largest process.
 pid_t program_of(pid_t worker) {
     constexpr int kDeepest = 8;
-    constexpr auto kWrappers = std::to_array<std::string_view>({"sh", "bash", "dash", "ksh", "zsh", "time", "timeout"});
     for (int depth = 0; depth < kDeepest; ++depth) {
-        const std::string command = read_process(worker).value_or(ProcessFacts()).command;
-        std::error_code error;  // a script's process has the script's name
-        const std::string file =
-            std::filesystem::read_symlink("/proc/" + std::to_string(worker) + "/exe", error).filename();
-        const bool wraps = std::ranges::count(kWrappers, command) + std::ranges::count(kWrappers, file) > 0;
-        const std::vector<pid_t> children = wraps ? children_of(worker) : std::vector<pid_t>();
+        const std::vector<pid_t> children = is_wrapper(worker) ? children_of(worker) : std::vector<pid_t>();
         if (children.empty()) {
             break;
         }

@@ -52,7 +52,8 @@ void kill_group_but_dumps(pid_t group);  // of this process's descendants, one b
 // in uninterruptible sleep (D) is shown; what it waits for only where this process may see it.
 [[nodiscard]] std::string doing(pid_t pid);
 
-// The program that a worker is about: itself, or what a shell, `time` or `timeout` waits for.
+[[nodiscard]] bool is_wrapper(pid_t pid);  // a shell, `time` or `timeout`
+// The program that a worker is about: itself, or what its wrappers wait for.
 [[nodiscard]] pid_t program_of(pid_t worker);
 
 // More of the same as doing(), a line each: its system call, and where it is in the kernel if that may be seen.

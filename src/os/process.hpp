@@ -87,6 +87,7 @@ inline constexpr const char* kStackReaderName = "ddl-stacks";  // it stops threa
 
 // True if it has a handler for this signal.
 [[nodiscard]] bool catches(pid_t pid, int signal);
+[[nodiscard]] bool blocks_or_ignores(pid_t pid, int signal);
 
 [[nodiscard]] bool has_children();
 

@@ -20,6 +20,16 @@ ExitStatus decode_wait_status(int status) {
                                : ExitStatus{false, WEXITSTATUS(status), false};
 }
 
+bool is_in_signal_mask(pid_t pid, std::string_view key, int signal) {
+    const std::string status = read_small_bytes("/proc/" + std::to_string(pid) + "/status").value_or("");
+    const std::size_t line = status.find(key);
+    std::uint64_t mask = 0;
+    if (line != std::string::npos) {
+        std::from_chars(status.data() + line + key.size(), status.data() + status.size(), mask, 16);
+    }
+    return ((mask >> static_cast<unsigned>(signal - 1)) & 1U) != 0;
+}
+
 }  // namespace
 
 std::optional<ExitStatus> reap(pid_t pid) {
@@ -48,14 +58,11 @@ bool is_stopped(pid_t pid) {
 }
 
 bool catches(pid_t pid, int signal) {
-    constexpr std::string_view kKey = "\nSigCgt:\t";
-    const std::string status = read_small_bytes("/proc/" + std::to_string(pid) + "/status").value_or("");
-    const std::size_t line = status.find(kKey);
-    std::uint64_t mask = 0;
-    if (line != std::string::npos) {
-        std::from_chars(status.data() + line + kKey.size(), status.data() + status.size(), mask, 16);
-    }
-    return ((mask >> static_cast<unsigned>(signal - 1)) & 1U) != 0;
+    return is_in_signal_mask(pid, "\nSigCgt:\t", signal);
+}
+
+bool blocks_or_ignores(pid_t pid, int signal) {
+    return is_in_signal_mask(pid, "\nSigBlk:\t", signal) || is_in_signal_mask(pid, "\nSigIgn:\t", signal);
 }
 
 bool has_children() {

@@ -235,6 +235,34 @@ os.write(1, b"real\\n")
     assert_nothing_left(mark)
 
 
+HANDLER_WITH_A_READER = """
+import os, signal, subprocess, time
+reader, heard = subprocess.Popen(["cat"], stdin=subprocess.PIPE), []
+signal.signal(signal.SIGUSR1, lambda *_: heard.append(True))
+os.write(1, b"ready\\n")
+while not heard:
+    time.sleep(0.01)
+reader.communicate()
+raise SystemExit(reader.returncode)
+"""
+WRAPPERS = {
+    "none": 'exec "$@"',
+    "nested": """sh -c '"$@"; exit' sh "$@"; exit""",
+    "trap on EXIT": 'trap true EXIT; "$@"',
+    "trap on the signal": 'trap heard=1 USR1; "$@" && [ "$heard" ]',
+    "another group": 'timeout 60 "$@"; exit',
+    "Python": f'exec {PYTHON} -c "import subprocess, sys; sys.exit(subprocess.call(sys.argv[1:]))" "$@"',
+}
+
+
+@pytest.mark.parametrize("wrapper", WRAPPERS)
+def test_a_forwarded_signal_reaches_only_handlers(run, ddlaunch, wrapper):
+    program = ["--no-python", "/bin/bash", "-c", WRAPPERS[wrapper], "bash", PYTHON, "-c", HANDLER_WITH_A_READER]
+    process = started(run(agent(ddlaunch, program)))
+    process.signal(signal.SIGUSR1)
+    process.expect(0, 10)
+
+
 def test_an_alarm_ends_the_job_in_order(run, ddlaunch, mark):
     """As set by: perl -e 'alarm 60; exec @ARGV' ddlaunch ..."""
     process = started(run(agent(ddlaunch, shell(POLITE))))

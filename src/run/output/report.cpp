@@ -100,7 +100,8 @@ std::string hint_for_signal(int number, bool said_why) {
         case SIGUSR1:
         case SIGUSR2:
         case SIGXCPU:
-            return "ddlaunch forwarded this signal to the workers, and the program has no handler for it";
+            return "the process that got this signal had no handler for it; if that was a wrapper script, start the "
+                   "program in it with exec";
         case SIGTERM:
         case SIGINT:
         case SIGHUP:

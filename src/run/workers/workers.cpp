@@ -17,6 +17,7 @@
 #include "os/process.hpp"
 #include "os/procfs.hpp"
 #include "os/route.hpp"
+#include "os/signal_handlers.hpp"
 #include "plan/host_facts.hpp"
 #include "plan/launchers/horovod_environment.hpp"
 #include "plan/node_test.hpp"
@@ -733,6 +734,26 @@ bool Workers::signal_only_wrapper_if_raised(const Worker& worker) {
     return true;
 }
 
+// A program behind `timeout` or `setsid` has a group of its own. A worker in which nothing is prepared for the signal
+// gets it all the same, so that the warning is not lost in silence.
+void Workers::forward(const Worker& worker, int signal) const {
+    const pid_t pid = worker.child->pid();
+    std::vector<pid_t> groups = groups_of(worker);
+    groups.push_back(::getpgid(os::program_of(pid)));
+    std::vector<pid_t> others = children_.known();
+    std::erase(others, pid);
+    const std::vector<pid_t> prepared = os::processes_prepared_for(signal, groups, others);
+    if (prepared.empty() && !library_defers(worker.local_rank, signal)) {
+        ::kill(pid, signal);
+    }
+    for (const pid_t process : prepared) {
+        ::kill(process, signal);
+        if (plan_.supervision.signal_ranks_only) {
+            break;
+        }
+    }
+}
+
 void Workers::signal(const std::vector<int>& local_ranks, int signal, bool forwarded, bool ends_dumps) {
     const bool spares_dumps = signal == SIGKILL && !ends_dumps && os::any_descendant_dumps_core();
     if (!forwarded) {
@@ -743,9 +764,6 @@ void Workers::signal(const std::vector<int>& local_ranks, int signal, bool forwa
     for (Worker& worker : workers_) {
         if (!contains(local_ranks, worker.local_rank) || worker.reaped || os::is_ending(worker.child->pid())) {
             continue;
-        }
-        if (forwarded && library_defers(worker.local_rank, signal) && !os::catches(worker.child->pid(), signal)) {
-            continue;  // the signal would kill the wrapper script, and its program does not need it
         }
         if (spares_dumps) {
             std::ranges::for_each(groups_of(worker), os::kill_group_but_dumps);
@@ -772,6 +790,10 @@ void Workers::signal(const std::vector<int>& local_ranks, int signal, bool forwa
         }
         if (signal == group_signal_ && terminal_ && ::getpgid(worker.child->pid()) == terminal_->id()) {
             continue;  // it has it already; twice would interrupt what it does because of the first
+        }
+        if (forwarded && os::is_fatal_by_default(signal)) {
+            forward(worker, signal);
+            continue;
         }
         const bool whole_group = !spares_dumps && (signal == SIGKILL || !plan_.supervision.signal_ranks_only);
         const std::vector<pid_t> groups = whole_group ? groups_of(worker) : std::vector<pid_t>();
@@ -924,7 +946,7 @@ void Workers::pause(bool paused) {
 std::vector<int> Workers::ranks_that_catch(int signal) const {
     std::vector<int> ranks;
     for (const TraceTarget& worker : targets()) {
-        if (os::catches(worker.pid, signal)) {
+        if (os::catches(worker.pid, signal) && !library_defers(worker.local_rank, signal)) {
             ranks.push_back(worker.local_rank);
         }
     }

@@ -87,7 +87,7 @@ public:
     [[nodiscard]] bool awaits_preloader() const {
         return !awaited_.empty() && !mpi_;
     }
-    [[nodiscard]] std::vector<int> ranks_that_catch(int signal) const;
+    [[nodiscard]] std::vector<int> ranks_that_catch(int signal) const;  // with a handler of the program's own
     [[nodiscard]] core::SignalCatcher catcher_of(int signal) const;
 
 private:
@@ -148,6 +148,7 @@ private:
     void report_if_lingering(Worker& worker);
     void add_last_output(Worker& worker, core::WorkerEnded& ended) const;
     [[nodiscard]] bool signal_only_wrapper_if_raised(const Worker& worker);
+    void forward(const Worker& worker, int signal) const;
     void release_steps();
     [[nodiscard]] bool library_defers(int local_rank, int signal) const;
     void keep_one(const plan::RankPlace& place);

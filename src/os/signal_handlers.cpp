@@ -1,0 +1,52 @@
+#include "os/signal_handlers.hpp"
+
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <csignal>
+#include <string_view>
+
+#include "os/family.hpp"
+#include "os/process.hpp"
+#include "os/procfs.hpp"
+
+namespace ddl::os {
+namespace {
+
+// The wrappers would pass the signal to their child, which then gets it twice or dies of it. A DataLoader's process has
+// only inherited its handler, which may save or exit.
+constexpr auto kBystanders = std::to_array<std::string_view>({"uv", "timeout", "tini", "dumb-init", "pt_data_worker"});
+
+bool is_prepared_for(int signal, const ProcessFacts& process) {
+    if (process.ended || std::ranges::count(kBystanders, process.command) > 0) {
+        return false;
+    }
+    // With a trap on EXIT, bash catches every fatal signal, and dies of it afterwards. No script traps SIGVTALRM.
+    if (is_wrapper(process.pid)) {
+        return catches(process.pid, signal) && !catches(process.pid, SIGVTALRM);
+    }
+    // The kernel shows a signal as unblocked while sigwait() waits for it.
+    return catches(process.pid, signal) || blocks_or_ignores(process.pid, signal) ||
+           read_wait_channel(process.pid).find("sigtimedwait") != std::string::npos;
+}
+
+}  // namespace
+
+bool is_fatal_by_default(int signal) {
+    constexpr std::array kOthers{SIGCHLD, SIGCONT, SIGSTOP, SIGTSTP, SIGTTIN, SIGTTOU, SIGURG, SIGWINCH};
+    return std::ranges::count(kOthers, signal) == 0;
+}
+
+std::vector<pid_t> processes_prepared_for(int signal, const std::vector<pid_t>& groups,
+                                          const std::vector<pid_t>& spared) {
+    std::vector<pid_t> prepared;
+    for (const ProcessFacts& process : descendants_of(::getpid(), spared)) {
+        if (std::ranges::count(groups, process.group) > 0 && is_prepared_for(signal, process)) {
+            prepared.push_back(process.pid);
+        }
+    }
+    return prepared;
+}
+
+}  // namespace ddl::os
