@@ -16,8 +16,8 @@
 // to another node, and the agent writes it to the directory now and then, and when it ends. A lack of memory or disk
 // space costs a snapshot and a warning, and never throws. Without an agent of ddlaunch nothing is resumed or due.
 //
-// From resume() on, the library catches SIGTERM and SIGUSR1, unless the program handles, ignores or blocks them.
-// SIGTERM then ends the process only after its last snapshot, and SIGUSR1 to the agent asks for a snapshot.
+// From resume() on, the library catches SIGTERM, SIGUSR1 and SIGUSR2, unless the program handles, ignores or blocks
+// them. SIGTERM then ends the process only after its last snapshot, and the other two ask the agent for one.
 //
 // An object serves one round and one thread at a time. Calls throw CheckpointError, StoreError or RoundBroken, and
 // std::invalid_argument when they are misused.

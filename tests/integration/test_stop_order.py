@@ -46,9 +46,9 @@ def await_more_steps(folder, count=10):
 def train(run, ddlaunch, tmp_path):
     """Returns the agent, and the pid of the program."""
 
-    def start(before="", after="", wrapper=()):
+    def start(before="", after="", wrapper=(), platform=SLURM):
         agent = run([ddlaunch, "--nproc-per-node=1", "--no-python", *wrapper, PYTHON, "-B", "-c",
-                     TRAINING.format(before=before, after=after)], env={**SLURM, "PYTHONPATH": python_package()})
+                     TRAINING.format(before=before, after=after)], env={**platform, "PYTHONPATH": python_package()})
         await_more_steps(tmp_path)
         return agent, int((tmp_path / "pid").read_text())
 
@@ -101,6 +101,14 @@ def test_a_stop_outside_a_batch_job_prints_two_lines(run, ddlaunch, tmp_path, by
     assert last.endswith(f"up to step {steps_made(tmp_path)} are in {tmp_path / 'snapshots'}")
 
 
+def test_grid_engines_warning_is_a_stop_with_a_last_snapshot(train, tmp_path):
+    agent, program = train(platform={"SGE_JOB_SPOOL_DIR": "/spool"})
+    os.kill(program, signal.SIGUSR2)
+    agent.signal(signal.SIGUSR2)
+    agent.expect(66)
+    assert max(parts_on_disk(tmp_path / "snapshots")) == steps_made(tmp_path)
+
+
 def test_a_sigterm_for_the_worker_alone_still_ends_it(train):
     agent, program = train()
     os.kill(program, signal.SIGTERM)
@@ -108,14 +116,15 @@ def test_a_sigterm_for_the_worker_alone_still_ends_it(train):
 
 
 @pytest.mark.parametrize("wrapper", [(), ("sh", "-c", '"$@"; exit', "sh")], ids=["plain", "behind a script"])
-def test_sigusr1_asks_for_a_snapshot_on_disk(train, tmp_path, wrapper):
+@pytest.mark.parametrize("warning", [signal.SIGUSR1, signal.SIGUSR2])
+def test_a_warning_asks_for_a_snapshot_on_disk(train, tmp_path, wrapper, warning):
     agent, program = train(wrapper=wrapper)
     before = steps_made(tmp_path)
-    os.kill(program, signal.SIGUSR1)
-    agent.signal(signal.SIGUSR1)
+    os.kill(program, warning)
+    agent.signal(warning)
     wait_until(lambda: max(parts_on_disk(tmp_path / "snapshots"), default=0) >= before, agent.describe)
     await_more_steps(tmp_path)
-    assert "SIGUSR1: the workers take a snapshot" in agent.err
+    assert f"{warning.name}: the workers take a snapshot" in agent.err
 
 
 @pytest.mark.parametrize("place", ["before", "after"])

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <csignal>
 
+#include "base/text.hpp"
+
 namespace ddl::core {
 namespace {
 
@@ -37,12 +39,14 @@ bool LastCheckpoint::ask(AgentContext& context, const LocalRound& round, const S
 }
 
 bool LastCheckpoint::ask_for_snapshot(AgentContext& context, const LocalRound& round, const SignalCame& event) {
-    if (event.signal != SIGUSR1 || event.catcher != SignalCatcher::kLibrary || !event.asks || !round.runs()) {
+    const bool is_warning = event.signal == SIGUSR1 || event.signal == SIGUSR2;
+    if (!is_warning || event.catcher != SignalCatcher::kLibrary || !event.asks || !round.runs()) {
         return false;
     }
     context.send(wire::CheckpointWish{round.generation(), context.settings.shutdown_timeout});
     if (!context.settings.one_console || round.group_rank() == 0) {
-        context.say(Severity::kInfo, "SIGUSR1: the workers take a snapshot for the disk, and then go on");
+        context.say(Severity::kInfo,
+                    signal_name(event.signal) + ": the workers take a snapshot for the disk, and then go on");
     }
     return true;
 }

@@ -1,7 +1,7 @@
 // Before a node leaves, all workers of the job write a checkpoint after the same step, if they ask for such moments.
 //
-// A part of core::Agent. It asks the coordinator for that checkpoint at a SIGTERM, at a SIGUSR1 for which the program
-// has no handler, and shortly before the scheduler's time limit. The coordinator finds the
+// A part of core::Agent. It asks the coordinator for that checkpoint at a SIGTERM, at a SIGUSR1 or SIGUSR2 for which
+// the program has no handler, and shortly before the scheduler's time limit. The coordinator finds the
 // step (core/rounds/step_agreement); this class carries its orders to the workers and their answers back. After a
 // SIGTERM the agent puts off leaving until the checkpoint is written, but keeps a sixth of the shutdown timeout for
 // ending the workers.

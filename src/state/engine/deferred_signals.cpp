@@ -18,7 +18,7 @@ namespace {
 
 using wire::StopPhase;
 
-constexpr std::array kDeferredSignals{SIGTERM, SIGUSR1};
+constexpr std::array kDeferredSignals{SIGTERM, SIGUSR1, SIGUSR2};
 constexpr std::chrono::milliseconds kWatchInterval(50);
 constexpr std::chrono::seconds kWaitForAgentsSignal(1);
 
@@ -52,11 +52,11 @@ void end_process_by(int signal) {
 }
 
 // A program's own handler may call the one that it has replaced, which then must do nothing. A forked child, such as a
-// data loader, survives SIGUSR1 with its parent.
+// data loader, survives SIGUSR1 and SIGUSR2 with its parent.
 void on_deferred_signal(int signal) {
     const int saved_errno = errno;
     const bool is_child = ::getpid() != deferring_process;
-    if (has_action(signal, on_deferred_signal) && !(is_child && signal == SIGUSR1)) {
+    if (has_action(signal, on_deferred_signal) && (!is_child || signal == SIGTERM)) {
         const StopPhase phase = worker::progress_page().stop_phase;
         if (is_child || (phase != StopPhase::kRunning && phase != StopPhase::kAwaitsSnapshot)) {
             end_process_by(signal);

@@ -1,13 +1,13 @@
 // Keeps a program alive until its last snapshot when a scheduler signals the workers as well as their agent.
 //
-// While a Snapshots object runs, the library catches SIGTERM and SIGUSR1, unless the program handles, ignores or blocks
-// them. A handler that the program installs later replaces the library's.
+// While a Snapshots object runs, the library catches SIGTERM, SIGUSR1 and SIGUSR2, unless the program handles, ignores
+// or blocks them. A handler that the program installs later replaces the library's.
 //
 //  - SIGTERM still ends the process, but later: when the agent ends its workers, or after one second if the agent has
 //    had no signal of its own.
-//  - SIGUSR1 does nothing here. The agent answers it with a snapshot.
+//  - SIGUSR1 and SIGUSR2 do nothing here. The agent answers them with a snapshot.
 //
-// Under an agent that knows nothing of this, both signals end the process at once.
+// Under an agent that knows nothing of this, these signals end the process at once.
 #pragma once
 
 #include <condition_variable>
