@@ -18,6 +18,7 @@
 #include "worker/agent_link.hpp"
 #include "worker/collectives/process_channel.hpp"
 #include "worker/dead_context.hpp"
+#include "worker/keyboard_interrupt.hpp"
 #include "worker/nccl/result_watch.hpp"
 #include "worker/quiet_thread.hpp"
 #include "worker/round_alarm.hpp"
@@ -345,7 +346,9 @@ private:
 
     void next_place() {
         std::unique_lock<std::mutex> lock(mutex_);
-        told_.wait(lock, [this] { return place_.has_value() || gone_; });
+        while (!told_.wait_for(lock, ddl::worker::kLookForInterrupt, [this] { return place_.has_value() || gone_; })) {
+            ddl::worker::throw_if_interrupted();
+        }
         if (!place_) {
             throw RoundBroken("the connection to ddlaunch's agent has ended");
         }

@@ -11,6 +11,7 @@
 #include "net/tls.hpp"
 #include "wire/first_bytes.hpp"
 #include "wire/store_refusal.hpp"
+#include "worker/keyboard_interrupt.hpp"
 #include "worker/stream.hpp"
 #include "worker/tls_keys.hpp"
 
@@ -198,7 +199,8 @@ Store::Call::Call(Connection& connection, Timeout timeout, std::string what, std
             connection_.name() + ": " + what_ +
                 ": this connection was made before fork() and belongs to the parent; connect again in the child");
     }
-    while (!connection_.turn.take(check_abort_ ? slice() : deadline_)) {
+    while (!connection_.turn.take(Deadline(std::min(deadline_.left(), kAbortSlice)))) {
+        ddl::worker::throw_if_interrupted();
         if (check_abort_) {
             check_abort_();
         }
@@ -230,6 +232,7 @@ Deadline Store::Call::slice() const {
 }
 
 bool Store::Call::goes_on() {
+    ddl::worker::throw_if_interrupted();
     if (check_abort_) {
         check_abort_();
     }

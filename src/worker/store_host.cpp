@@ -19,6 +19,7 @@
 #include "base/text.hpp"
 #include "ddlaunch/route.hpp"
 #include "net/socket.hpp"
+#include "worker/keyboard_interrupt.hpp"
 #include "worker/store_service.hpp"
 
 namespace ddl::worker {
@@ -47,6 +48,7 @@ Addresses look_up(const World& world, const Deadline& deadline) {
         if (deadline.passed()) {
             return {nullptr, ::freeaddrinfo};
         }
+        throw_if_interrupted();
         std::this_thread::sleep_for(std::min(kLookUpPause, deadline.left()));
     }
 }

@@ -18,6 +18,7 @@
 
 #include "base/host_text.hpp"
 #include "base/text.hpp"
+#include "worker/keyboard_interrupt.hpp"
 
 namespace ddl::worker {
 namespace {
@@ -38,14 +39,15 @@ std::string error_text(int number) {
 bool wait_ready(int fd, short events, const Deadline& deadline) {
     while (true) {
         std::array<pollfd, 2> entries{{{fd, events, 0}, {deadline.alarm(), POLLIN, 0}}};
-        const int ready = ::poll(entries.data(), entries.size(), static_cast<int>(deadline.left().count()));
+        const milliseconds slice = std::min(deadline.left(), kLookForInterrupt);
+        const int ready = ::poll(entries.data(), entries.size(), static_cast<int>(slice.count()));
         if (entries[1].revents != 0) {
             ::shutdown(fd, SHUT_RDWR);
         }
         if (ready > 0) {
             return true;
         }
-        if ((ready == 0 && deadline.passed()) || (ready < 0 && errno != EINTR)) {
+        if ((ready == 0 && deadline.passed()) || (ready < 0 && errno != EINTR) || is_interrupted()) {
             return false;
         }
     }
@@ -137,6 +139,7 @@ Result<os::Fd> dial_once(const std::string& host, std::uint16_t port, const Dead
 }
 
 bool Pauses::sleep(const Deadline& deadline) {
+    throw_if_interrupted();
     const milliseconds pause = std::exchange(next_, std::min(2 * next_, kLongestPause));
     return !deadline.passed() && !wait_ready(deadline.alarm(), POLLIN, Deadline(std::min(pause, deadline.left())));
 }

@@ -27,7 +27,7 @@ class Pauses {
 public:
     explicit Pauses(std::chrono::milliseconds first = std::chrono::milliseconds(50)) : next_(first) {
     }
-    // False if the deadline had passed, or its alarm has rung.
+    // False if the deadline had passed, or its alarm has rung. Throws at Ctrl-C (worker/keyboard_interrupt.hpp).
     [[nodiscard]] bool sleep(const Deadline& deadline);
 
 private:

@@ -100,6 +100,15 @@ DDL_API ddl_status ddl_snapshots_allow_stop(ddl_snapshots* snapshots);
 DDL_API void ddl_snapshots_add_check_time(ddl_snapshots* snapshots, int64_t nanoseconds);
 DDL_API void ddl_snapshots_exclude_wait(ddl_snapshots* snapshots, int64_t nanoseconds);
 
+/* Lets Ctrl-C end the waits of Python's main thread. The struct must live as long as the process. */
+typedef struct ddl_python_signals {
+    int (*is_running)(void); /* the others are called only while the interpreter is */
+    int (*has_default_handler)(void);
+    int (*take_sigint)(void); /* 0: none is pending */
+    void (*put_back_sigint)(void);
+} ddl_python_signals;
+DDL_API void ddl_use_python_signals(const ddl_python_signals* python);
+
 /* Has the agent print a line and write it to --events. Any thread may call. */
 DDL_API void ddl_tell_user(int is_warning, const char* line);
 

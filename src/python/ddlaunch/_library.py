@@ -141,6 +141,7 @@ _SIGNATURES = {
     "ddl_snapshots_allow_stop": (c_int, [c_void_p]),
     "ddl_snapshots_add_check_time": (None, [c_void_p, c_int64]),
     "ddl_snapshots_exclude_wait": (None, [c_void_p, c_int64]),
+    "ddl_use_python_signals": (None, [c_void_p]),
     "ddl_tell_user": (None, [c_int, c_char_p]),
     "ddl_snapshot_step": (c_uint64, [c_void_p]),
     "ddl_snapshot_world_size": (c_int, [c_void_p]),

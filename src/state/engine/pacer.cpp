@@ -5,6 +5,7 @@
 
 #include "worker/agent_link.hpp"
 #include "worker/agent_notes.hpp"
+#include "worker/keyboard_interrupt.hpp"
 #include "worker/quiet_thread.hpp"
 
 namespace ddl::state {
@@ -49,7 +50,7 @@ bool Pacer::is_due(std::uint64_t step) noexcept {
         contention_ = meter_.contention();
     }
     wire::StepWord word = wire::ask_about(words_, step);
-    for (; word == wire::StepWord::kWait; word = wire::word_about(words_, step)) {
+    for (; word == wire::StepWord::kWait && !worker::is_interrupted(); word = wire::word_about(words_, step)) {
         std::this_thread::sleep_for(kLookAtVotes);
     }
     if (word == wire::StepWord::kStop) {

@@ -16,6 +16,7 @@
 #include "ddlaunch/state.hpp"
 #include "os/unix_socket.hpp"
 #include "worker/agent_notes.hpp"
+#include "worker/keyboard_interrupt.hpp"
 #include "worker/nccl/result_watch.hpp"
 #include "worker/rounds.hpp"
 
@@ -92,7 +93,7 @@ void refuse_aborted_results(std::uint64_t step, bool writes) {
 }
 
 void WaitLimit::check_round() const {
-    if ((is_cancelled != nullptr && *is_cancelled) || (should_stop && should_stop())) {
+    if ((is_cancelled != nullptr && *is_cancelled) || (should_stop && should_stop()) || worker::is_interrupted()) {
         throw ddlaunch::RoundBroken("checkpoint: cancelled");
     }
     if (round != nullptr) {

@@ -16,6 +16,7 @@
 #include "os/write_all.hpp"
 #include "state/io/io.hpp"
 #include "state/training/directory.hpp"
+#include "worker/keyboard_interrupt.hpp"
 
 namespace ddl::state {
 namespace {
@@ -58,6 +59,7 @@ OwnerSign ask_owner_lock(const std::string& path) {
             return errno == EWOULDBLOCK ? OwnerSign::kAlive : OwnerSign::kUnknown;
         }
         std::this_thread::sleep_for(kLookAtOwners);
+        worker::throw_if_interrupted();
     }
     return OwnerSign::kDead;
 }
@@ -88,6 +90,7 @@ bool is_any_touched(std::vector<std::string> paths) {
             }
         }
         std::this_thread::sleep_for(kLookAtOwners);
+        worker::throw_if_interrupted();
         std::erase_if(paths, os::is_absent);
     }
     return false;

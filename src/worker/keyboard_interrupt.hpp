@@ -1,0 +1,18 @@
+// Ends the library's waits when Python has a KeyboardInterrupt to raise, which it can do only after the call.
+//
+// Each wait asks here, at least every kLookForInterrupt. A call gets a second to finish first, so that a program that
+// catches the exception can usually go on and save. Only the main thread is interrupted, and never in a program with a
+// SIGINT handler of its own. A native program needs none of this, because SIGINT ends it.
+#pragma once
+
+#include <chrono>
+
+namespace ddl::worker {
+
+inline constexpr std::chrono::milliseconds kLookForInterrupt(250);
+
+// Both may wait for Python's global lock, so an extension must release it before it waits for the same Store.
+[[nodiscard]] bool is_interrupted() noexcept;
+void throw_if_interrupted();  // throws StoreError
+
+}  // namespace ddl::worker
