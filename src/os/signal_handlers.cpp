@@ -5,8 +5,12 @@
 #include <algorithm>
 #include <array>
 #include <csignal>
+#include <filesystem>
 #include <string_view>
 
+#include "base/small_file.hpp"
+#include "base/text.hpp"
+#include "os/bounded_read.hpp"
 #include "os/family.hpp"
 #include "os/process.hpp"
 #include "os/procfs.hpp"
@@ -18,13 +22,29 @@ namespace {
 // only inherited its handler, which may save or exit.
 constexpr auto kBystanders = std::to_array<std::string_view>({"uv", "timeout", "tini", "dumb-init", "pt_data_worker"});
 
+// bash keeps its script open as descriptor 255.
+bool script_traps(pid_t shell, int signal) {
+    const auto read_script = [](pid_t pid) {
+        const std::string process = "/proc/" + std::to_string(pid);
+        std::error_code error;
+        const bool has_file = std::filesystem::is_regular_file(process + "/fd/255", error);
+        return read_small_bytes(process + (has_file ? "/fd/255" : "/cmdline")).value_or("");
+    };
+    std::string script = bounded_read(shell, read_script).value_or("");
+    std::ranges::replace(script, '\0', '\n');
+    const std::string name = signal_name(signal).substr(std::string_view("SIG").size());
+    return std::ranges::any_of(split(script, '\n'), [&name](std::string_view line) {
+        return !trim(line).starts_with('#') && line.find(name, line.find("trap ")) != std::string_view::npos;
+    });
+}
+
 bool is_prepared_for(int signal, const ProcessFacts& process) {
     if (process.ended || std::ranges::count(kBystanders, process.command) > 0) {
         return false;
     }
     // With a trap on EXIT, bash catches every fatal signal, and dies of it afterwards. No script traps SIGVTALRM.
     if (is_wrapper(process.pid)) {
-        return catches(process.pid, signal) && !catches(process.pid, SIGVTALRM);
+        return catches(process.pid, signal) && (!catches(process.pid, SIGVTALRM) || script_traps(process.pid, signal));
     }
     // The kernel shows a signal as unblocked while sigwait() waits for it.
     return catches(process.pid, signal) || blocks_or_ignores(process.pid, signal) ||

@@ -11,7 +11,7 @@ namespace ddl::os {
 
 [[nodiscard]] bool is_fatal_by_default(int signal);
 
-// Returns this process's descendants in `groups` that catch, block, await or ignore the signal, parents first. It
+// Returns this process's descendants in `groups` that catch, block, await or ignore the signal. It
 // leaves out those in `spared`, and all below them.
 [[nodiscard]] std::vector<pid_t> processes_prepared_for(int signal, const std::vector<pid_t>& groups,
                                                         const std::vector<pid_t>& spared);

@@ -250,6 +250,7 @@ WRAPPERS = {
     "nested": """sh -c '"$@"; exit' sh "$@"; exit""",
     "trap on EXIT": 'trap true EXIT; "$@"',
     "trap on the signal": 'trap heard=1 USR1; "$@" && [ "$heard" ]',
+    "both traps": 'trap true EXIT; trap heard=1 USR1; "$@" && [ "$heard" ]',
     "another group": 'timeout 60 "$@"; exit',
     "Python": f'exec {PYTHON} -c "import subprocess, sys; sys.exit(subprocess.call(sys.argv[1:]))" "$@"',
 }

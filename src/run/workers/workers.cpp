@@ -739,18 +739,20 @@ bool Workers::signal_only_wrapper_if_raised(const Worker& worker) {
 void Workers::forward(const Worker& worker, int signal) const {
     const pid_t pid = worker.child->pid();
     std::vector<pid_t> groups = groups_of(worker);
-    groups.push_back(::getpgid(os::program_of(pid)));
+    const pid_t program = os::program_of(pid);
+    groups.push_back(::getpgid(program));
     std::vector<pid_t> others = children_.known();
     std::erase(others, pid);
-    const std::vector<pid_t> prepared = os::processes_prepared_for(signal, groups, others);
+    std::vector<pid_t> prepared = os::processes_prepared_for(signal, groups, others);
+    if (plan_.supervision.signal_ranks_only) {
+        const pid_t rank = contains(prepared, pid) ? pid : program;
+        std::erase_if(prepared, [rank](pid_t process) { return process != rank; });
+    }
     if (prepared.empty() && !library_defers(worker.local_rank, signal)) {
         ::kill(pid, signal);
     }
     for (const pid_t process : prepared) {
         ::kill(process, signal);
-        if (plan_.supervision.signal_ranks_only) {
-            break;
-        }
     }
 }
 
