@@ -267,7 +267,7 @@ void Channels::show(Channel& channel, std::string_view bytes) {
     channel.stream.show(bytes, last_output_);
     // As for `| head`. A lost terminal or reader of stderr alone must not end a worker that is saving its state.
     if (channel.has_stdout && channel.pipe && !channel.is_terminal && !channel.stream.is_shown() &&
-        !reader_.hides_loss()) {
+        !reader_.try_to_hide_loss()) {
         close_pipe(channel);
     }
     if (output_came_) {

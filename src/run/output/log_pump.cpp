@@ -64,7 +64,7 @@ struct LogPump::Impl {
           files(the_plan.logs.directory, the_plan.node_name),
           subject("log files below " + the_plan.logs.directory),
           writes(loop),
-          reader(loop, the_outputs.out.inherited_fd()),
+          reader(loop, the_outputs.out.inherited_fd(), [this] { report_closed_console(); }),
           channels(loop, reader, [this](std::string text) {
               consoles[1].end_line();
               warn(std::move(text));

@@ -34,7 +34,7 @@ void StdoutReader::on_signal(bool is_stopping) {
     ::fcntl(read_end_.get(), F_SETPIPE_SZ, kHeldPipeBytes);
 }
 
-bool StdoutReader::hides_loss() {
+bool StdoutReader::try_to_hide_loss() {
     lost_at_ = lost_at_.value_or(os::now());
     return *lost_at_ < explained_until_ || os::now() < *lost_at_ + kWaitForSignal;
 }
@@ -59,13 +59,16 @@ void StdoutReader::look() {
             return;
         }
     }
-    if (!hides_loss()) {
+    if (!try_to_hide_loss()) {
         release();
         return;
     }
     hold_pipe();
     watch_.reset();
-    if (read_end_) {
+    if (read_end_ && lost_at_ < explained_until_) {
+        if (explained_until_ != Instant::max()) {  // the job goes on
+            report_loss_();
+        }
         watch_ = loop_.watch_readable(read_end_.get(), [this] {
             std::array<char, 16 * 1024> discarded{};
             static_cast<void>(!::read(read_end_.get(), discarded.data(), discarded.size()));

@@ -1,15 +1,17 @@
 // Decides whether the workers notice that the reader of the launcher's stdout has gone.
 //
 // They must notice the end of `head`. But the signal that stops or warns a job also ends its `tee`, and a broken pipe
-// would then kill workers that are saving. Either event may be seen first. So their output is discarded for a second,
-// and for good if a signal explains the loss.
+// would then kill workers that are saving. Either event may be seen first. So their pipe stays open for a second,
+// and for good if a signal explains the loss. What they write to it is discarded.
 //
 // Workers that have inherited the pipe write to it directly. For them, the agent takes the reader's place, but a write
-// in the moment before still fails. It never reads while another reader is there. Owned by LogPump; never blocks.
+// in the moment before still fails. It reads only after the last reader has gone. Owned by LogPump; never blocks.
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <optional>
+#include <utility>
 
 #include "base/time.hpp"
 #include "net/loop.hpp"
@@ -20,7 +22,8 @@ namespace ddl::run {
 
 class StdoutReader {
 public:
-    StdoutReader(net::Loop& loop, int stdout_fd) : loop_(loop), stdout_(stdout_fd), timer_(loop) {
+    StdoutReader(net::Loop& loop, int stdout_fd, std::function<void()> report_loss)
+        : loop_(loop), stdout_(stdout_fd), report_loss_(std::move(report_loss)), timer_(loop) {
     }
 
     // A worker is about to inherit stdout.
@@ -28,7 +31,7 @@ public:
     // Call this before the workers get the signal.
     void on_signal(bool is_stopping);
     // Notes that the reader has gone, and returns true while the workers must not notice.
-    [[nodiscard]] bool hides_loss();
+    [[nodiscard]] bool try_to_hide_loss();
     // Call this when the loop has ended. A write to stdout could otherwise wait for the agent itself.
     void release();
 
@@ -38,6 +41,7 @@ private:
 
     net::Loop& loop_;
     int stdout_;
+    std::function<void()> report_loss_;  // may be called again and again
     std::optional<Instant> lost_at_;
     Instant explained_until_{};  // a signal explains a loss that is seen before this time
     os::Fd write_end_;           // of an inherited pipe; it reports an error when the last reader has gone
