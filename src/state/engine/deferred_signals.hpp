@@ -7,7 +7,8 @@
 //    had no signal of its own.
 //  - SIGUSR1 and SIGUSR2 do nothing here. The agent answers them with a snapshot.
 //
-// Under an agent that knows nothing of this, these signals end the process at once.
+// Under an agent that knows nothing of this, these signals end the process at once. That of release 0.4.0 takes
+// no snapshot at SIGUSR2.
 #pragma once
 
 #include <condition_variable>
