@@ -1,6 +1,6 @@
 // Ends the library's waits when Python has a KeyboardInterrupt to raise, which it can do only after the call.
 //
-// Each wait asks here, at least every kLookForInterrupt. A call gets a second to finish first, so that a program that
+// Waits for other ranks ask here every kLookForInterrupt. A call gets a second to finish first, so that a program that
 // catches the exception can usually go on and save. Only the main thread is interrupted, and never in a program with a
 // SIGINT handler of its own. A native program needs none of this, because SIGINT ends it.
 #pragma once
