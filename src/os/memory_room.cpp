@@ -22,6 +22,9 @@ struct MemoryFiles {
     bool kills = true;
 };
 
+constexpr MemoryFiles kVersion1Memory{"memory.limit_in_bytes", "memory.usage_in_bytes", "total_"};
+constexpr MemoryFiles kVersion2Memory{"memory.max", "memory.current", ""};
+
 // The number behind a word.
 std::optional<std::int64_t> labelled_amount(std::string_view text, const std::string& label) {
     const std::string word = label + ' ';
@@ -54,26 +57,13 @@ MemoryLimit measure_group(const std::string& group, const MemoryFiles& files, st
     return {group + "/" + files.limit, total, std::max<std::int64_t>(used, 0), amount_of("shmem"), files.kills};
 }
 
-// `hidden` is the limit of a group above `groups`. It counts if none of these has a limit.
 void add_group_limits(const std::vector<std::string>& groups, const MemoryFiles& files,
-                      std::optional<std::int64_t> hidden, std::vector<MemoryLimit>& limits) {
+                      std::vector<MemoryLimit>& limits) {
     for (const std::string& group : groups) {
         if (const auto total = amount_in(group, files.limit); total && *total < kUnlimitedMemory) {
             limits.push_back(measure_group(group, files, *total));
-            hidden.reset();
         }
     }
-    if (hidden && *hidden < kUnlimitedMemory && !groups.empty()) {
-        // The real root of version 2 shows no use, and hides nothing. A limit that has been passed is not enforced.
-        if (MemoryLimit top = measure_group(groups.back(), files, *hidden); top.used > 0 && top.used <= top.total) {
-            limits.push_back(std::move(top));
-        }
-    }
-}
-
-// Only version 1 tells a group the smallest limit of those above it.
-std::optional<std::int64_t> inherited_memory_limit(const std::string& group) {
-    return labelled_amount(read_whole(group + "/memory.stat").value_or(""), "hierarchical_memory_limit");
 }
 
 // The variables are in MiB, and 0 stands for all of the node's memory.
@@ -90,6 +80,20 @@ std::optional<std::int64_t> memory_granted_by_slurm() {
         }
     }
     return std::nullopt;
+}
+
+// Version 1 tells a group the smallest limit of those above it. In version 2, only the real root has no limit file.
+std::optional<std::int64_t> hidden_memory_limit(const std::vector<std::string>& version1,
+                                                const std::vector<std::string>& version2) {
+    if (!version1.empty()) {
+        const std::string stat = read_whole(version1.back() + "/memory.stat").value_or("");
+        const auto inherited = labelled_amount(stat, "hierarchical_memory_limit");
+        return inherited < amount_in(version1.back(), kVersion1Memory.limit) ? inherited : std::nullopt;
+    }
+    std::vector<MemoryLimit> visible;
+    add_group_limits(version2, kVersion2Memory, visible);
+    const bool is_root_hidden = !version2.empty() && read_whole(version2.back() + "/memory.max").has_value();
+    return is_root_hidden && visible.empty() ? memory_granted_by_slurm() : std::nullopt;
 }
 
 // The driver could name its nodes, but reading its files blocks while it hangs.
@@ -135,12 +139,11 @@ MemoryMeter::MemoryMeter(std::string_view mountinfo, std::string_view cgroup, st
     : meminfo_path_(std::move(meminfo)),
       version1_groups_(visible_own_groups(mountinfo, cgroup, "memory")),
       version2_groups_(visible_own_groups(mountinfo, cgroup, "")),
-      hidden_limit_(version1_groups_.empty() ? memory_granted_by_slurm()
-                                             : inherited_memory_limit(version1_groups_.back())),
+      hidden_limit_(hidden_memory_limit(version1_groups_, version2_groups_)),
       cpu_nodes_(nodes_with_cpus_unless_all(nodes)) {
 }
 
-std::vector<MemoryLimit> MemoryMeter::read() const {
+std::vector<MemoryLimit> MemoryMeter::read() {
     std::vector<MemoryLimit> limits;
     const std::string meminfo = read_whole(meminfo_path_).value_or("");
     if (labelled_amount(meminfo, "MemAvailable:")) {
@@ -151,10 +154,20 @@ std::vector<MemoryLimit> MemoryMeter::read() const {
     if (MemoryLimit nodes = limit_of_nodes(cpu_nodes_); nodes.total > 0) {
         limits.push_back(std::move(nodes));
     }
-    add_group_limits(version2_groups_, {"memory.max", "memory.current", ""}, hidden_limit_, limits);
-    add_group_limits(version2_groups_, {"memory.high", "memory.current", "", false}, std::nullopt, limits);
-    add_group_limits(version1_groups_, {"memory.limit_in_bytes", "memory.usage_in_bytes", "total_"}, hidden_limit_,
-                     limits);
+    add_group_limits(version2_groups_, kVersion2Memory, limits);
+    add_group_limits(version2_groups_, {"memory.high", "memory.current", "", false}, limits);
+    add_group_limits(version1_groups_, kVersion1Memory, limits);
+    if (hidden_limit_) {
+        MemoryLimit top = version1_groups_.empty()
+                              ? measure_group(version2_groups_.back(), kVersion2Memory, *hidden_limit_)
+                              : measure_group(version1_groups_.back(), kVersion1Memory, *hidden_limit_);
+        top.name = "a group outside the container";
+        if (top.used - top.total > top.total / 100) {  // nothing enforces a limit that the use clearly exceeds
+            hidden_limit_.reset();
+        } else {
+            limits.push_back(std::move(top));
+        }
+    }
     return limits;
 }
 

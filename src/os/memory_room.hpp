@@ -23,7 +23,7 @@ public:
     // /sys/devices/system/node.
     MemoryMeter(std::string_view mountinfo, std::string_view cgroup, std::string meminfo, const std::string& nodes);
 
-    [[nodiscard]] std::vector<MemoryLimit> read() const;
+    [[nodiscard]] std::vector<MemoryLimit> read();
 
 private:
     std::string meminfo_path_;
