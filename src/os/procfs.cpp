@@ -151,8 +151,6 @@ std::optional<ProcessFacts> parse_stat(std::string_view text) {
     facts.exiting = (number_in<unsigned>(fields[kFlags]).value_or(0) & kExiting) != 0;
     constexpr std::size_t kIgnored = 30;  // field 33
     facts.ignored_signals = fields.size() > kIgnored ? number_in<std::uint64_t>(fields[kIgnored]).value_or(0) : 0;
-    constexpr std::size_t kCaught = 31;  // field 34
-    facts.caught_signals = fields.size() > kCaught ? number_in<std::uint64_t>(fields[kCaught]).value_or(0) : 0;
     for (std::size_t field = 11; field <= 14; ++field) {  // utime, stime, cutime, cstime
         facts.cpu_ticks += std::clamp<std::int64_t>(parse_integer(fields[field]).value_or(0), 0, INT64_MAX / 4);
     }

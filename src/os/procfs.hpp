@@ -27,7 +27,6 @@ struct ProcessFacts {
     std::uint64_t start_ticks = 0;  // since boot; with the pid it names one process for good
     std::string command;
     std::uint64_t ignored_signals = 0;  // bit n - 1 is signal n; none above 31 is shown
-    std::uint64_t caught_signals = 0;   // the same for those with a handler
     std::int64_t cpu_ticks = 0;         // with those of the children that it has reaped
     std::int64_t resident_pages = 0;
     int wait_status = 0;  // as waitpid() will give it, once the process is exiting

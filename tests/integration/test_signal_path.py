@@ -29,6 +29,7 @@ def warnings(probes, run, script, *prefix, program=TWO_SNAPSHOTS):
     ('trap : EXIT; "$@"', "bash"),
     ('trap : TERM; "$@"', "bash"),
     ("""exec timeout 600 sh -c '"$@"; exit' sh "$@" """, "sh"),
+    ("""trap 'kill $!; wait' TERM; sh -c '"$@"; exit' sh "$@" & wait $!""", "sh"),
     (IN_PYTHON.format("pass"), "python3"),
     ('exec "$@"', None),
     ('exec timeout 600 "$@"', None),

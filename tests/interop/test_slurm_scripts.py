@@ -41,7 +41,7 @@ def slurm_cluster(request, tmp_path_factory):
 @pytest.mark.parametrize("form", SAFE + UNSAFE)
 def test_a_cancelled_job_keeps_all_steps_or_was_warned(slurm, ddlaunch, tmp_path, form):
     launch = f"{ddlaunch} --nproc-per-node=2 train.py"
-    variables = {"PYTHONPATH": python_package(), "PYTHON_EXEC": PYTHON}
+    variables = {"PYTHONPATH": python_package(), "PYTHON_EXEC": PYTHON, "XDG_STATE_HOME": str(tmp_path / "state")}
     log, steps = tmp_path / "log", tmp_path / "steps"
     (tmp_path / "train.py").write_text(TRAINING)
     (tmp_path / "node.sh").write_text(f"{launch}\n")
@@ -53,9 +53,14 @@ def test_a_cancelled_job_keeps_all_steps_or_was_warned(slurm, ddlaunch, tmp_path
 
     slurm.cluster.ask("scancel", job)
     wait_until(lambda: slurm.cluster.job(job)["JobState"] == "CANCELLED", log.read_text, 30, every=0.1)
+    status = slurm([ddlaunch, "status", job], variables).expect(1).err
     (tmp_path / "cancelled").touch()
     kept = int(slurm(launch.split(), variables).expect(0, 60).out.split()[0])
     done = max(map(int, steps.read_text().split()))
     print(f"{slurm.cluster.proctrack}: {form.format('ddlaunch')}: kept {kept} of {done} steps, {warnings} warnings")
+    print(status)
     assert warnings == (form in UNSAFE)
-    assert warnings or kept == done, log.read_text()
+    assert "train.py on " in status
+    if form in SAFE:
+        assert kept == done, log.read_text()
+        assert "exit code 66" in status and f"step {kept} is" in status, status

@@ -11,6 +11,7 @@
 
 #include "base/concat.hpp"
 #include "base/text.hpp"
+#include "os/process.hpp"
 #include "os/procfs.hpp"
 
 namespace ddl::run {
@@ -31,37 +32,35 @@ bool is_shell_or_init(const os::ProcessFacts& process) {
     return std::ranges::count(kShellNames, name) > 0 || std::ranges::count(kInitNames, name) > 0;
 }
 
-bool has_signal_bit(std::uint64_t mask, unsigned signal) {
-    return ((mask >> (signal - 1)) & 1U) != 0;
-}
-
 // Returns the processes from `top` down to this one, or none if `top` is not above it.
-std::vector<os::ProcessFacts> lineage_from(std::int64_t top) {
-    std::vector<os::ProcessFacts> lineage;
+std::vector<os::ProcessFacts> process_chain_from(std::int64_t top) {
+    std::vector<os::ProcessFacts> chain;
     for (auto process = os::read_process(::getpid()); process; process = os::read_process(process->parent)) {
-        lineage.insert(lineage.begin(), *process);
+        chain.insert(chain.begin(), *process);
         if (process->pid == top) {
-            return lineage;
+            return chain;
         }
     }
     return {};
 }
 
-std::string warning_for_lineage(const std::vector<os::ProcessFacts>& lineage, std::string_view sender) {
-    for (std::size_t i = 0; i + 1 < lineage.size(); ++i) {
-        const os::ProcessFacts& parent = lineage[i];
-        const os::ProcessFacts& child = lineage[i + 1];
+std::string warning_for_chain(const std::vector<os::ProcessFacts>& chain, std::string_view sender) {
+    for (std::size_t i = 0; i + 1 < chain.size(); ++i) {
+        const os::ProcessFacts& parent = chain[i];
+        const os::ProcessFacts& child = chain[i + 1];
         const std::string name = program_name_of(parent);
         const bool is_shell = std::ranges::count(kShellNames, name) > 0;
         if (!is_shell && name != "time" && !name.starts_with("python")) {
             continue;
         }
-        // A shell runs no trap while it waits for a command in the foreground. A command with "&" ignores SIGQUIT, and
-        // one of an interactive shell has its own process group.
-        const bool can_react =
-            !is_shell || has_signal_bit(child.ignored_signals, SIGQUIT) || child.group != parent.group;
-        if (can_react && has_signal_bit(parent.caught_signals | parent.ignored_signals, SIGTERM)) {
+        const bool survives = os::catches(parent.pid, SIGTERM) || os::blocks_or_ignores(parent.pid, SIGTERM);
+        // An interactive shell gives each command its own process group.
+        if (survives && (!is_shell || child.group != parent.group)) {
             return "";
+        }
+        // A shell runs no trap while it waits for a command in the foreground. A command with "&" ignores SIGQUIT.
+        if (survives && (child.ignored_signals & (1U << (SIGQUIT - 1U))) != 0) {
+            continue;
         }
         return concat({"a stop may lose the last snapshot, because ", printable(name), " (pid ",
                        std::to_string(parent.pid), ") does not pass on the SIGTERM of ", sender,
@@ -74,14 +73,14 @@ std::string warning_for_lineage(const std::vector<os::ProcessFacts>& lineage, st
 
 std::string check_signal_path() {
     const char* const task = std::getenv("SLURM_TASK_PID");
-    if (const auto lineage = lineage_from(parse_integer(task != nullptr ? task : "").value_or(0)); !lineage.empty()) {
-        const std::string warning = warning_for_lineage(lineage, "Slurm");
+    if (const auto chain = process_chain_from(parse_integer(task != nullptr ? task : "").value_or(0)); !chain.empty()) {
+        const std::string warning = warning_for_chain(chain, "Slurm");
         return warning.empty() ? "" : warning + ", or let srun start ddlaunch directly";
     }
     // Below any other program, such as systemd, sshd or a notebook, this job is not a container's command.
-    const auto lineage = lineage_from(1);
-    const bool is_command = !lineage.empty() && std::all_of(lineage.begin(), lineage.end() - 1, is_shell_or_init);
-    return is_command ? warning_for_lineage(lineage, "the container's runtime") : "";
+    const auto chain = process_chain_from(1);
+    const bool is_command = !chain.empty() && std::all_of(chain.begin(), chain.end() - 1, is_shell_or_init);
+    return is_command ? warning_for_chain(chain, "the container's runtime") : "";
 }
 
 }  // namespace ddl::run
