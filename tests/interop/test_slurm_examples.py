@@ -42,7 +42,15 @@ def test_the_line_of_the_guide_gets_them_or_is_told(slurm, ddlaunch, options, gr
     srun = re.search(r"^(srun .*) --exclusive --mem=0 ddlaunch", guide, re.M)[1]
     step = slurm([*srun.split(), *options.split(), ddlaunch, "--no-python", "/bin/sh", "-c", SHOW_RESOURCES]).expect(0)
     assert set(step.out.splitlines()) == {granted}
-    assert ("--cpus-per-task" in step.err) == (not options)
+    assert step.err.count("--cpus-per-task") == (not options)
+
+
+def test_a_script_gets_part_of_a_node_as_its_comment_says(submit, tmp_path):
+    script = (ROOT / "examples/slurm/static.sbatch").read_text()
+    (tmp_path / "part.sbatch").write_text(script.replace("--exclusive --mem=0", "--cpus-per-task=2 --mem=50"))
+    job, out = submit(tmp_path / "part", SHOW_RESOURCES, options=["--gpus-per-node=2"])
+    job.expect(0)
+    assert set(lines(out)) == {"cpus=2 Mem=50"}, out.read_text()
 
 
 def test_static(submit):

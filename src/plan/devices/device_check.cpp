@@ -79,7 +79,9 @@ void check_cpus_from_slurm(const HostFacts& host, LaunchPlan& plan) {
     const std::string listed(lookup(host.environment, "CUDA_VISIBLE_DEVICES").value);
     const std::int64_t gpus = parse_integer(lookup(host.environment, "SLURM_GPUS_ON_NODE").value)
                                   .value_or(std::ssize(visible_devices(listed, {})));
-    if (host.cpus < std::min<std::int64_t>(plan.workers, gpus)) {
+    const bool is_like_first_node = parse_integer(lookup(host.environment, "SLURM_NODEID").value).value_or(0) > 0 &&
+                                    !lookup(host.environment, "SLURM_HET_SIZE").found;
+    if (!is_like_first_node && host.cpus < std::min<std::int64_t>(plan.workers, gpus)) {
         plan.notes.push_back(std::to_string(plan.workers) + " workers share " + counted_text(host.cpus, "CPU") +
                              ", so their GPUs will wait; ask Slurm for more, for example with --cpus-per-task=" +
                              std::to_string(kSuggestedCpusPerWorker * plan.workers) + " for both sbatch and srun");
