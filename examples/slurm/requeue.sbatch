@@ -40,7 +40,7 @@ job=${SLURM_ARRAY_JOB_ID:-$SLURM_JOB_ID}${SLURM_ARRAY_TASK_ID:+_$SLURM_ARRAY_TAS
 [[ $SLURM_ARRAY_TASK_ID ]] && export DDLAUNCH_SEPARATE_ARRAY_TASKS=1
 result=$PWD/ddlaunch-$job.json
 first_run_file=$PWD/ddlaunch-$job.requeues # holds the number of the run that followed the last planned stop
-saved_file=$PWD/ddlaunch-$job.saved # holds the count of runs up to the last that saved, and its step
+saved_file=$PWD/ddlaunch-$job.saved # holds the counts of check_snapshots, and the last step on disk
 run=${SLURM_RESTART_COUNT:-0}
 
 end() {
@@ -70,28 +70,31 @@ result_key() {
     sed -nE "s/^  \"$1\": \"?([a-z0-9]+).*/\1/p" "$result"
 }
 
-# Judges the result of the last run. $1 is the number of runs so far.
-check_snapshots() {
-    local saved_runs saved_step disk_step last_step reason
-    [[ -f $saved_file ]] && read -r saved_runs saved_step <"$saved_file"
-    if [[ -s $result ]]; then
-        disk_step=$(result_key disk_step)
-        last_step=$(result_key last_step)
-        reason=$(sed -nE 's/^  "last_write_error": "(.*)",?$/\1/p' "$result")
-        if grep -q '^  "snapshot_directory": "' "$result" && [[ ${last_step/null/0} -gt ${disk_step/null/0} ]]; then
-            reason=${reason:-the job was ended before it had written one}
-        fi
-        if [[ -z $reason || ($disk_step != null && $disk_step != "$saved_step") ]]; then
-            echo "$1 $disk_step" 1<>"$saved_file" # a write in place also works on a full disk
-            return
-        fi
-    elif ((status == 66)); then
-        reason="not even $result could be written"
-    else
-        return
+# Prints why the last run's work did not reach the disk, or nothing if there is no sign of that.
+why_unsaved() {
+    if [[ ! -s $result ]]; then
+        echo 2>/dev/null >"$result" || echo "not even $result can be written"
+    elif grep -q '^  "last_write_error": "' "$result"; then
+        sed -nE 's/^  "last_write_error": "(.*)",?$/\1/p' "$result"
+    elif grep -q '^  "snapshot_directory": "' "$result" && [[ $(result_key stopped_by) == signal ]]; then
+        [[ $(result_key last_step) -gt $(result_key disk_step) ]] && echo "the job was ended before it had written one"
     fi
-    (($1 - saved_runs < max_unsaved)) ||
-        end "giving up, because no snapshot is known to have reached the disk in $(($1 - saved_runs)) runs: $reason"
+}
+
+# Counts the runs in a row that saved nothing. $1 is the number of runs so far, and each is judged once.
+check_snapshots() {
+    local judged=0 unsaved=0 saved_step=none step reason
+    [[ -s $saved_file ]] && read -r judged unsaved saved_step <"$saved_file"
+    reason=$(why_unsaved)
+    step=$(result_key disk_step)
+    if [[ $step == [0-9]* && $step != "$saved_step" ]]; then
+        unsaved=0 saved_step=$step
+    elif [[ $reason ]] && (($1 > judged)); then
+        unsaved=$((unsaved + 1))
+    fi
+    # A write in place also works on a disk that has filled up since. If no count can be kept, all runs count.
+    echo "$1 $unsaved $saved_step" 1<>"$saved_file" || unsaved=$1
+    [[ -z $reason ]] || ((unsaved < max_unsaved)) || end "giving up after $unsaved runs without a new snapshot: $reason"
 }
 
 # Slurm itself requeues a job that is preempted or has lost a node, so the limits are also checked before each run.

@@ -104,7 +104,7 @@ def small_disk(slurm, tmp_path):
     directory = tmp_path / "snapshots"
     directory.mkdir()
     slurm(["mount", "-t", "tmpfs", "-o", "size=1m", "tmpfs", directory]).expect(0)
-    yield
+    yield directory
     slurm(["umount", "--lazy", directory]).expect(0)
 
 
@@ -131,8 +131,20 @@ for count, step in enumerate(range(newest.step if newest else 0, 9999)):
         if run <= restarts:
             slurm.cluster.start_requeued(job.number, run)
     job.await_end("FAILED", restarts)
-    assert re.search("giving up.* 3 runs: .*No space left", job.said().splitlines()[-1]), job.said()
+    assert re.search("giving up.* 3 runs .*No space left", job.said().splitlines()[-1]), job.said()
     assert not list(tmp_path.glob("*.saved"))
+
+
+@pytest.mark.tier("release")
+def test_it_gives_up_when_its_own_directory_is_full(requeueing, slurm, small_disk):
+    job = requeueing(f"head -c 2M /dev/zero >> filler; {WAITS}", f"--chdir={small_disk}")
+    for run in (1, 2, 3):
+        job.await_runs(run)
+        slurm.cluster.ask("scancel", "--signal=TERM", job.number)
+        if run < 3:
+            slurm.cluster.start_requeued(job.number, run)
+    job.await_end("FAILED", restarts=2)
+    assert re.search("giving up.*json can be written", job.said().splitlines()[-1]), job.said()
 
 
 def test_a_task_of_an_array_requeues_only_itself(requeueing, slurm):
