@@ -98,6 +98,11 @@ bool is_abandoned(const wire::SnapshotId& id, const std::optional<state::Trainin
            (id.step > record->history.went_back_to || id.run > record->history.went_back_run);
 }
 
+// A resume passes over such a snapshot, because the program has failed to load it.
+bool is_marked_as_rejected(const wire::SnapshotId& id, const state::TrainingFiles& files) {
+    return std::ranges::count(files.others, wire::failed_loads_name(id, wire::kMaxFailedLoads)) > 0;
+}
+
 // An identity is free text, so all of it is hidden if any word suggests a secret.
 state::Description shown_description(const std::optional<state::TrainingRecord>& record) {
     state::Description shown = record ? record->description : state::Description();
@@ -115,7 +120,7 @@ std::vector<std::string> remarks_on(const wire::SnapshotId& id, const state::Tra
     if (std::ranges::count(files.others, wire::preserved_mark_name(id)) > 0) {
         remarks.emplace_back("preserved");
     }
-    if (std::ranges::count(files.others, wire::failed_loads_name(id, wire::kMaxFailedLoads)) > 0) {
+    if (is_marked_as_rejected(id, files)) {
         remarks.emplace_back("rejected");
     }
     return remarks;
@@ -241,7 +246,8 @@ public:
         for (const auto& [key, files] : trainings_) {
             static_cast<void>(read_record(files));
             for (const auto& [id, stored] : snapshots_of(files)) {
-                const std::string state = completeness(id, stored.missing);
+                const std::string state =
+                    completeness(id, stored.missing) + (is_marked_as_rejected(id, files) ? ", rejected" : "");
                 const std::string damage = damage_in(stored.parts);
                 has_found_fault_ = has_found_fault_ || stored.missing > 0 || !damage.empty();
                 text += run::filled("step {} of {}: {}{}\n",
@@ -419,7 +425,7 @@ private:
     bool has_found_fault_ = false;
 };
 
-// Only a person is asked. The caller lists the directory again, since a job may have started meanwhile.
+// Only a person is asked. The answer does not count if a further training has appeared meanwhile.
 bool may_discard_all(const std::string& path) {
     if (::isatty(STDIN_FILENO) != 1 || ::isatty(STDOUT_FILENO) != 1) {
         return true;
@@ -432,7 +438,11 @@ bool may_discard_all(const std::string& path) {
     const std::string answer =
         ask_on_terminal(run::filled("Discard all {} trainings? [y/N] ", {trainings.size()})).value_or("");
     const std::string word = plan::lower_case(trim(answer));
-    return word == "y" || word == "yes";
+    const auto was_shown = [&trainings](const auto& one) {
+        return trainings.contains(one.first);
+    };
+    return (word == "y" || word == "yes") &&
+           std::ranges::all_of(state::list_trainings(path).value_or(StoredTrainings()), was_shown);
 }
 
 }  // namespace

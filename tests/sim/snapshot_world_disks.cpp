@@ -68,7 +68,7 @@ void SnapshotWorld::advance(Host& host) {
 // Among files, any complete snapshot is as safe as another, so the loss of a node is not considered.
 void SnapshotWorld::remove_obsolete_files(Host& host, const core::DiskJob& job) {
     std::set<wire::SnapshotId> obsolete;
-    if (job.kind == core::DiskJob::Kind::kTidy) {
+    if (job.kind == core::DiskJob::Kind::kRemoveFragments) {
         wire::StoredParts parts;
         for (const auto& [name, file] : disk_of(host)) {
             parts.add(file.content ? wire::to_text(name) : "");

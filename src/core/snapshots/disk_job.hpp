@@ -15,16 +15,17 @@ namespace ddl::core {
 
 struct DiskJob {
     enum class Kind : std::uint8_t {
-        kFlush,    // first removes what is older than `subject`, except `keep` and `older`
-        kLast,     // first removes what is older than `keep`, except `older`
-        kReject,   // moves `subject` into wire::kRejectedFolder
-        kRemove,   // all snapshots of the training of `subject`, whose record then says that it has finished
-        kNote,     // only writes `small_files`
-        kMark,     // the same, and marks `subject` as the one preserved snapshot of its training
-        kFree,     // nothing on disk: the process is the last to close the parts, which takes long
-        kPrune,    // only removes what is older than `keep`, except `older`
-        kRelease,  // removes this node's claims and unfinished files of the parts in `cancelled`
-        kTidy,     // removes the fragments that a complete snapshot replaces, except those of `keep` and `older`
+        kFlush,   // first removes what is older than `subject`, except `keep` and `older`
+        kLast,    // first removes what is older than `keep`, except `older`
+        kReject,  // moves `subject` into wire::kRejectedFolder
+        kRemove,  // all snapshots of the training of `subject`, whose record then says that it has finished
+        kNote,    // only writes `small_files`
+        kMark,    // the same, and marks `subject` as the one preserved snapshot of its training
+        kFree,    // nothing on disk: the process is the last to close the parts, which takes long
+
+        kRemoveUnkept,     // what is older than `keep`, except `older`
+        kRemoveCancelled,  // this node's claims and unfinished files of the parts in `cancelled`
+        kRemoveFragments,  // see replaced_fragments()
     };
     struct Part {
         wire::PartName name;
@@ -48,10 +49,11 @@ struct DiskJob {
     std::uint64_t complete_step = UINT64_MAX;
     std::vector<DiskJob> further_removals{};  // for kRemove: those of other trainings, which share its process
     std::vector<wire::PartName> cancelled{};
+    std::uint64_t first_rank = UINT64_MAX;  // of this node; it tells a job without parts whether to list the directory
     std::uint64_t agent = 0;  // a random number by which an agent recognises its claims; the keeper leaves it unset
 
     [[nodiscard]] bool is_cleanup() const {
-        return kind == Kind::kPrune || kind == Kind::kRelease || kind == Kind::kTidy;
+        return kind == Kind::kRemoveUnkept || kind == Kind::kRemoveCancelled || kind == Kind::kRemoveFragments;
     }
 };
 
@@ -59,7 +61,7 @@ struct DiskJob {
 // because it could not use a snapshot, that snapshot stays until the training has reached its step again.
 [[nodiscard]] inline bool is_obsolete(const DiskJob& job, const wire::SnapshotId& file) {
     const wire::SnapshotId& own = job.kind == DiskJob::Kind::kLast ? job.keep : job.subject;
-    if (job.kind == DiskJob::Kind::kReject || job.kind == DiskJob::Kind::kTidy || file.key != own.key ||
+    if (job.kind == DiskJob::Kind::kReject || job.kind == DiskJob::Kind::kRemoveFragments || file.key != own.key ||
         file.lineage != own.lineage) {
         return false;
     }
@@ -69,8 +71,8 @@ struct DiskJob {
     return job.kind == DiskJob::Kind::kRemove || (job.keep && !is_kept && file < own && file.step <= own.step);
 }
 
-// Returns the snapshots that a kTidy job removes: they lack parts in this directory, and a later one is complete there.
-// Those that the ranks keep stay, because their other parts are on other nodes' disks.
+// Returns the snapshots that lack parts in this directory, while a later one is complete there. Those that the ranks
+// keep are left out, because their other parts are on other nodes' disks.
 [[nodiscard]] inline std::set<wire::SnapshotId> replaced_fragments(const DiskJob& job, const wire::StoredParts& parts) {
     std::map<wire::SnapshotId, std::uint64_t> missing = parts.missing();
     std::erase_if(missing, [&job](const auto& entry) {

@@ -148,6 +148,7 @@ void SnapshotKeeper::preserve(const SnapshotId& id) {
 }
 
 void SnapshotKeeper::keep_on_disk(const SnapshotId& newest, std::vector<SnapshotId> older) {
+    // Without older snapshots, none can have been thinned out.
     is_prune_due_ = !older.empty() && (is_prune_due_ || newest != keep_);
     keep_ = newest;
     older_ = std::move(older);
@@ -412,11 +413,10 @@ std::optional<SnapshotKeeper::Running> SnapshotKeeper::next_job() {
         return Running{std::move(job)};
     }
     std::optional<Running> write = next_write();
-    // A share is more urgent than the clean-up, unless it would have to wait for this node's own stale claims.
-    const bool is_urgent = write && write->writes_share &&
-                           std::ranges::count(cancelled_, write->job.subject, &wire::PartName::snapshot) == 0;
+    // A write is more urgent than the clean-up, unless it would have to wait for this node's own stale claims.
+    const bool is_urgent = write && std::ranges::count(cancelled_, write->job.subject, &wire::PartName::snapshot) == 0;
     if (!cancelled_.empty() && !is_urgent) {
-        DiskJob job{DiskJob::Kind::kRelease, directory_, cancelled_.front().snapshot};
+        DiskJob job{DiskJob::Kind::kRemoveCancelled, directory_, cancelled_.front().snapshot};
         job.cancelled = std::exchange(cancelled_, {});
         return Running{std::move(job)};
     }
@@ -439,14 +439,19 @@ std::optional<SnapshotKeeper::Running> SnapshotKeeper::next_cleanup() {
     if (held_.empty() || loads_.is_in_doubt(keep_)) {
         return std::nullopt;
     }
-    if (!is_ending_ && std::exchange(is_prune_due_, false)) {
-        DiskJob job{
-            .kind = DiskJob::Kind::kPrune, .directory = directory_, .subject = keep_, .keep = keep_, .older = older_};
-        job.earlier.push_back({keep_, round_.first_rank});  // this spares most nodes a listing before their first write
+    // Before its first snapshot, a round may still read an older snapshot, or be refused.
+    const bool has_round_committed = committed_ > keep_ && committed_.generation == round_.generation;
+    if (has_round_committed && !is_ending_ && std::exchange(is_prune_due_, false)) {
+        DiskJob job{.kind = DiskJob::Kind::kRemoveUnkept,
+                    .directory = directory_,
+                    .subject = keep_,
+                    .keep = keep_,
+                    .older = older_};
+        job.first_rank = round_.first_rank;
         return Running{std::move(job)};
     }
     if (std::exchange(is_tidy_due_, false) && share_written_) {
-        return Running{{.kind = DiskJob::Kind::kTidy,
+        return Running{{.kind = DiskJob::Kind::kRemoveFragments,
                         .directory = directory_,
                         .subject = share_written_,
                         .keep = keep_,
@@ -473,7 +478,7 @@ std::optional<DiskJob> SnapshotKeeper::start_job(Instant now) {
             job.small_files.push_back({wire::failed_loads_name(id, count)});
         }
     }
-    job.earlier.insert(job.earlier.end(), files_.begin(), files_.end());
+    job.earlier.assign(files_.begin(), files_.end());
     std::erase_if(files_, [&job](const wire::PartName& name) { return is_obsolete(job, name.snapshot); });
     for (const DiskJob::Part& part : job.parts) {
         files_.insert(part.name);

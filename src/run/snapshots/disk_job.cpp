@@ -32,7 +32,7 @@ constexpr std::uint64_t kRoomInWrites = 3;
 // to one before it. A mistake costs only time, since the next job asks again. After kRemove there is none, so the
 // parts must then be of this round, whose nodes are all there.
 bool is_listed_by_another(const DiskJob& job) {
-    std::uint64_t lowest = job.keep.world_size;
+    std::uint64_t lowest = std::min(job.keep.world_size, job.first_rank);
     for (const wire::PartName& name : job.earlier) {
         lowest = name.snapshot == job.keep ? std::min(lowest, name.index) : lowest;
     }
@@ -63,6 +63,8 @@ struct DiskWork {
     std::set<std::string_view> failed_actions{};
     // The names of the snapshots' files, by directory and training. A process lists each directory only once.
     std::map<std::string, std::map<wire::TrainingKey, std::vector<std::string>>> listings{};
+    std::function<void()> on_removed = [] {
+    };
 };
 
 constexpr std::string_view kRemoveOld = "remove old snapshots";
@@ -128,6 +130,7 @@ void clear_directory(const DiskJob& job, const std::filesystem::path& rejected, 
             std::error_code error;
             std::filesystem::remove_all(file, error);
             work.check(error.value(), kRemoveOld, job);
+            work.on_removed();
         }
     }
     if (has_unmoved_files) {  // the next launch must still pass over them
@@ -149,6 +152,7 @@ void remove_with_marked_part(const DiskJob& job, const std::string& name, DiskWo
         std::filesystem::remove_all(path, error);
     }
     work.check(error.value(), kRemoveOld, job);
+    work.on_removed();
 }
 
 // The claims go last, since they keep other nodes from starting on the part meanwhile.
@@ -208,9 +212,9 @@ void remove_fragments(const DiskJob& job, DiskWork& work) {
 }
 
 void run_cleanup(const DiskJob& job, DiskWork& work) {
-    if (job.kind == DiskJob::Kind::kPrune) {
+    if (job.kind == DiskJob::Kind::kRemoveUnkept) {
         clear_directory(job, job.directory, work);
-    } else if (job.kind == DiskJob::Kind::kRelease) {
+    } else if (job.kind == DiskJob::Kind::kRemoveCancelled) {
         release_cancelled(job, work);
     } else if (!is_still_being_written(job)) {
         remove_fragments(job, work);
@@ -317,6 +321,10 @@ Result<void> run_disk_job(DiskJob job, const std::function<void(std::uint64_t)>&
         return {};
     }
     if (job.is_cleanup()) {
+        // A long clean-up must not pass for a disk that hangs.
+        work.on_removed = [&on_progress] {
+            on_progress(0);
+        };
         run_cleanup(job, work);
         return {};
     }

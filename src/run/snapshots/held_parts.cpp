@@ -278,7 +278,8 @@ wire::PartAnswer HeldParts::act(Series& series, const wire::PartRequest& request
             keeper.keep_on_disk(id, snapshots_after_first_line(request.name));
             keeper.check_for_hang(os::now());
             const Duration interval = std::chrono::seconds(std::min<std::uint64_t>(request.number, INT32_MAX));
-            return {keeper.running_job() != nullptr ? PartCode::kBusy : PartCode::kDone,
+            const DiskJob* const job = keeper.running_job();
+            return {job != nullptr && !job->is_cleanup() ? PartCode::kBusy : PartCode::kDone,
                     keeper.is_write_due(interval, os::now()) ? 1U : 0U, wire::to_text(keeper.written())};
         }
         case PartAction::kOutlook:

@@ -20,7 +20,7 @@ enum class Thinning : std::uint8_t {
     kAtStop,     // during the notice of a stop, when the user may have picked an old snapshot already
 };
 
-// Returns the index of the snapshot whose two neighbours are closest. The last one's is the start of the training.
+// Returns the index of the snapshot whose two neighbours are closest. Step 0 is a neighbour of the oldest.
 //
 // With periodic writes, the distances from the newest snapshot should grow by about the same factor from one to the
 // next, so factors are compared. Any other last gap may be tiny, and would make all old snapshots look alike. Steps are
@@ -45,7 +45,7 @@ enum class Thinning : std::uint8_t {
 
 // Returns those of `older` that stay beside `newest`. Both lists have the highest step first.
 //
-// A stop keeps one more, and gives up only its own, so that all stay that were kept before it.
+// A stop keeps one extra snapshot, and beyond that removes the newest of `older`. So all that were kept before it stay.
 [[nodiscard]] inline std::vector<wire::SnapshotId> thin_out(const wire::SnapshotId& newest,
                                                             std::vector<wire::SnapshotId> older, Thinning when) {
     std::erase_if(older, [&newest](const wire::SnapshotId& id) { return id.step >= newest.step; });

@@ -106,14 +106,14 @@ TEST_F(Keeper, ACancelledWriteIsReleasedBeforeItIsTriedAgain) {
     EXPECT_EQ(warnings(), "");
 }
 
-TEST_F(Keeper, AStopWritesItsShareBeforeItCleansUp) {
+TEST_F(Keeper, AStopWritesBeforeItCleansUp) {
     using Kind = DiskJob::Kind;
     commit(at(1));
     keeper_.on_leaving(30s, now_);
     start();
     commit(at(2), {DiskOrder::kWriteInstead});
     keeper_.write_all_and_end();
-    for (const Kind kind : {Kind::kLast, Kind::kRelease, Kind::kLast, Kind::kTidy}) {
+    for (const Kind kind : {Kind::kLast, Kind::kLast, Kind::kRemoveCancelled, Kind::kRemoveFragments}) {
         end();
         start();
         EXPECT_EQ(job_.kind, kind);
@@ -122,12 +122,11 @@ TEST_F(Keeper, AStopWritesItsShareBeforeItCleansUp) {
     EXPECT_FALSE(keeper_.start_job(now_));
 }
 
-TEST_F(Keeper, WhatIsNoLongerKeptGoesOnceTheLoadHasWorked) {
+TEST_F(Keeper, WhatIsNoLongerKeptGoesAtTheRoundsFirstSnapshot) {
     commit(at(3));
-    keeper_.loads().on_loading(at(3), 0);
     keeper_.keep_on_disk(at(3), {at(1)});
     EXPECT_FALSE(keeper_.start_job(now_));
-    keeper_.loads().on_loaded(at(3));
+    commit(at(5));
     start();
     EXPECT_TRUE(is_obsolete(job_, at(2)));
     EXPECT_FALSE(is_obsolete(job_, at(1)) || is_obsolete(job_, at(3)) || is_obsolete(job_, at(4)));

@@ -95,7 +95,7 @@ TEST_F(DiskJobFiles, ReleasesOnlyAPartWhoseLastClaimIsItsOwn) {
         std::ofstream(path + suffix) << "half";
     }
     for (const std::uint64_t agent : {1U, 2U}) {
-        const DiskJob job{.kind = Kind::kRelease,
+        const DiskJob job{.kind = Kind::kRemoveCancelled,
                           .directory = directory.path(),
                           .subject = name.snapshot,
                           .cancelled = {name},
@@ -133,7 +133,7 @@ TEST_F(DiskJobFiles, TidiesOnlyFragmentsThatACompleteSnapshotReplaces) {
     for (const File& file : files) {
         std::ofstream(directory / (wire::to_text(of_two(file.id)) + file.suffix)) << "state";
     }
-    const DiskJob job{Kind::kTidy, directory.path(), of_two(stored(2, 30)), of_two(stored(1, 20))};
+    const DiskJob job{Kind::kRemoveFragments, directory.path(), of_two(stored(2, 30)), of_two(stored(1, 20))};
     ASSERT_TRUE(run_disk_job(job, [](std::uint64_t) {}));
     for (const File& file : files) {
         const std::string text = wire::to_text(of_two(file.id)) + file.suffix;
