@@ -278,7 +278,9 @@ void Driver::warn_of_state(const core::SnapshotKeeper::Warning& warning) {
     if (!warning.is_about_job || speaks_for_job()) {
         warner()(warning.text);
     }
-    live_.record(warning.is_failed_write ? wire::EventKind::kWriteFailed : wire::EventKind::kWarning, warning.text);
+    if (warning.kind != wire::EventKind::kSaid) {
+        live_.record(warning.kind, warning.text);
+    }
 }
 
 core::ProgramSigns Driver::program_signs(const std::optional<wire::JobAccount>& account) const {
@@ -592,7 +594,7 @@ void Driver::perform(const core::Say& effect) {
 core::Report Driver::judge_flags(core::Report report) {
     wire::JobOver& over = report.over;
     if (!has_worker_failed(over)) {
-        say_of_flags(flag_wait_.on_job_end(program_signs(over.account), node_.coordinates()));
+        say_of_flags(flag_wait_.on_job_end(program_signs(over.account), node_.coordinates(), over.exit_code != 0));
     }
     if (std::string error = flag_wait_.strict_error(); over.exit_code == 0 && !error.empty()) {
         over.exit_code = core::kExitUsage;
@@ -609,10 +611,10 @@ core::SavedWork Driver::saved_work() const {
 }
 
 // A job with snapshots writes its result before the last one, since SIGKILL may follow, and amends it afterwards.
-// A pipe gets only the final result.
-void Driver::write_result(bool is_final) {
+// A pipe gets only the first result.
+void Driver::write_result(bool is_amendment) {
     recorder_.write(result_.text);
-    if (!result_.path.empty() && (is_final || parts_.result_file)) {
+    if (!result_.path.empty() && (!is_amendment || parts_.result_file)) {
         files_.replace(result_);
     }
 }
@@ -639,9 +641,9 @@ void Driver::perform(const core::Report& effect) {
     const std::vector<wire::ResumeNote> resumes = live_.resumes();
     wire::JobStatus past = live_.whole_history();
     past.store = served_store;
-    const std::string on_resumes =
+    const std::string on_history =
         earliest_failure(over, past.history) + resume_report(resumes, has_worker_failed(over), plan_.typed_command);
-    const std::string report = failure_report(over, exit.code, os::wall_now(), served_store, on_resumes);
+    const std::string report = failure_report(over, exit.code, os::wall_now(), served_store, on_history);
     if (exit.output == Output::kReportToStarter) {
         farewell_.report = report;
     } else if (exit.output == Output::kReport && !exit.stopped_by.empty()) {
@@ -649,14 +651,14 @@ void Driver::perform(const core::Report& effect) {
     } else if (exit.output == Output::kReport || exit.output == Output::kOneLine) {
         pump_.end_line();
         console_.print(exit.output == Output::kReport ? report : verdict(over, exit.code));
-    } else if (const std::string account = account_report(over) + on_resumes;
+    } else if (const std::string account = account_report(over) + on_history;
                exit.output == Output::kAccount && !account.empty()) {
         console_.print(account);
     }
     result_ = result_text(plan_.result_file, over, parts_.result_file, past, node_.coordinates(), resumes,
                           exit.stopped_by, saved_work());
     recorder_.note_reason(over);
-    write_result(!uses_snapshots_);
+    write_result(false);
     if (over.exit_code != 0 && !plan_.error_file.empty()) {
         files_.replace(own_error_text(plan_.error_file, over));
     }

@@ -88,7 +88,7 @@ private:
     void say_of_flags(const std::vector<core::Say>& lines);
     [[nodiscard]] core::Report judge_flags(core::Report report);
     [[nodiscard]] core::SavedWork saved_work() const;
-    void write_result(bool is_final);
+    void write_result(bool is_amendment);
     void say_once(const std::string& text);
     void arm();
     void alarm();

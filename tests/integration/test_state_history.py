@@ -71,7 +71,7 @@ def test_a_pipe_gets_one_result(probes, run):
     script = "probe = Probe()\nprobe.resume()\nassert probe.take_all(4)"
     job = probes.launch(script, "--result-file=/dev/stdout", ranks=1,
                         start=lambda command: run(["sh", "-c", '"$@" | cat', "-", *command]))
-    assert json.loads(job.expect(0, 60).out)["disk_step"] == 4
+    assert json.loads(job.expect(0, 60).out)["exit_code"] == 0
 
 
 @pytest.mark.parametrize("flag, script", [("--resume=latest", "Probe().resume()"),

@@ -10,6 +10,7 @@ namespace ddl::core {
 namespace {
 
 constexpr std::chrono::minutes kFlagLookInterval(1);
+constexpr std::chrono::minutes kFlagTimeout(10);  // most programs have loaded their model and data by then
 
 std::string given_value(const plan::LaunchPlan& plan, const char* flag) {
     const auto found = std::ranges::find(plan.given_flags, flag, &plan::Variable::name);
@@ -27,17 +28,15 @@ FlagWait::FlagWait(const plan::LaunchPlan& plan) {
             {"--snapshots", &ProgramSigns::has_trainer,
              "no call of Hugging Face's Trainer.train or Lightning's Trainer.fit was seen on rank 0. Other loops need "
              "ddlaunch.Training; python -I, -E or -S, or a wrapper that resets variables, hides the call"});
+        flags_.back().warns_after_stop = true;
     }
     if (plan.chooses_snapshot) {
         const std::string choice = given_value(plan, "--resume");
         flags_.push_back({"--resume=" + choice, &ProgramSigns::uses_snapshots,
                           "the program has not looked for snapshots. A trainer needs --snapshots, and the program's "
                           "own --resume goes behind its name"});
+        flags_.back().warns_after_stop = parse_integer(choice).has_value();
         flags_.back().is_required = parse_integer(choice) && given_value(plan, "--strict") == "on";
-        // A program that starts anew instead of going back may soon overwrite its own checkpoints.
-        if (parse_integer(choice) && !plan.job.snapshots) {
-            flags_.back().timeout = kFlagLookInterval;
-        }
     }
     if (plan.job.auto_hang_timeout) {
         flags_.push_back({"--hang-timeout=auto", &ProgramSigns::reports_steps,
@@ -64,7 +63,8 @@ std::vector<Say> FlagWait::on_deadline(const ProgramSigns& signs, bool coordinat
     return look(signs, coordinates, now - began_);
 }
 
-std::vector<Say> FlagWait::on_job_end(const ProgramSigns& signs, bool coordinates) {
+std::vector<Say> FlagWait::on_job_end(const ProgramSigns& signs, bool coordinates, bool was_cut_short) {
+    std::erase_if(flags_, [was_cut_short](const WaitingFlag& flag) { return was_cut_short && !flag.warns_after_stop; });
     if (!std::exchange(look_at_, std::nullopt)) {  // no worker has run here
         flags_.clear();
     }
@@ -81,12 +81,12 @@ std::vector<Say> FlagWait::look(const ProgramSigns& signs, bool coordinates, std
     for (WaitingFlag& flag : flags_) {
         // The steps of any rank count, and only the coordinator hears of them all.
         const bool speaks = flag.sign == &ProgramSigns::reports_steps ? coordinates : has_rank_0_;
-        const bool is_due = !elapsed || *elapsed >= flag.timeout;
+        const bool is_due = !elapsed || *elapsed >= kFlagTimeout;
         if (signs.*flag.sign && flag.has_warned) {
             lines.push_back({LogLevel::kInfo, flag.name + ": the program has begun to use it"});
         } else if (!(signs.*flag.sign) && speaks && is_due && !std::exchange(flag.has_warned, true)) {
             const std::string finding =
-                elapsed ? concat({" has had no effect yet after ", std::to_string(flag.timeout.count()), " min: "})
+                elapsed ? concat({" has had no effect yet after ", std::to_string(kFlagTimeout.count()), " min: "})
                         : " had no effect: ";
             lines.push_back({LogLevel::kWarning, concat({flag.name, finding, flag.explanation})});
         }

@@ -36,7 +36,7 @@ public:
     }
     [[nodiscard]] std::vector<Say> on_deadline(const ProgramSigns& signs, bool coordinates, Instant now);
     // The caller skips this if a worker has failed, because the program may not have got as far as its training.
-    [[nodiscard]] std::vector<Say> on_job_end(const ProgramSigns& signs, bool coordinates);
+    [[nodiscard]] std::vector<Say> on_job_end(const ProgramSigns& signs, bool coordinates, bool was_cut_short = false);
     // After on_job_end(), returns why --strict fails the job, or "" if it does not. Only an unread --resume=STEP does,
     // because the job has then computed something else than it was asked to.
     [[nodiscard]] std::string strict_error() const;
@@ -46,7 +46,7 @@ private:
         std::string name;
         bool ProgramSigns::*sign = nullptr;
         std::string_view explanation;
-        std::chrono::minutes timeout{10};  // most programs have loaded their model and data by then
+        bool warns_after_stop = false;  // the user would otherwise misjudge what the next launch starts from
         bool has_warned = false;
         bool is_required = false;
     };

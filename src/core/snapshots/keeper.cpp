@@ -576,14 +576,14 @@ void SnapshotKeeper::on_failed(const DiskJob& job, const std::string& error) {
     }
     warnings_.push_back({concat({"cannot write ", snapshot_of_step(job.subject), " to ", printable(directory_), ": ",
                                  error, "; ", consequence}),
-                         false, true});
+                         false, wire::EventKind::kWriteFailed});
 }
 
 void SnapshotKeeper::check_for_hang(Instant now) {
     if (running_ && now > running_->progress_at + kHungWrite && !std::exchange(running_->was_called_hung, true)) {
         warnings_.push_back({concat({"writing ", snapshot_of_step(running_->job.subject), " to ", printable(directory_),
                                      " has made no progress for a minute; later ones stay in memory"}),
-                             false, true});
+                             false, wire::EventKind::kWriteFailed});
     }
 }
 

@@ -34,6 +34,7 @@
 #include "core/snapshots/saved_work.hpp"
 #include "core/snapshots/write_speed.hpp"
 #include "wire/disk_order.hpp"
+#include "wire/job_states.hpp"
 
 namespace ddl::core {
 
@@ -47,8 +48,8 @@ public:
     };
     struct Warning {
         std::string text;
-        bool is_about_job = false;  // the other nodes are likely to have the same warning
-        bool is_failed_write = false;
+        bool is_about_job = false;                         // the other nodes are likely to have the same warning
+        wire::EventKind kind = wire::EventKind::kWarning;  // kSaid stays out of the job's history
     };
 
     SnapshotKeeper(std::string directory, const StopLimits& limits, Round round, Instant now);

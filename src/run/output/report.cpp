@@ -468,7 +468,7 @@ std::string account_report(const wire::JobOver& over) {
 }
 
 std::string failure_report(const wire::JobOver& over, int reported, os::WallTime now, std::string_view served_store,
-                           std::string_view on_resumes) {
+                           std::string_view on_history) {
     std::string report;
     if (over.origin == wire::ExitOrigin::kWorker && over.restart_count > 0 && over.account) {
         report = "ddlaunch: round " + std::to_string(over.account->rounds) +
@@ -485,7 +485,7 @@ std::string failure_report(const wire::JobOver& over, int reported, os::WallTime
         }
         report += own_dumps(over);
     }
-    return report + account_report(over) + std::string(on_resumes) + verdict(over, reported);
+    return report + account_report(over) + std::string(on_history) + verdict(over, reported);
 }
 
 std::string result_json(const wire::JobOver& over, os::WallTime now, const wire::JobStatus& past, bool by_coordinator,

@@ -19,9 +19,9 @@ namespace ddl::run {
 //   "ddlaunch: exit code 7: taken from rank 3 on n1"  /  "ddlaunch: exit code 64: set by ddlaunch, …".
 // `reported`: the exit status of this process, which --exit-code=class makes another number. `now`: when `over` was
 // made, from which the deaths' ages count. `served_store`: MASTER_ADDR:MASTER_PORT if an agent listened there.
-// `on_resumes`: the lines of earliest_failure() and of resume_report.hpp.
+// `on_history`: the lines of earliest_failure() and of resume_report.hpp.
 [[nodiscard]] std::string failure_report(const wire::JobOver& over, int reported, os::WallTime now = os::wall_now(),
-                                         std::string_view served_store = {}, std::string_view on_resumes = {});
+                                         std::string_view served_store = {}, std::string_view on_history = {});
 
 // Returns a line on the job's earliest failure if that differs from the last round's, which it may have caused.
 [[nodiscard]] std::string earliest_failure(const wire::JobOver& over, const std::vector<wire::JobEvent>& history);

@@ -19,6 +19,8 @@
 namespace ddl::run {
 namespace {
 
+constexpr const char* kCoordinatorMark = "\n  \"coordinator\": true,";
+
 std::optional<FileState> state_of(const os::Fd& file) {
     constexpr std::int64_t kNanoseconds = 1'000'000'000;
     struct stat info {};
@@ -30,17 +32,20 @@ std::optional<FileState> state_of(const os::Fd& file) {
 
 // The nodes of a job end at the same moment, with texts of different lengths. A file system without locks, or a holder
 // that does not let go, must not cost the result.
-// Returns false if another writer still holds the lock.
-bool take_turn(const os::Fd& file) {
+// Returns 0 or an errno, which is EWOULDBLOCK if another writer still holds the lock.
+int take_turn(const os::Fd& file) {
     constexpr int kTries = 200;
     constexpr timespec kPause{0, 5'000'000};
     for (int i = 0; i < kTries; ++i) {
-        if (::flock(file.get(), LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK) {
-            return true;
+        if (::flock(file.get(), LOCK_EX | LOCK_NB) == 0) {
+            return 0;
+        }
+        if (errno != EWOULDBLOCK) {
+            return errno;
         }
         ::nanosleep(&kPause, nullptr);
     }
-    return false;
+    return EWOULDBLOCK;
 }
 
 std::string present_text(const std::string& path, std::int64_t size) {
@@ -57,25 +62,44 @@ bool knows_better(const std::string& present, const FileText& target) {
     return mark.empty() || (present.find(mark) != std::string::npos && target.text.find(mark) == std::string::npos);
 }
 
+// The file first grows by spaces, so that it holds a whole result even after SIGKILL or on a full disk.
+int rewrite_in_place(const os::Fd& file, std::size_t present_size, const std::string& text) {
+    const std::size_t size = std::max(present_size, text.size());
+    ::lseek(file.get(), 0, SEEK_END);
+    if (const int error = os::write_all(file.get(), std::string(size - present_size, ' ')); error != 0) {
+        return error;
+    }
+    ::lseek(file.get(), 0, SEEK_SET);
+    if (const int error = os::write_all(file.get(), text + std::string(size - text.size(), ' ')); error != 0) {
+        return error;
+    }
+    return ::ftruncate(file.get(), static_cast<off_t>(text.size())) == 0 ? 0 : errno;
+}
+
+// On a file system without locks, only the coordinator amends a result.
+int merge_into_file(const os::Fd& file, const std::string& present, const FileText& target, int lock_error) {
+    const bool yields = knows_better(present, target);
+    const bool coordinates = target.text.find(kCoordinatorMark) != std::string::npos;
+    if (yields && lock_error != 0 && (lock_error == EWOULDBLOCK || !coordinates)) {
+        return 0;
+    }
+    const std::string text = yields ? merged_results(present, target.text) : merged_results(target.text, present);
+    return text == present ? 0 : rewrite_in_place(file, present.size(), text);
+}
+
 // Returns 0 or an errno.
 int overwrite(const os::Fd& file, const FileText& target) {
-    std::string text = target.text;
     if (state_of(file)) {
-        const bool has_turn = take_turn(file);
+        const int lock_error = take_turn(file);
         const FileState now = state_of(file).value_or(FileState{});
         if (target.if_still && now.size > 0 && now != *target.if_still) {
-            const std::string present = present_text(target.path, now.size);
-            const bool yields = knows_better(present, target);
-            text = yields ? merged_results(present, text) : merged_results(text, present);
-            if (text == present || (yields && !has_turn)) {
-                return 0;
-            }
+            return merge_into_file(file, present_text(target.path, now.size), target, lock_error);
         }
         if (::ftruncate(file.get(), 0) != 0) {
             return errno;
         }
     }
-    return os::write_all(file.get(), text);
+    return os::write_all(file.get(), target.text);
 }
 
 }  // namespace
@@ -95,7 +119,7 @@ FileText result_text(const std::string& path, const wire::JobOver& over, const s
     const bool by_coordinator = coordinates && !over.without_quorum;
     return {"--result-file", path,
             result_json(over, os::wall_now(), past, by_coordinator, resumes, stopped_by, work) + "\n", at_start,
-            over.without_quorum ? "" : "\n  \"coordinator\": true,"};
+            over.without_quorum ? "" : kCoordinatorMark};
 }
 
 FileText own_error_text(const std::string& path, const wire::JobOver& over) {

@@ -35,8 +35,10 @@ struct FileText {
     std::string what;  // for messages: "--result-file"
     std::string path;
     std::string text;
-    std::optional<FileState> if_still;  // else somebody has written it, and the results are merged
-    std::string better_mark{};          // if not empty: the present text wins only if it alone has this
+    // If the file is no longer in this state, a node of this job has written it, and the two results are merged.
+    std::optional<FileState> if_still;
+    // The file then keeps its verdict if it contains this mark and `text` does not. Without a mark, it always does.
+    std::string better_mark{};
 };
 
 [[nodiscard]] FileText result_text(const std::string& path, const wire::JobOver& over,

@@ -6,6 +6,7 @@
 #include <set>
 
 #include "base/concat.hpp"
+#include "core/rounds/failure_streak.hpp"
 
 namespace ddl::run {
 namespace {
@@ -16,7 +17,8 @@ void merge_warning(ResultJson& result, const ResultJson& event) {
     ResultJson& history = result.at("history");
     const bool is_failed_write = event.at("event") == "write_failed";
     const auto is_same = [&event](const ResultJson& known) {
-        return known.at("text") == event.at("text");
+        return known.at("generation") == event.at("generation") &&
+               core::lasting_part(known.value("text", "")) == core::lasting_part(event.value("text", ""));
     };
     if ((!is_failed_write && event.at("event") != "warning") || std::any_of(history.begin(), history.end(), is_same)) {
         return;

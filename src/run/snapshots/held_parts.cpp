@@ -483,7 +483,8 @@ void HeldParts::await_disk(int signals, const std::function<bool()>& hurry) {
                                                 ? "snapshots that are no longer needed are removed"
                                                 : concat({"the snapshot of step ", std::to_string(job->subject.step),
                                                           " is written to ", printable(job->directory)});
-                warn_({concat({"waiting until ", awaited, "; signal twice to give it up"})});
+                warn_({concat({"waiting until ", awaited, "; signal twice to give it up"}), false,
+                       wire::EventKind::kSaid});
             }
         }
         if (any.size() == 1) {

@@ -527,6 +527,9 @@ void draw_history(Screen& screen, const wire::JobStatus& status, std::size_t mos
     for (const wire::JobEvent& one : status.history) {
         const bool routine = one.event == wire::EventKind::kWaiting || one.event == wire::EventKind::kRoundStopping ||
                              (one.event == wire::EventKind::kNodeJoined && one.generation == 0);
+        if (one.event == wire::EventKind::kWarning) {  // each round may repeat it
+            std::erase_if(notable, [&one](const wire::JobEvent* earlier) { return earlier->text == one.text; });
+        }
         if (!routine) {
             notable.push_back(&one);
         }

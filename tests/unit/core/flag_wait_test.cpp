@@ -34,13 +34,13 @@ TEST(FlagWait, WarnsOnceAfterTenMinutesInSpiteOfRestarts) {
     EXPECT_EQ(wait.strict_error(), "");
 }
 
-TEST(FlagWait, AChosenStepWarnsSoonerAndALateResumeTakesThatBack) {
+TEST(FlagWait, ALateResumeTakesTheWarningBack) {
     plan::LaunchPlan launch;
     launch.chooses_snapshot = true;
     launch.given_flags.push_back({"--resume", "200", ""});
     FlagWait wait = begun_wait(launch);
-    EXPECT_THAT(line_at_minute(wait, 1), ::testing::StartsWith("--resume=200"));
-    EXPECT_THAT(line_at_minute(wait, 2, {.uses_snapshots = true}), ::testing::HasSubstr("has begun"));
+    EXPECT_THAT(line_at_minute(wait, 10), ::testing::StartsWith("--resume=200"));
+    EXPECT_THAT(line_at_minute(wait, 11, {.uses_snapshots = true}), ::testing::HasSubstr("has begun"));
     EXPECT_FALSE(wait.next_deadline());
 }
 
@@ -65,6 +65,7 @@ TEST(FlagWait, ADefaultIsNotWaitedFor) {
     EXPECT_FALSE(begun_wait(launch).next_deadline());
     launch.given_flags.push_back({"--end-notice", "2m", ""});
     EXPECT_TRUE(begun_wait(launch).next_deadline());
+    EXPECT_TRUE(begun_wait(launch).on_job_end({}, true, true).empty()) << "it was stopped";
 }
 
 }  // namespace
