@@ -144,6 +144,7 @@ int sync_directory(const std::string& path) {
     if (!directory) {
         return errno;
     }
+    // File systems that cannot sync a directory refuse with various errors.
     return ::fsync(directory.get()) == 0 || is_unsupported_call(errno) || errno == EBADF || errno == EACCES ? 0 : errno;
 }
 

@@ -48,12 +48,12 @@ bool is_listed_by_another(const DiskJob& job) {
 struct DiskWork {
     // Warns of a failure that leaves the job's parts usable. Nodes that remove the same files cause the errors that
     // are left out.
-    void check(int error, std::string_view action, const DiskJob& job) {
+    void warn_unless_race(int error, std::string_view action, const DiskJob& job) {
         if (error != ESTALE && error != ENOTEMPTY && error != EBUSY) {
-            check_strictly(error, action, job);
+            warn_if_failed(error, action, job);
         }
     }
-    void check_strictly(int error, std::string_view action, const DiskJob& job) {
+    void warn_if_failed(int error, std::string_view action, const DiskJob& job) {
         if (error != 0 && error != ENOENT && failed_actions.insert(action).second && on_warning) {
             on_warning(concat({"cannot ", action, " in ", printable(job.directory), ": ", std::strerror(error)}));
         }
@@ -79,7 +79,7 @@ const std::vector<std::string>& files_of_training(const DiskJob& job, DiskWork& 
                 work.listings[job.directory][id->key].push_back(name);
             }
         }
-        work.check_strictly(error.value(), "list the snapshots", job);
+        work.warn_if_failed(error.value(), "list the snapshots", job);
     }
     return work.listings[job.directory][job.subject.key];
 }
@@ -100,7 +100,7 @@ Result<void> mark_as_preserved(const DiskJob& job, DiskWork& work) {
     for (const std::string& name : files_of_training(job, work)) {
         if (const auto id = wire::snapshot_in_name(name);
             id && id != job.subject && name == wire::preserved_mark_name(*id)) {
-            work.check(os::remove_file(preserved_mark_path(job, *id)), kRemoveOld, job);
+            work.warn_unless_race(os::remove_file(preserved_mark_path(job, *id)), kRemoveOld, job);
         }
     }
     return {};
@@ -112,7 +112,7 @@ void clear_directory(const DiskJob& job, const std::filesystem::path& rejected, 
     const bool lists = must_list || job.kind == DiskJob::Kind::kReject || (has_old_files && !is_listed_by_another(job));
     for (const wire::PartName& name : job.earlier) {
         if (is_removable(job, name.snapshot)) {
-            work.check(os::remove_file(job.directory + "/" + wire::to_text(name)), kRemoveOld, job);
+            work.warn_unless_race(os::remove_file(job.directory + "/" + wire::to_text(name)), kRemoveOld, job);
         }
     }
     if (!lists) {
@@ -125,17 +125,18 @@ void clear_directory(const DiskJob& job, const std::filesystem::path& rejected, 
         const bool is_rejected = job.kind == DiskJob::Kind::kReject && id == job.subject;
         if (is_rejected && wire::failed_loads_in_name(name) == 0) {  // a user may move it back
             const bool stays = ::rename(file.c_str(), (rejected / name).c_str()) != 0 && errno != ENOENT;
+            work.warn_unless_race(stays ? errno : 0, "move a rejected snapshot", job);
             has_unmoved_files = has_unmoved_files || stays;
         } else if (is_rejected || (id && is_removable(job, *id))) {
             std::error_code error;
             std::filesystem::remove_all(file, error);
-            work.check(error.value(), kRemoveOld, job);
+            work.warn_unless_race(error.value(), kRemoveOld, job);
             work.on_removed();
         }
     }
     if (has_unmoved_files) {  // the next launch must still pass over them
         const std::string mark = job.directory + "/" + wire::failed_loads_name(job.subject, wire::kMaxFailedLoads);
-        work.check(os::write_and_close(mark, O_CREAT | O_TRUNC, ""), "mark a snapshot as rejected", job);
+        work.warn_if_failed(os::write_and_close(mark, O_CREAT | O_TRUNC, ""), "mark a snapshot as rejected", job);
     }
 }
 
@@ -151,7 +152,7 @@ void remove_with_marked_part(const DiskJob& job, const std::string& name, DiskWo
     if (!error) {
         std::filesystem::remove_all(path, error);
     }
-    work.check(error.value(), kRemoveOld, job);
+    work.warn_unless_race(error.value(), kRemoveOld, job);
     work.on_removed();
 }
 
@@ -299,7 +300,7 @@ void finish_trainings(const std::vector<DiskJob>& jobs, DiskWork& work,
         if (error == 0 || error == ENOENT || os::is_absent(record)) {  // another node may have moved it
             finished.push_back(job);
         } else {
-            work.check_strictly(error, "mark the training as finished", job);
+            work.warn_if_failed(error, "mark the training as finished", job);
         }
         on_progress(0);
     }
@@ -338,7 +339,10 @@ Result<void> run_disk_job(DiskJob job, const std::function<void(std::uint64_t)>&
         target /= wire::kRejectedFolder;
     }
     std::error_code error;
-    if (!std::filesystem::create_directories(target, error) && error) {
+    if (std::filesystem::create_directories(target, error)) {
+        const int unsynced = os::sync_directory(target / "..");  // the user may not be allowed to read the parent
+        work.warn_if_failed(unsynced == EACCES ? 0 : unsynced, "sync the new directory", job);
+    } else if (error) {
         return fail(error.message());
     }
     if (job.kind != DiskJob::Kind::kNote) {
@@ -349,9 +353,13 @@ Result<void> run_disk_job(DiskJob job, const std::function<void(std::uint64_t)>&
         }
     }
     for (const auto& [name, text] : job.small_files) {
-        work.check(os::write_and_close(target / name, O_CREAT | O_TRUNC, text), "write the notes on a snapshot", job);
+        work.warn_if_failed(os::write_and_close(target / name, O_CREAT | O_TRUNC, text),
+                            "write the notes on a snapshot", job);
     }
     const int unsynced = os::sync_directory(target);
+    if (job.kind == DiskJob::Kind::kNote) {  // the keeper does not report such a job
+        work.warn_if_failed(unsynced, "write the notes on a snapshot", job);
+    }
     return unsynced == 0 ? Result<void>() : fail(std::strerror(unsynced));
 }
 

@@ -43,7 +43,10 @@ int touch_owner_file(const std::string& path, bool is_ending) {
     if (::utimensat(AT_FDCWD, path.c_str(), nullptr, 0) == 0) {
         return 0;
     }
-    return errno == ENOENT ? ENOENT : os::write_and_close(path, O_TRUNC, is_ending ? wire::kOwnerIsEnding : "alive\n");
+    if (errno != EPERM && errno != ENOSYS && errno != EOPNOTSUPP) {
+        return errno;
+    }
+    return os::write_and_close(path, O_TRUNC, is_ending ? wire::kOwnerIsEnding : "alive\n");
 }
 
 // A message from the agent announces the job's end. The agent closes the socket when it has ended. It gets an errno as

@@ -62,6 +62,7 @@ private:
     enum class OtherWriter : std::uint8_t { kNotSeen, kEnded, kDied };
 
     [[nodiscard]] bool is_on_disk() const;
+    [[nodiscard]] int confirm() const;
     [[nodiscard]] int write_or_wait();
     [[nodiscard]] int write_as_responsible();
     [[nodiscard]] OtherWriter follow(unsigned attempt);
@@ -89,6 +90,14 @@ bool PartWrite::is_on_disk() const {
     return ::access(source_.path.c_str(), F_OK) == 0 && os::is_absent(concat({source_.path, os::kInPlaceMark}));
 }
 
+// Returns 0 if a resume would find the part that has just been written. Another node may have removed it meanwhile.
+int PartWrite::confirm() const {
+    if (const int error = os::remove_file(concat({source_.path, os::kInPlaceMark}))) {
+        return error == EPERM || error == EACCES ? kMarkStays : error;
+    }
+    return ::access(source_.path.c_str(), F_OK) == 0 ? 0 : errno;
+}
+
 int PartWrite::run() {
     const int error = write_or_wait();
     if (error != 0 && !is_on_disk()) {  // a node that took over may have finished, and removed this one's files
@@ -110,9 +119,7 @@ int PartWrite::write_or_wait() {
         const int refusal = claim_.acquire(attempt);
         if (refusal == 0) {
             int error = is_on_disk() ? 0 : write_as_responsible();
-            if (error == 0 && os::remove_file(concat({source_.path, os::kInPlaceMark})) != 0) {
-                error = kMarkStays;
-            }
+            error = error != 0 ? error : confirm();
             claim_.release();
             if (error == 0 && attempt > 0) {
                 remove_leftovers();

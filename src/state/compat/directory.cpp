@@ -72,8 +72,8 @@ bool is_cut_short(const std::string& path) {
 // For errors that leave the newest checkpoint usable.
 void warn_if_failed(int error, std::string_view action, std::string_view path) {
     if (error != 0) {
-        warn_once(concat({"checkpoint: cannot ", action, " in ", path.substr(0, path.rfind('/')), ": ",
-                          std::generic_category().message(error)}));
+        warn_once_per_process(concat({"checkpoint: cannot ", action, " in ", path.substr(0, path.rfind('/')), ": ",
+                                      std::generic_category().message(error)}));
     }
 }
 

@@ -90,7 +90,7 @@ FailedLoads list_node(SnapshotSession& session, ResumeOffer& offer, const WaitLi
         list_disk(session.agent, offer, failed);
     }
     if (!offer.disk_error.empty()) {
-        warn_once("snapshots: " + offer.disk_error);
+        warn_once_per_process("snapshots: " + offer.disk_error);
     }
     for (const auto& [snapshot, count] : failed) {
         if (count >= wire::kMaxFailedLoads) {
@@ -256,7 +256,7 @@ Resumed resume_snapshot(SnapshotSession& session, Contact contact, const std::op
             static_cast<void>(exchange.greatest({0}));  // the other ranks wait here
             continue;
         }
-        if (task.misses_parts && !std::exchange(has_waited_for_leavers, true)) {
+        if ((task.misses_parts || task.needs_listings) && !std::exchange(has_waited_for_leavers, true)) {
             if (world.rank == 0) {
                 await_writes_of_leavers(session, limit);
             }

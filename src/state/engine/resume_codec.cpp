@@ -25,7 +25,8 @@ DDL_FIELDS(ResumeTask::Fetch, source, contact)
 DDL_FIELDS(ResumeOffer, node, contact, unusable, damage, in_memory, on_disk, rejected, sees_other_key, mark, location,
            unfinished, disk_error, preserved, can_preserve, shares_listing)
 DDL_FIELDS(ResumeTask, secret, chosen, next, on_disk, older, preserved, can_preserve, rejected, incomplete,
-           misses_parts, fetches, stays, holder, heirs, checks, error, needed, warnings, outcome, holders)
+           misses_parts, fetches, stays, holder, heirs, checks, error, needed, needs_listings, warnings, outcome,
+           holders)
 
 std::string encode_resume_offer(const ResumeOffer& offer) {
     return wire::encode_fields(offer);

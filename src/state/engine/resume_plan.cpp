@@ -167,6 +167,8 @@ public:
         choose_preserved();
         judge_choice();
         name_further_snapshot();
+        common_.needs_listings =
+            !offers_.front().disk_error.empty() && std::ranges::any_of(offers_, &ResumeOffer::shares_listing);
         std::vector<ResumeTask> tasks(offers_.size(), common_);
         assign_fetches(tasks);
         assign_checks(tasks);

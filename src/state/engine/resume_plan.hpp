@@ -120,6 +120,7 @@ struct ResumeTask {
     std::vector<PartSource> checks{};  // copies on this node or a spare to verify, because no rank loads them whole
     std::string error{};               // if not empty, nothing else counts
     NeededSize needed{};               // with an error that is due to the nodes or disks of this round
+    bool needs_listings = false;       // rank 0's listing has failed, so the nodes that relied on it must list
     // Only for rank 0.
     std::vector<std::string> warnings{};
     std::string outcome{};  // a line on where the round starts; empty: at the start of a new training

@@ -36,7 +36,7 @@ void warn_of_checkpoint(const std::string& what) {
 }
 
 // The set is never destroyed, since a program's static destructors may still save.
-void warn_once(const std::string& line) {
+void warn_once_per_process(const std::string& line) {
     static std::mutex mutex;
     static auto* const lines = new std::set<std::string>;
     if (const std::lock_guard lock(mutex); lines->insert(line).second) {

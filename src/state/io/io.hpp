@@ -25,7 +25,7 @@ inline constexpr std::size_t kChunkBytes = std::size_t{256} << 10U;
 [[noreturn]] void throw_checkpoint_error(const std::string& what);
 [[noreturn]] void throw_with_errno(const std::string& what);
 void warn_of_checkpoint(const std::string& what);
-void warn_once(const std::string& line);  // in the life of this process, from any thread
+void warn_once_per_process(const std::string& line);  // any thread may call it
 [[nodiscard]] std::uint64_t random_word();
 [[nodiscard]] Result<std::string> read_start_of_file(const std::string& path, std::size_t max_bytes);
 // To the Unix socket of that name; none unless a process of this user listens there.

@@ -15,6 +15,7 @@
 #include <system_error>
 
 #include "base/concat.hpp"
+#include "os/durable_file.hpp"
 #include "state/format/checksum.hpp"
 
 namespace ddl::state {
@@ -66,7 +67,11 @@ Result<os::Fd> create_overflow_file(const std::string& directory) {
     std::string path = directory + "/.overflow-XXXXXX";
     os::Fd file(::mkostemp(path.data(), O_CLOEXEC));
     if (!file || ::unlink(path.c_str()) != 0) {  // Mountpoint for S3 refuses, and could not read the file back either
-        return fail(reason_of_errno());
+        const std::string reason = reason_of_errno();
+        if (file && os::sync_and_close(std::move(file)) == 0) {
+            ::unlink(path.c_str());
+        }
+        return fail(reason);
     }
     if (is_memory_file(file.get())) {
         return fail("it is in memory too");

@@ -71,7 +71,7 @@ Result<TrainingsByKey> list_trainings(const std::string& directory, std::string_
 TrainingsByKey list_or_warn(const std::string& directory, std::string_view prefix) {
     Result<TrainingsByKey> trainings = list_trainings(directory, prefix);
     if (!trainings) {
-        warn_once("snapshots: " + trainings.error().message);
+        warn_once_per_process("snapshots: " + trainings.error().message);
         return {};
     }
     return std::move(*trainings);
@@ -114,8 +114,9 @@ bool write_training_record(const std::string& directory, const TrainingRecord& r
         return os::write_all(file, text);
     };
     if (const int error = os::DurableWriter().write(path, fill)) {
-        warn_once(concat({"snapshots: cannot write the training's record to ", directory, ": ",
-                          std::generic_category().message(error), "; a new launch may not recognise this training"}));
+        warn_once_per_process(
+            concat({"snapshots: cannot write the training's record to ", directory, ": ",
+                    std::generic_category().message(error), "; a new launch may not recognise this training"}));
         return false;
     }
     return true;

@@ -14,6 +14,7 @@
 #include "state/format/checksum.hpp"
 #include "state/training/arguments.hpp"
 #include "state/training/directory.hpp"
+#include "worker/planned_stop.hpp"
 
 namespace ddl::state {
 namespace {
@@ -122,7 +123,7 @@ void TrainingLead::restart() {
     const TrainingNote& note = tracker().note();
     const Result<TrainingRecord> record = read_training_record(record_path(note.directory, note.history.key));
     if (!record && !record.error().is_missing) {
-        warn_once("snapshots: " + record.error().message);
+        warn_once_per_process("snapshots: " + record.error().message);
     }
     TrainingRecord earlier = record.value_or(TrainingRecord());
     if (earlier.history.launch != request_.launch) {
@@ -278,7 +279,7 @@ void TrainingLead::apply_effects(const LaunchNotes& notes) {
         if (const auto record = read_training_record(record_path(other.directory, other.history.key))) {
             write_training_record(other.directory, tracker().amended(*record, other));
         } else if (!record.error().is_missing) {
-            warn_once("snapshots: " + record.error().message);
+            warn_once_per_process("snapshots: " + record.error().message);
         }
     }
     const std::string& directory = tracker().note().directory;
@@ -287,8 +288,8 @@ void TrainingLead::apply_effects(const LaunchNotes& notes) {
     }
     for (const wire::TrainingKey key : effects.superseded) {
         if (const int error = os::remove_file(record_path(directory, key, wire::kFinishedSuffix))) {
-            warn_once(concat({"snapshots: cannot remove the record of a finished training from ", directory, ": ",
-                              std::generic_category().message(error)}));
+            warn_once_per_process(concat({"snapshots: cannot remove the record of a finished training from ", directory,
+                                          ": ", std::generic_category().message(error)}));
         }
     }
     for (const TrainingNote& note : effects.notes) {
@@ -296,10 +297,13 @@ void TrainingLead::apply_effects(const LaunchNotes& notes) {
     }
 }
 
-// Without its record, a new launch would not find the snapshots that a disk takes after it has recovered.
+// The disk may recover, and a new launch finds snapshots only through their record. A disk that takes long to fail must
+// not stall each snapshot.
 void TrainingLead::retry_record() {
-    if (is_record_unwritten_) {
+    if (is_record_unwritten_ && (next_retry_.passed() || worker::is_stop_near())) {
+        const worker::Deadline slow(std::chrono::seconds(1));
         is_record_unwritten_ = !write_training_record(tracker().note().directory, tracker().record());
+        next_retry_ = worker::Deadline(std::chrono::minutes(slow.passed() ? 5 : 0));
     }
 }
 

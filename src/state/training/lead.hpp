@@ -12,6 +12,7 @@
 #include "state/training/launch_notes.hpp"
 #include "state/training/lifecycle.hpp"
 #include "state/training/ownership.hpp"
+#include "worker/deadline.hpp"
 
 namespace ddl::state {
 
@@ -66,6 +67,7 @@ private:
     ChoiceRequest request_;
     OwnerClaim claim_;
     bool is_record_unwritten_ = false;
+    worker::Deadline next_retry_{std::chrono::milliseconds(0)};
 };
 
 }  // namespace ddl::state

@@ -97,10 +97,10 @@ bool is_any_touched(std::vector<std::string> paths) {
 }
 
 // A directory that this job may not write needs no protection from it.
-void check_owner_file(int error, std::string_view action, const std::string& directory) {
+void warn_of_owner_file(int error, std::string_view action, const std::string& directory) {
     if (error != 0 && error != EROFS && error != EACCES && error != ENOENT && error != ENOTDIR) {
-        warn_once(concat({"snapshots: cannot ", action, " an owner file in ", directory, ": ",
-                          std::generic_category().message(error), "; two jobs may use one training unnoticed"}));
+        warn_once_per_process(
+            concat({"snapshots: cannot ", action, " in ", directory, ": ", std::generic_category().message(error)}));
     }
 }
 
@@ -112,7 +112,7 @@ OwnerClaim add_owner(const std::string& directory, wire::TrainingKey key, wire::
     OwnerClaim claim{owner_prefix(key, launch) + std::to_string(random_word() >> 32U)};
     claim.lock.reset(::open((directory + "/" + claim.name).c_str(), O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0666));
     if (!claim.lock) {
-        check_owner_file(errno, "create", directory);
+        warn_of_owner_file(errno, "claim the training against other jobs", directory);
         return {};
     }
     // The text follows the lock, so nobody finds this kernel's name in a living owner's file that is not locked.
@@ -136,7 +136,7 @@ std::optional<OwnerClaim> claim_training(const std::string& directory, wire::Tra
             }
         }
         for (const std::string& name : earlier) {
-            check_owner_file(os::remove_file(concat({directory, "/", name})), "remove", directory);
+            warn_of_owner_file(os::remove_file(concat({directory, "/", name})), "remove an owner file", directory);
         }
         OwnerClaim claim = add_owner(directory, key, launch);
         const auto is_dead = [&earlier](const std::string& name) {
@@ -146,7 +146,7 @@ std::optional<OwnerClaim> claim_training(const std::string& directory, wire::Tra
             return claim;
         }
         claim.lock.reset();  // Mountpoint for S3 removes no file that is being written
-        check_owner_file(os::remove_file(concat({directory, "/", claim.name})), "remove", directory);
+        warn_of_owner_file(os::remove_file(concat({directory, "/", claim.name})), "remove an owner file", directory);
         std::this_thread::sleep_for(std::chrono::milliseconds(random_word() % 200));
     }
     return std::nullopt;

@@ -28,7 +28,7 @@ struct OfferedRecord {
 DDL_FIELDS(OfferedRecord, text, is_finished, steps)
 
 struct TrainingOffer {
-    static constexpr std::uint64_t kProtocol = 0x336C6F636F746F72;  // no offer of an earlier release has this word
+    static constexpr std::uint64_t kProtocol = 0x346C6F636F746F72;  // no offer of an earlier release has this word
 
     std::uint64_t nonce = 0;
     std::uint64_t protocol = kProtocol;

@@ -69,6 +69,9 @@ TEST(ResumePlan, ANodeThatSharesTheListingOfRankZeroReadsItsOwnDisk) {
     const std::vector<ResumeTask> tasks = plan_resume(offers, {});
     EXPECT_NE(tasks[1].fetches.at(0).source.rank, 1U);
     EXPECT_EQ(tasks[2].fetches.at(0).source.rank, 2U);
+    EXPECT_FALSE(tasks[2].needs_listings);
+    offers[0].disk_error = "unreadable";
+    EXPECT_TRUE(plan_resume(offers, {})[2].needs_listings);
 }
 
 TEST(ResumePlan, TheFirstCompleteSnapshotThatAnyNodeHasMarkedIsPreserved) {
