@@ -4,7 +4,7 @@ import re
 import pytest
 from harness.fixtures import ROOT, running_slurm
 from harness.slurm import BindingSlurm, why_no_slurm
-from harness.waiting import TIME_SCALE
+from harness.waiting import TIME_SCALE, wait_until
 
 SHOW_RESOURCES = ("echo cpus=$(env -u OMP_NUM_THREADS nproc) "
                   "$(scontrol -d show job $SLURM_JOB_ID | grep -om1 ' Mem=[0-9]*')")
@@ -50,6 +50,12 @@ def test_a_script_gets_part_of_a_node_as_its_comment_says(submit, tmp_path):
     job, out = submit(tmp_path / "part", SHOW_RESOURCES, options=["--gpus-per-node=2"])
     job.expect(0)
     assert set(lines(out)) == {"cpus=2 Mem=50"}, out.read_text()
+
+
+def test_a_job_that_has_all_cpus_and_memory_can_be_asked(submit, slurm, ddlaunch):
+    job, out = submit("static", "echo up; exec sleep 600", "--nproc-per-node=1", options=["--parsable", "-N1"])
+    wait_until(lambda: out.exists() and "up" in lines(out), job.describe, 20)
+    slurm([ddlaunch, "status", job.out.strip()]).expect(0)
 
 
 def test_static(submit):
