@@ -613,7 +613,7 @@ core::SavedWork Driver::saved_work() const {
 // A job with snapshots writes its result before the last one, since SIGKILL may follow, and amends it afterwards.
 // A pipe gets only the first result.
 void Driver::write_result(bool is_amendment) {
-    recorder_.write(result_.text);
+    recorder_.write(result_.text, is_amendment || !uses_snapshots_);
     if (!result_.path.empty() && (!is_amendment || parts_.result_file)) {
         files_.replace(result_);
     }

@@ -7,7 +7,6 @@ import time
 from pathlib import Path
 
 import pytest
-
 from harness.fixtures import PYTHON, python_package
 from harness.fuse import INIT, Mount
 from harness.launching import UNTIL_GO, agent, launch_on

@@ -71,7 +71,7 @@ void JobRecorder::begin(Children& children, const plan::LaunchPlan& plan, const 
     launch_ = describe_launch(plan, job_id, environment);
     if (auto helper = children.fork("ddl-record", [&folder](const os::Fd& socket) { serve_records(socket, folder); })) {
         helper_ = std::move(*helper);
-        write("");
+        write("", false);
     }
 }
 
@@ -79,9 +79,12 @@ void JobRecorder::note_reason(const wire::JobOver& over) {
     launch_["why"] = unquoted_reason(over);
 }
 
-void JobRecorder::write(const std::string& result) const {
+void JobRecorder::write(const std::string& result, bool is_final) const {
     if (helper_.socket) {
         static_cast<void>(os::send_whole(helper_.socket.get(), job_record_text(launch_, result)));
+        if (is_final) {
+            ::shutdown(helper_.socket.get(), SHUT_WR);  // the helper exits while the agent cleans up
+        }
     }
 }
 
@@ -91,7 +94,6 @@ void JobRecorder::finish() {
     if (began_ && helper_.process) {
         char byte = 0;
         const bool has_written = ::recv(helper_.socket.get(), &byte, 1, MSG_DONTWAIT) == 0;
-        ::shutdown(helper_.socket.get(), SHUT_WR);
         helper_.process->wait_or_abandon(has_written ? kTimeout : *began_ + kTimeout - os::now());
     }
 }

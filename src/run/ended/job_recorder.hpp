@@ -18,7 +18,7 @@ public:
     // Only the first call counts.
     void begin(Children& children, const plan::LaunchPlan& plan, const std::string& job_id);
     void note_reason(const wire::JobOver& over);
-    void write(const std::string& result) const;  // does nothing before begin()
+    void write(const std::string& result, bool is_final) const;  // does nothing before begin()
     // Blocks for at most 0.1 s, and not at all if the first write has already hung for that long.
     void finish();
 

@@ -73,7 +73,7 @@ std::string store_job_record(const std::string& folder, const std::string& path,
     std::string own = path.empty() ? fresh : path;
     // Overwriting needs no new block on a full disk. And ext4 flushes a file that was emptied or that replaces another.
     if (const os::Fd file(::open(own.c_str(), O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600));
-        file && os::write_all(file.get(), text) == 0) {
+        file && os::write_all(file.get(), text) == 0 && ::lseek(file.get(), 0, SEEK_END) > std::ssize(text)) {
         [[maybe_unused]] const int ignored = ::ftruncate(file.get(), std::ssize(text));
     }
     if (own != fresh && std::rename(own.c_str(), fresh.c_str()) == 0) {
