@@ -1,5 +1,4 @@
 """`config`, `env` and `test`: what people use before and after a launch, and --config FILE with a real launch."""
-import os
 import re
 
 import pytest
