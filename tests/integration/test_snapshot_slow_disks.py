@@ -38,28 +38,47 @@ def test_sigterm_during_an_evaluation_writes_what_is_held_at_once(probes):
     assert probes.load() == {("disk", 2)}
 
 
-def test_a_write_that_a_stop_gives_up_leaves_nothing(probes, gated_disk, gate):
+@pytest.mark.parametrize("nodes", [1, pytest.param(3, marks=pytest.mark.tier("full"))])
+def test_a_write_that_a_stop_gives_up_leaves_nothing(probes, gated_disk, gate, request, nodes):
     """The small own parts pass the gate, and the stripes of the replicated part do not."""
     script = """
 probe = Probe(own=100, replicated=8 << 20)
 probe.resume()
 probe.take_all(1)
+probe.snapshots.due(1)  # a stop waits only for a program that asks
 probe.note("idle")
 while not os.path.exists("go"):
     time.sleep(0.01)
 probe.take_all(2)
 """
-    launcher = probes.launch(script, "--shutdown-timeout=600", env=gated_disk)
-    probes.next_round(2)
-    launcher.signal(signal.SIGTERM)
-    wait_until(lambda: parts_on_disk(probes.directory) == {1: {"rank0", "rank1"}}, probes.describe, 30)
+    if nodes == 1:
+        probes.launch(script, "--shutdown-timeout=600", ranks=3, env=gated_disk)
+    else:
+        hosts = request.getfixturevalue("cluster")(nodes)
+        probes.launch_on(hosts, script, "--shutdown-timeout=600", workers=[1, 1, 1], env=gated_disk)
+    probes.next_round(3)
+    for process in probes.agents:
+        process.signal(signal.SIGTERM)
+    wait_until(lambda: parts_on_disk(probes.directory) == {1: {"rank0", "rank1", "rank2"}}, probes.describe, 30)
     wait_until(lambda: list(probes.directory.glob("*.partial-*/data")), probes.describe, 30)
     (probes.folder / "go").touch()
-    wait_until(lambda: 2 in parts_on_disk(probes.directory), probes.describe, 30)
+    wait_until(lambda: len(parts_on_disk(probes.directory).get(2, ())) == 3, probes.describe, 30)
     gate.unlink()
-    launcher.wait(60)
+    for process in probes.agents:
+        process.wait(60)
     assert not list(probes.directory.glob("*-step1-*"))
     probes.verify()
+
+
+def test_a_write_that_a_new_round_cancels_leaves_nothing(probes, cluster, ddlaunch, gated_disk, gate):
+    probes.launch_on(cluster(2), holding(), "--shutdown-timeout=1", "--max-restarts=1", workers=[1, 1], env=gated_disk)
+    probes.next_round(2)
+    victim = 1 - coordinator(probes.job, ddlaunch)
+    probes.lose(victim)
+    wait_until(lambda: list(probes.directory.glob("run*.partial")), probes.describe, 60)
+    probes.agents.append(probes.job.start(victim))
+    assert found(probes.next_round(2)) == {("memory", 2)}
+    wait_until(lambda: not list(probes.directory.glob("run*")), probes.describe)
 
 
 def test_each_node_begins_with_its_own_parts(probes, cluster, gated_disk, gate):
