@@ -286,10 +286,11 @@ void Driver::warn_of_state(const core::SnapshotKeeper::Warning& warning) {
 core::ProgramSigns Driver::program_signs(const std::optional<wire::JobAccount>& account) const {
     const bool uses_snapshots = uses_snapshots_ || live_.has_note(wire::kSizeNotePrefix);
     const bool asks_for_checkpoints = uses_snapshots || saved_work().last_step;
-    return {.has_trainer = uses_snapshots || live_.has_note(core::kTrainerNote),
-            .uses_snapshots = uses_snapshots,
-            .reports_steps = asks_for_checkpoints || (account && account->steps_reported),
-            .asks_for_checkpoints = asks_for_checkpoints};
+    return {
+        .has_trainer = uses_snapshots || live_.has_note(core::kTrainerNote),
+        .uses_snapshots = uses_snapshots,
+        .reports_steps = asks_for_checkpoints || channel_.has_had_heartbeats() || (account && account->steps_reported),
+        .asks_for_checkpoints = asks_for_checkpoints};
 }
 
 // A line that takes a warning back enters the history too.

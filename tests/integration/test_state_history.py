@@ -1,5 +1,6 @@
 """Trouble with state shows in the status and in the result file, whichever node has it."""
 import json
+import os
 
 import pytest
 from harness.snapshots import coordinator, holding, mount
@@ -26,7 +27,7 @@ def fill_disk(probes, host):
 def test_a_full_disk_shows_on_all_nodes_and_outlives_the_coordinator(probes, cluster, ddlaunch):
     hosts = cluster(3)
     fill_disk(probes, hosts[2])
-    script = "probe = Probe(own=0, replicated=300_000, disk_interval=0)\nprobe.resume()\nprobe.train()"
+    script = "probe = Probe(own=0, replicated=300_000, disk_interval=1)\nprobe.resume()\nprobe.train()"
     probes.launch_on(hosts, script, "--max-restarts=1", nodes="2:3", workers=[1, 1, 1])
 
     def status(index, *flags):
@@ -67,11 +68,11 @@ def test_a_stop_that_saves_nothing(probes, cluster, tmp_path):
     assert result["disk_step"] is None and "No space left" in result["last_write_error"]
 
 
-def test_a_pipe_gets_one_result(probes, run):
-    script = "probe = Probe()\nprobe.resume()\nassert probe.take_all(4)"
-    job = probes.launch(script, "--result-file=/dev/stdout", ranks=1,
-                        start=lambda command: run(["sh", "-c", '"$@" | cat', "-", *command]))
-    assert json.loads(job.expect(0, 60).out)["exit_code"] == 0
+def test_a_pipe_gets_one_result(probes, tmp_path):
+    os.mkfifo(tmp_path / "result.json")
+    with open(os.open(tmp_path / "result.json", os.O_RDONLY | os.O_NONBLOCK)) as pipe:
+        probes.launch("probe = Probe()\nprobe.resume()\nassert probe.take_all(4)", RESULT, ranks=1).expect(0, 60)
+        assert json.load(pipe)["exit_code"] == 0
 
 
 @pytest.mark.parametrize("flag, script", [("--resume=latest", "Probe().resume()"),

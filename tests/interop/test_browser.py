@@ -129,4 +129,8 @@ def test_one_node_and_a_thousand(network, browser, ddlaunch, tmp_path):
         assert min(map(tops.count, tops)) > 1, tops
     browser.value("job.at_risk = {steps: 12, time_s: 30}; show(job)")
     assert "12 steps" in browser.texts(".fact b")
+    browser.value("job.history.push({event: 'write_failed', host: 'n1', text: 'full', time_ms: job.time_ms - 5000})")
+    for disk_age, is_shown in [(9, True), (2, False)]:
+        banners = browser.value(f"job.at_risk.disk_age_s = {disk_age}; show(job); byId('banner').textContent")
+        assert ("n1: full" in banners) == is_shown
     assert not browser.errors

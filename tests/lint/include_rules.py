@@ -44,7 +44,7 @@ LAYERS = {
     "run": Layer({"base", "wire", "plan", "core", "os", "net", "stacks", "ddlaunch"},
                 {"state/engine/spare_server.hpp"}, posix=True,
                 libraries={"nlohmann@event_log.cpp", "nlohmann@report*.cpp", "nlohmann@error_file.cpp",
-                           "nlohmann@job_record.cpp", "spdlog@*1"}),
+                           "nlohmann@job_record.cpp", "nlohmann@result_merge.cpp", "spdlog@*1"}),
     "commands": Layer({"base", "wire", "plan", "core", "os", "net", "run", "ddlaunch"},
                       {"worker/store_service.hpp", "worker/tls_keys.hpp", "state/format/piece.hpp",
                        "state/pieces/part_file.hpp", "state/pieces/part_reader.hpp", "state/engine/round_trip.hpp",

@@ -18,6 +18,7 @@
 #include "os/wall_clock.hpp"
 #include "wire/checkpoint_mark.hpp"
 #include "wire/job_note.hpp"
+#include "wire/progress.hpp"
 
 namespace ddl::run {
 namespace {
@@ -278,6 +279,12 @@ StepSpan WorkerChannel::steps() const {
     return span;
 }
 
+bool WorkerChannel::has_had_heartbeats() const {
+    return had_heartbeats_ || std::ranges::any_of(pages(), [](const SharedPage& shared) {
+               return wire::read_step_count(*shared.page).begun > 0;
+           });
+}
+
 WorkerChannel::Snapshot WorkerChannel::newest_snapshot() const {
     std::optional<Snapshot> newest;
     for (const SharedPage& shared : pages()) {
@@ -388,6 +395,7 @@ void WorkerChannel::drop(int fd) {
     const int local_rank = found->second->stays ? found->second->local_rank : -1;
     if (found->second->memory) {
         steps_of_ended_ = steps();
+        had_heartbeats_ = has_had_heartbeats();
         snapshot_of_ended_ = newest_snapshot();
     }
     workers_.erase(found);
