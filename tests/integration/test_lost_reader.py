@@ -68,3 +68,8 @@ def test_an_earlier_warning_does_not_keep_the_pipe_open(piped, tmp_path):
     time.sleep(1.2)
     end_reader()
     agent.expect(128 + signal.SIGPIPE)
+
+
+def test_a_program_with_much_output_fails_behind_head(run, ddlaunch):
+    pipeline = '"$0" --nproc-per-node=2 --no-python seq 1000000 2>&1 | head -n1'
+    run(["/bin/bash", "-o", "pipefail", "-c", pipeline, ddlaunch]).expect(128 + signal.SIGPIPE)

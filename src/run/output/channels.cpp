@@ -27,7 +27,7 @@ constexpr int kNoChannel = -2;
 
 bool is_held_up(const Channel& channel) {
     ConsoleOutput* const console = channel.console;
-    return channel.stream.files_are_full() ||
+    return channel.awaits_signal || channel.stream.files_are_full() ||
            (console != nullptr && console->full() && !(channel.stream.has_file() && console->leaves_out()));
 }
 
@@ -69,6 +69,7 @@ Channels::Channels(net::Loop& loop, StdoutReader& reader, std::function<void(std
       reader_(reader),
       warn_(std::move(warn)),
       soon_(loop),
+      signal_wait_(loop),
       buffer_(std::make_unique_for_overwrite<char[]>(kReadBytes)) {
 }
 
@@ -266,15 +267,30 @@ void Channels::show(Channel& channel, std::string_view bytes) {
     const bool armed = channel.stream.flush_at().has_value();
     channel.stream.show(bytes, last_output_);
     // As for `| head`. A lost terminal or reader of stderr alone must not end a worker that is saving its state.
-    if (channel.has_stdout && channel.pipe && !channel.is_terminal && !channel.stream.is_shown() &&
-        !reader_.try_to_hide_loss()) {
-        close_pipe(channel);
+    if (channel.has_stdout && channel.pipe && !channel.is_terminal && !channel.stream.is_shown()) {
+        on_reader_lost(channel);
     }
     if (output_came_) {
         output_came_(last_output_);
     }
     if (!armed && channel.stream.flush_at() && earlier_) {
         earlier_();
+    }
+}
+
+// Until a signal comes, the pipe is hardly read. A program with much to write thus still fails behind `head`.
+void Channels::on_reader_lost(Channel& channel) {
+    constexpr auto kLookForSignal = std::chrono::milliseconds(500);
+    if (!reader_.try_to_hide_loss()) {
+        close_pipe(channel);
+    } else if (!reader_.is_loss_explained()) {
+        channel.awaits_signal = true;
+        signal_wait_.start(kLookForSignal, [this] {
+            for (Channel& waiting : channels_) {
+                waiting.awaits_signal = false;
+            }
+            resume();
+        });
     }
 }
 

@@ -32,6 +32,7 @@ struct Channel {
     int model = -1;                       // the terminal of which it is a copy
     bool has_stdout = false;              // it stands in for the shell's stdout, alone or besides stderr
     bool is_paused = false;               // while its console or file is full
+    bool awaits_signal = false;           // its console has no reader, and no signal has explained that yet
     int id = -1;                          // of its writes in the notifier; negative: they are not reported
     std::unique_ptr<net::Watch> watch{};  // of the pipe, so it must go first
     Instant read_at{};
@@ -82,6 +83,7 @@ private:
     void read_in_turns(int also);
     void read_spools_soon();
     void read_all(Channel& channel);
+    void on_reader_lost(Channel& channel);
     void limit_backlog(Channel& channel);
     // Both are valid until the next call of either.
     [[nodiscard]] std::string_view take_unless_held_up(Channel& channel);
@@ -96,6 +98,7 @@ private:
     std::unique_ptr<net::Watch> notifier_watch_;
     std::list<Channel> channels_;
     net::Timer soon_;
+    net::Timer signal_wait_;
     bool reads_soon_ = false;
     std::size_t backlog_limit_ = 0;  // bytes, for all spools; 0: not looked up yet
     bool backlog_reported_ = false;

@@ -36,7 +36,7 @@ void StdoutReader::on_signal(bool is_stopping) {
 
 bool StdoutReader::try_to_hide_loss() {
     lost_at_ = lost_at_.value_or(os::now());
-    return *lost_at_ < explained_until_ || os::now() < *lost_at_ + kWaitForSignal;
+    return is_loss_explained() || os::now() < *lost_at_ + kWaitForSignal;
 }
 
 void StdoutReader::release() {
@@ -65,7 +65,7 @@ void StdoutReader::look() {
     }
     hold_pipe();
     watch_.reset();
-    if (read_end_ && lost_at_ < explained_until_) {
+    if (read_end_ && is_loss_explained()) {
         if (explained_until_ != Instant::max()) {  // the job goes on
             report_loss_();
         }

@@ -32,6 +32,9 @@ public:
     void on_signal(bool is_stopping);
     // Notes that the reader has gone, and returns true while the workers must not notice.
     [[nodiscard]] bool try_to_hide_loss();
+    [[nodiscard]] bool is_loss_explained() const {
+        return lost_at_ && *lost_at_ < explained_until_;
+    }
     // Call this when the loop has ended. A write to stdout could otherwise wait for the agent itself.
     void release();
 
