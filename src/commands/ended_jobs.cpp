@@ -73,8 +73,8 @@ std::string recorded_snapshot(JobRecord& job) {
 
 std::string how_to_go_on(JobRecord& job) {
     if (job["exit_code"].empty()) {
-        return "it may still run, so ask on " + job["node"] +
-               "; otherwise it was killed, or could not write its result";
+        return "unless it still runs on " + job["node"] +
+               " or another node, it was killed or could not write its result; then launch it again";
     }
     std::string text = is_end_of_whole_job(job) ? "" : "other nodes may have gone on; if not, ";
     if (job["stopped_by"].empty()) {
