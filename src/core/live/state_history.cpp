@@ -21,9 +21,9 @@ std::optional<wire::JobNote> StateHistory::note_of(wire::EventKind kind, const s
 }
 
 wire::JobNote StateHistory::note_of(const wire::ResumeNote& resume, std::int64_t now_ms) const {
-    const std::string source = concat({"from step ", std::to_string(resume.step), " in ", resume.directory});
+    const std::string source = "from step " + std::to_string(resume.step);
     return make_note(wire::EventKind::kResume, concat({source, " (", wire::check_name(resume.check), ")"}),
-                     digest(source), now_ms);
+                     digest(concat({source, " ", resume.directory})), now_ms);
 }
 
 // A key has two hex digits of the topic, which limits the number of notes. The note itself has no generation, so that

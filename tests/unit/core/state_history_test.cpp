@@ -46,7 +46,7 @@ TEST(StateHistory, ALateNodeSeesAResumeWithItsTimeAndItsVerdict) {
     StateHistory late("h1");
     late.on_note(first.note_of(wire::ResumeNote{"dir", 7}, 10), 9000);
     late.on_note(first.note_of(wire::ResumeNote{"dir", 7, wire::ResumeCheck::kExact}, 20), 9000);
-    EXPECT_EQ(entries_of(late).at(0).text, "from step 7 in dir (exact)");
+    EXPECT_EQ(entries_of(late).at(0).text, "from step 7 (exact)");
     EXPECT_EQ(entries_of(late).at(0).time_ms, 20);
 }
 
