@@ -24,7 +24,7 @@ def running(run, ddlaunch):
 @pytest.mark.release_only
 def test_one_thread(run, ddlaunch):
     process = running(run, ddlaunch)
-    assert status_value(process.pid, "Threads") == 1
+    wait_until(lambda: status_value(process.pid, "Threads") == 1, "the threads of lookups that may block have ended")
 
 
 @pytest.mark.release_only
