@@ -2,9 +2,6 @@
 //
 // Blocks; HeldParts runs it in a helper process. A job succeeds when all its parts are durable under their final
 // names, whichever node wrote them (part_writer.hpp). Files of other trainings, and with other names, are left alone.
-//
-// A node removes the old parts that it has written by name. It lists the directory for all else only if it does not
-// find a part of the nodes before it there, so only the first two of the nodes that share a directory do.
 #pragma once
 
 #include <cstdint>
