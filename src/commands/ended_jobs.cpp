@@ -71,6 +71,13 @@ std::string recorded_snapshot(JobRecord& job) {
     return text + "; see ddlaunch snapshots list " + plan::shell_word(job["snapshot_directory"]);
 }
 
+// A later write may have succeeded.
+bool has_lost_steps_to_write_error(JobRecord& job) {
+    const bool is_saved =
+        !job["disk_step"].empty() && parse_integer(job["disk_step"]) >= parse_integer(job["last_step"]);
+    return !is_saved && !job["last_write_error"].empty();
+}
+
 std::string how_to_go_on(JobRecord& job) {
     if (job["exit_code"].empty()) {
         return "unless it still runs on " + job["node"] +
@@ -79,10 +86,15 @@ std::string how_to_go_on(JobRecord& job) {
     std::string text = is_end_of_whole_job(job) ? "" : "other nodes may have gone on; if not, ";
     if (job["stopped_by"].empty()) {
         text += "fix the cause, which the job's stderr has in full, and ";
+    } else if (has_lost_steps_to_write_error(job)) {
+        text += "see that snapshots can be written, and ";
     }
     text += job["slurm_step"].empty() ? "run the same command again" : "submit it again unless Slurm has requeued it";
     const bool may_resume = !job["disk_step"].empty() || !job["share_step"].empty();
-    return text + (may_resume ? "; without --resume, it resumes from the newest snapshot" : "");
+    if (may_resume) {
+        text += "; to go on from the newest snapshot, give no --resume, or --resume=latest if the program has changed";
+    }
+    return text;
 }
 
 std::string launch_details(JobRecord& job) {
@@ -90,13 +102,11 @@ std::string launch_details(JobRecord& job) {
     const auto add = [&text](const char* label, const std::string& value) {
         text += value.empty() ? "" : run::filled("  {}{}\n", {label, run::plain_text(value)});
     };
-    const bool is_saved =
-        !job["disk_step"].empty() && parse_integer(job["disk_step"]) >= parse_integer(job["last_step"]);
     add("why        ", job["why"]);
     add("restarts   ", job["restart_count"]);
     add("last step  ", job["last_step"]);
     add("snapshot   ", job["snapshot_directory"].empty() ? "" : recorded_snapshot(job));
-    add("warning    ", is_saved ? "" : job["last_write_error"]);
+    add("warning    ", has_lost_steps_to_write_error(job) ? job["last_write_error"] : "");
     add("warning    the training differed after its resume from step ", job["differed_step"]);
     add("log        ", job["log_file"]);
     add("directory  ", job["directory"]);

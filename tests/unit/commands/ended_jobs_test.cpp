@@ -37,6 +37,13 @@ TEST(EndedJobs, AShareIsNoWholeSnapshot) {
     EXPECT_THAT(text, HasSubstr("may have gone on"));
 }
 
+TEST(EndedJobs, TheAdviceCoversAChangedProgramAndAFullDisk) {
+    EXPECT_THAT(ended_text("a", {R"({"job_id": "a", "exit_code": 1, "disk_step": 9})"}), HasSubstr("--resume=latest"));
+    const std::string stop = R"({"job_id": "a", "exit_code": 66, "stopped_by": "signal", "last_write_error": "full", )";
+    EXPECT_THAT(ended_text("a", {stop + R"("last_step": 9})"}), HasSubstr("can be written"));
+    EXPECT_THAT(ended_text("a", {stop + R"("last_step": 9, "disk_step": 9})"}), Not(HasSubstr("can be written")));
+}
+
 TEST(EndedJobs, ADamagedRecordCastsDoubtOnOlderOnes) {
     const std::string good = R"({"job_id": "a", "exit_code": 0, "why": "\u001b[2J", "time": [], "node": {}})";
     for (const char* damaged : {"", "[]", "7", R"({"job_id": "a)"}) {
