@@ -28,7 +28,7 @@ def files_in(folder):
 
 
 @pytest.fixture
-def launch(run, ddlaunch):
+def launch(run, ddlaunch, tmp_path):
     """A stopped training of two ranks is there already."""
     program = Path(ddlaunch).parent / "tests/integration/sweep_probe"
 
@@ -36,7 +36,11 @@ def launch(run, ddlaunch):
         command = agent(ddlaunch, ["--no-python", program], *flags, workers_here=ranks)
         return run(command if ranks else [program], env={"STEPS": "300", "LOG": "hunter2", **variables})
 
-    stop_in_step(start(PAUSE="30000", SLURM_JOB_ID="8"), 60)
+    first = start(PAUSE="30000", SLURM_JOB_ID="8")
+    wait_until(lambda: "step 10" in first.out, "the training runs")
+    first.signal(signal.SIGUSR1)  # on a slow disk, the stop alone leaves no snapshot with steps after it
+    wait_until(lambda: any(tmp_path.glob("snapshots/*.check0")), "a snapshot and its next steps are on disk")
+    stop_in_step(first, 60)
     return start
 
 
