@@ -8,6 +8,7 @@
 #include <tuple>
 #include <utility>
 
+#include "base/text.hpp"
 #include "core/agent/last_words.hpp"
 #include "core/stacks/deadlock.hpp"
 #include "core/stacks/threads.hpp"
@@ -92,6 +93,13 @@ Evidence evidence_of(const LastWords& words) {
     return words.kind == Words::kPeerMemory ? Evidence::kPeerMemory : Evidence::kFailure;
 }
 
+// Python writes an exception's type and its message separately, so a rank may have been stopped between the two.
+// Only the message would tell whether PyTorch has lost a peer.
+bool may_lack_its_message(const wire::Death& death) {
+    return death.told_to_end && !death.stderr_tail.empty() &&
+           (death.stderr_tail.back() == "RuntimeError" || trim(death.stderr_tail.back()) == "RuntimeError:");
+}
+
 Suspects suspects_of(std::vector<DatedDeath> deaths) {
     const TimesByNode reported = deaths_of_workers(deaths);
     const Instant stopped_at = just_after_last_suspension(deaths);
@@ -106,6 +114,7 @@ Suspects suspects_of(std::vector<DatedDeath> deaths) {
         }
         const LastWords words = words_of(dated.death);
         const bool has_own_error = words.kind == Words::kOwnError && !dated.death.may_be_old &&
+                                   !may_lack_its_message(dated.death) &&
                                    !words.error.ends_with("Fatal Python error: Aborted");
         suspects.push_back(
             {std::move(dated.death), dated.at, evidence_of(words), has_own_error, words.kind == Words::kTimedOut});

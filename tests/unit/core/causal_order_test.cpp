@@ -113,6 +113,13 @@ DatedDeath told_to_end(DatedDeath dated) {
     return dated;
 }
 
+TEST(CausalOrder, AnErrorThatLacksItsMessageDoesNotOutweighAnExit) {
+    for (const char* start : {"RuntimeError", "RuntimeError: "}) {
+        const DatedDeath stopped = told_to_end(saying(start, worker(2, "a", milliseconds(10))));
+        EXPECT_THAT(order({stopped, worker(1, "a", milliseconds(11))}), ElementsAre("1", "2"));
+    }
+}
+
 TEST(CausalOrder, WhatASurvivorSaysComesAfterAllElse) {
     const DatedDeath survivor = saying("RuntimeError: Connection closed by peer", worker(0, "a", milliseconds(10)));
     const DatedDeath late = saying("RuntimeError: Socket Timeout", worker(3, "b", milliseconds(20)));
