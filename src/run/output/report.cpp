@@ -453,8 +453,9 @@ std::string earliest_failure(const wire::JobOver& over, const std::vector<wire::
         first->status.value_or(last.status) == last.status) {
         return "";
     }
+    const std::string cause = first->text.substr(0, first->text.rfind("; restart "));
     return concat({"ddlaunch: round ", std::to_string(first->round.value_or(1)),
-                   " had another failure: ", printable(first->text), "\n"});
+                   " had another failure: ", printable(cause), "\n"});
 }
 
 std::string account_report(const wire::JobOver& over) {
