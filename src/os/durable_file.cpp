@@ -111,7 +111,7 @@ int DurableWriter::write(const std::string& path, const Fill& fill) {
         error = errno;
     }
     can_rename_ = error == 0 || discard_and_probe_rename(unfinished);
-    // A write in place destroys an earlier file, so it is not tried if it would fail in the same way.
+    // Writing in place destroys the earlier file, so it is not tried on a full disk or after a cancellation.
     const bool is_final = can_rename_ || error == ECANCELED || error == ENOSPC || error == EDQUOT;
     return is_final ? error : write_in_place(path, fill);
 }

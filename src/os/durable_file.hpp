@@ -24,7 +24,8 @@ public:
     // Finds out with an empty file whether `path` can be renamed into place. Otherwise the first write() finds out.
     void probe_rename(const std::string& path);
     // A writer that is killed leaves files whose names begin with `path` and a dot, and end with ".partial".
-    // Where nothing can be removed, the mark stays beside a whole file. A caller whose readers mind that must check.
+    // If the file system removes no files, the call succeeds but leaves the kInPlaceMark file. A caller must check
+    // for that mark if its readers skip marked files.
     [[nodiscard]] int write(const std::string& path, const Fill& fill);
 
 private:

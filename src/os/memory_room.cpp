@@ -82,7 +82,8 @@ std::optional<std::int64_t> memory_granted_by_slurm() {
     return std::nullopt;
 }
 
-// Version 1 tells a group the smallest limit of those above it. In version 2, only the real root has no limit file.
+// Under cgroup version 1, memory.stat has the smallest limit of a group's parents. Under version 2, the real root has
+// no memory.max, so a top group with that file has hidden parents.
 std::optional<std::int64_t> hidden_memory_limit(const std::vector<std::string>& version1,
                                                 const std::vector<std::string>& version2) {
     if (!version1.empty()) {

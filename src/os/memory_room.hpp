@@ -3,7 +3,7 @@
 // Owned by run::MemoryAdvisor. The limits are the machine's, and those of each cgroup from the process's own up, in
 // both versions of the hierarchy. Where GPUs are NUMA nodes, as on GH200, the machine's figures include their memory.
 // So if some nodes have no CPUs, the memory of the other nodes is one more limit. A container may hide the group
-// that has the limit. Version 1 still tells it, and under version 2 Slurm's variables do.
+// that has the limit. The limit then comes from memory.stat under cgroup version 1, and else from Slurm's variables.
 #pragma once
 
 #include <cstdint>

@@ -51,7 +51,7 @@ private:
         bool is_required = false;
     };
 
-    // Without `elapsed`, the job has ended.
+    // `elapsed` is the time since the first round began. It is empty for the last look, at the end of the job.
     [[nodiscard]] std::vector<Say> look(const ProgramSigns& signs, bool coordinates, std::optional<Duration> elapsed);
 
     std::vector<WaitingFlag> flags_;

@@ -35,7 +35,7 @@ public:
     [[nodiscard]] bool is_loss_explained() const {
         return lost_at_ && *lost_at_ < explained_until_;
     }
-    // Call this when the loop has ended. A write to stdout could otherwise wait for the agent itself.
+    // Closes the agent's read end of the pipe. Call it when the event loop has ended, since nothing drains it then.
     void release();
 
 private:
