@@ -10,7 +10,7 @@ import random
 import statistics
 import sys
 import tempfile
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -108,15 +108,16 @@ class Row:
     def missed(self):
         return not self._meets(self.low) and not self._meets(self.high)
 
-    def cells(self):
-        verdict = "met" if self._meets(self.value) else "MISSED" if self.missed else "undecided"
-        bounds = {"at most": self.at_most, "at least": self.at_least}
-        goal = ", ".join(f"{word} {number(bound)}: {verdict}" for word, bound in bounds.items() if bound is not None)
-        return [*self.figures(), goal]
+    @property
+    def verdict(self):
+        return "met" if self._meets(self.value) else "MISSED" if self.missed else "undecided"
 
-    def figures(self):
+    def cells(self):
+        sides = [("at most", self.at_most, replace(self, at_least=None)),
+                 ("at least", self.at_least, replace(self, at_most=None))]
+        goal = ", ".join(f"{word} {number(bound)}: {row.verdict}" for word, bound, row in sides if bound is not None)
         spread = "" if self.low == self.high else f"{number(self.low)} to {number(self.high)}"
-        return [self.what, f"{number(self.value)} {self.unit}".strip(), spread]
+        return [self.what, f"{number(self.value)} {self.unit}".strip(), spread, goal]
 
 
 def median(what, samples, unit, **goal):
@@ -150,7 +151,7 @@ def finish(title, method, rows, charts=(), notes=(), details=(), **more):
     for note in notes + details:
         print(note)
     if path := os.environ.get(RESULT_VARIABLE):
-        section = {"title": title, "method": " ".join(method.split()), "rows": [row.figures() for row in rows],
+        section = {"title": title, "method": " ".join(method.split()), "rows": [row.cells() for row in rows],
                    "charts": charts, "notes": notes, "details": details, **more}
         Path(path).write_text(json.dumps(section), encoding="utf-8")
     missed = [row.what for row in rows if row.missed]

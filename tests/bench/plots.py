@@ -3,8 +3,6 @@ import itertools
 import math
 from xml.sax.saxutils import escape
 
-from measuring import number
-
 LINE, BAR_WIDTH, CHARACTER = 26, 380, 7.5  # pixels
 LEFT, TOP, PLOT_WIDTH, PLOT_HEIGHT = 55, 60, 660, 300  # of the area of a chart's lines
 OURS, OTHERS, GRID = "#0969da", "#8c959f", "#d8dee4"
@@ -27,18 +25,19 @@ def bar_lengths(values):
     return [value / (most or 1) for value in values], False
 
 
-def bar_plot(chart):
+def bar_plot(chart, labels):
+    """`labels` has the text at the end of each bar."""
     bars = sorted(chart["bars"].items(), key=lambda bar: bar[1])
     lengths, logarithmic = bar_lengths([value for _, value in bars])
     left = round(20 + CHARACTER * max(map(len, chart["bars"])))
     title = chart["title"] + (" (logarithmic scale)" if logarithmic else "")
     parts = []
-    for index, ((name, value), length) in enumerate(zip(bars, lengths, strict=True)):
+    for index, ((name, _), length) in enumerate(zip(bars, lengths, strict=True)):
         top, width = 36 + LINE * index, round(BAR_WIDTH * length)
         colour = OURS if name.startswith("ddlaunch") else OTHERS
         parts += [f'<text x="{left - 8}" y="{top + 14}" text-anchor="end">{escape(name)}</text>',
                   f'<rect x="{left}" y="{top}" width="{width}" height="19" fill="{colour}"/>',
-                  f'<text x="{left + width + 6}" y="{top + 14}">{number(value)} {escape(chart["unit"])}</text>']
+                  f'<text x="{left + width + 6}" y="{top + 14}">{escape(labels[name])}</text>']
     return picture(left + BAR_WIDTH + 100, LINE * len(bars) + 44, title, parts)
 
 

@@ -1,29 +1,34 @@
 """Turns the sections that the benchmarks hand in into docs/reference/benchmarks.md, its data and its plots. Pure.
 
 The data file gets everything. The page and the README get a few figures, which are looked up in the data together with
-their conditions. A row or a phrase that is missing there is an error.
+their conditions, and rounded by rounding.py. A row or a phrase that is missing there is an error.
 """
 import json
 import re
 import textwrap
 from dataclasses import dataclass
+from decimal import Decimal
 
 from measuring import number
 from plots import bar_plot, line_plot
+from rounding import Figure, parse_number
 
 INTRODUCTION = """# Benchmarks
 
 Each benchmark ran on one machine without a GPU, where network namespaces stood for hosts. Repeated measurements are
-given as medians.
+given as medians, with the digits that their intervals allow. A single measurement has two digits at most.
 
-[benchmarks.json](benchmarks.json) has all rows, methods, versions and 95% intervals. It also covers the store,
+[benchmarks.json](benchmarks.json) has all rows, methods, versions, goals and 95% intervals. It also covers the store,
 resharding, floods of connections, the library's calls, stacks and printing, and projects goodput to thousands of GPUs.
 [`tests/bench/run`](../internals/testing.md#benchmarks) writes both files.
 """
 PAGE, DATA = "reference/benchmarks.md", "reference/benchmarks.json"
 RESTART_PLOT = "images/benchmark-ddp-restart-of-2-workers.svg"
 GOODPUT_PLOT = "images/benchmark-kept-steps.svg"
+KILL_TO_STEP = "From a killed worker to the next step"
 LAUNCHERS = ["ddlaunch", "ft_launcher", "torchrun"]
+# Each goodput job runs once, so its rows have no interval. These vary by one point with the undisturbed step.
+ONE_POINT = {"Goodput": Decimal("0.01"), "Cost of saves between faults": Decimal(1), "Cost without faults": Decimal(1)}
 
 
 def table_line(cells):
@@ -34,10 +39,10 @@ def table(header, lines):
     return "".join(map(table_line, (header, ["---"] * len(header), *lines)))
 
 
-def figures_table(layout, rows):
-    """Shows the rows whose names match `layout`. Its groups `line` and `column` give each its place."""
+def figures_table(layout, results):
+    """Shows the results whose names match `layout`. Its groups `line` and `column` give each its place."""
     lines = {}
-    for what, result, _ in rows:
+    for what, result in results.items():
         if place := re.fullmatch(layout, what):
             lines.setdefault(place["line"], {})[place["column"]] = result
     if not lines:
@@ -52,27 +57,53 @@ def paragraph(text):
 
 
 @dataclass
+class UnmetGoal:
+    side: str  # "at most" or "at least"
+    bound: str
+    verdict: str  # "missed", or "undecided" if the interval reaches the goal
+
+    def result_text(self, figure):
+        """Rounding must not make the result seem to meet the goal."""
+        excess = figure.shown_value - parse_number(self.bound)
+        if self.side == "at most" and excess <= 0:
+            return f"just over {self.bound} {figure.unit}".strip()
+        if self.side == "at least" and excess >= 0:
+            return f"just under {self.bound} {figure.unit}".strip()
+        return str(figure)
+
+
+@dataclass
 class Section:
-    """What one benchmark has handed in. `section["Time lost"]` is the result of that row, with its unit."""
+    """What one benchmark has handed in. `section["Time lost"]` is the rounded result of that row, with its unit."""
 
     name: str
     data: dict
 
     def __getitem__(self, what):
-        return {name: result for name, result, _ in self.data["rows"]}[what]
+        return str(self.figure(what))
 
-    def interval(self, what):
-        return {name: spread for name, _, spread in self.data["rows"]}[what]
+    def cells(self, what):
+        """The result, the interval and the goals of that row."""
+        return {name: cells for name, *cells in self.data["rows"]}[what]
 
-    def value(self, what):
-        return float(self[what].split()[0].replace(",", ""))
+    def figure(self, what):
+        figure = Figure.parse(*self.cells(what)[:2])
+        for start, margin in ONE_POINT.items():
+            if what.startswith(start):
+                figure.interval = figure.value - margin, figure.value + margin
+        return figure
 
-    def rounded(self, what, decimals):
-        return " ".join([f"{self.value(what):.{decimals}f}", *self[what].split()[1:]])
+    def unmet_goal(self, what):
+        """The goal that the row's result does not meet, or None."""
+        found = re.search(r"(at most|at least) (\S+): (MISSED|undecided)", self.cells(what)[2])
+        return found and UnmetGoal(found[1], found[2], found[3].lower())
+
+    def results(self):
+        return {what: self[what] for what in self.names("(.*)")}
 
     def names(self, pattern):
         """The pattern's group in the name of each row that matches."""
-        return [found[1] for what, _, _ in self.data["rows"] if (found := re.fullmatch(pattern, what))]
+        return [found[1] for what, *_ in self.data["rows"] if (found := re.fullmatch(pattern, what))]
 
     def condition(self, pattern):
         """The pattern's group in the method or the notes."""
@@ -81,7 +112,7 @@ class Section:
         raise LookupError(f"the texts of {self.name} do not say {pattern}")
 
     def table(self, layout):
-        return figures_table(layout, self.data["rows"])
+        return figures_table(layout, self.results())
 
     @property
     def method(self):
@@ -107,38 +138,32 @@ def goodput_part(goodput):
                 After some faults, torchrun's four agents formed over ten rounds before one lasted.""")]
 
 
-def large_snapshots(state):
-    """The size of a rank's state, and the time from one snapshot to the next."""
-    return state.condition(r"One rank saves (\S+ MiB)"), f"{state.value('From one snapshot to the next'):.0f} s"
-
-
 def default_pace_text(goodput):
-    young, older = (goodput.rounded(f"Cost without faults, first {span}: ddlaunch", 1)
-                    for span in ("ten minutes", "four hours"))
+    young, older = (goodput[f"Cost without faults, first {span}: ddlaunch"] for span in ("ten minutes", "four hours"))
     return f"""Between its faults, snapshots at the default pace cost the Trainer job above
-        **{goodput.rounded('Cost of saves between faults: ddlaunch', 1)}** of its time. Without faults they cost {young}
+        **{goodput['Cost of saves between faults: ddlaunch']}** of its time. Without faults they cost {young}
         of its first ten minutes, and by arithmetic {older} of four hours."""
 
 
 def snapshots_part(goodput, link, state, sharded):
-    size, every = large_snapshots(state)
+    size, every = state.condition(r"One rank saves (\S+ MiB)"), state["From one snapshot to the next"]
     shard, rate = link.condition(r"a shard of (\S+ MiB)"), link.condition(r"at most (\S+ Mbit/s)")
-    stalls = [sharded.value(what) for what in sharded.names(r"(.*, (?:overlapped|at once))")]
+    stalls = sorted(map(sharded.figure, sharded.names(r"(.*, (?:overlapped|at once))")), key=lambda stall: stall.value)
     return ["## What snapshots cost\n",
             paragraph(default_pace_text(goodput)),
             paragraph(f"""Another job had two nodes with {shard} of state each, which shared a link of {rate} with the
-                gradients. It lost {link.rounded('Time lost', 1)} of its first {link.condition('runs for (.*? s)')}
-                (95% interval: {link.interval('Time lost')}). Up to {link['Longest time between two']} passed between
-                two snapshots, and a fault would have lost that work."""),
+                gradients. It lost {link['Time lost']} of its first {link.condition('runs for (.*? s)')}
+                (95% interval: {link.figure('Time lost').interval_text()}). Up to {link['Longest time between two']}
+                passed between two snapshots, and a fault would have lost that work."""),
             paragraph(f"""A typed budget fixes the cost. With {size} on each of two nodes and
                 {state.condition('(`stall_budget=.*?`)')}, a snapshot was taken every {every}. That cost
                 **{state['Share of the time in snapshots']}** of the time."""),
             paragraph(f"""One snapshot stalls a rank for a multiple of the time of a memcpy, which is
                 {state['One memcpy']} for {size}. A model of 1,164 tensors under DDP stalled for
-                {state['ddlaunch, 1,164 tensors under DDP']}, and sharded trainers for {number(min(stalls))} to
-                {number(max(stalls))}. On 64 plain tensors, ddlaunch took {state['ddlaunch, 64 tensors']} and PyTorch's
-                `async_save` {state['`async_save`']}. Where the copy overlapped a step with Adam, ddlaunch took
-                {state['ddlaunch, `resumable` with Adam']}, but `async_save` staged by a thread only
+                {state['ddlaunch, 1,164 tensors under DDP']}, and sharded trainers for {stalls[0].shown_value} to
+                {stalls[-1].shown_value}. On 64 plain tensors, ddlaunch took {state['ddlaunch, 64 tensors']} and
+                PyTorch's `async_save` {state['`async_save`']}. Where the copy overlapped a step with Adam, ddlaunch
+                took {state['ddlaunch, `resumable` with Adam']}, but `async_save` staged by a thread only
                 {state['`async_save` with Adam, staged by a thread']}.""")]
 
 
@@ -153,14 +178,17 @@ def preload_table(preload, what):
 
 def restart_part(preload, restart, goodput):
     size = goodput.condition(r"with (\S+ MiB) of weights")
-    with_state = goodput["From a killed worker to the next step: ddlaunch"]
-    return ["## From a killed worker to the next step\n", paragraph(preload.method), preload_table(preload, "restart"),
+    results = preload.results()
+    for launcher in LAUNCHERS:
+        results[f"Trainer with {size}, restart: {launcher}"] = goodput[f"{KILL_TO_STEP}: {launcher}"]
+    return ["## From a killed worker to the next step\n",
+            paragraph(f"""{preload.method} The last column is the [goodput](#goodput) job, which also loads {size} on
+                each of three nodes that share the cores."""),
+            figures_table(r"(?P<column>DDP|Trainer|Trainer with .*), restart: (?P<line>[^/]*)", results),
             f"![The restart of the DDP job under each launcher](../{RESTART_PLOT})\n",
-            paragraph(f"""The gain comes from [preloading](preloading.md). A real model adds the time to load its
-                state: with {size} on each of three nodes, the [goodput](#goodput) job took **{with_state}**.
-                ddlaunch itself needs {restart['Restart on two nodes']} to
-                restart the workers of two nodes, and {restart['Loss of the coordinator, with the election']} after
-                the coordinator's agent is killed.""")]
+            paragraph(f"""The gain comes from [preloading](preloading.md). ddlaunch itself needs
+                {restart['Restart on two nodes']} to restart the workers of two nodes, and
+                {restart['Loss of the coordinator, with the election']} after the coordinator's agent is killed.""")]
 
 
 def memory_part(preload, state, goodput, startup):
@@ -201,50 +229,70 @@ def large_jobs_part(scale, many_ranks):
                 store took {theirs}.""")]
 
 
+def goals_part(sections):
+    lines = []
+    for section in sections:
+        for what in section.names("(.*)"):
+            if goal := section.unmet_goal(what):
+                lines.append([f"`{section.name}`", what, goal.result_text(section.figure(what)),
+                              f"{goal.side} {goal.bound}: {goal.verdict}"])
+    return ["## Missed goals\n",
+            paragraph("All other goals were met. A goal is undecided if it lies within the figure's interval."),
+            table(["Benchmark", "Figure", "Result", "Goal"], lines)]
+
+
 def machines_part(sections):
     names = {}
     for section in sections:
-        names.setdefault(section.data["setup"]["Machine"], []).append(f"`{section.name}`")
-    return ["## Machines\n",
-            *(paragraph(f"On {machine}: {', '.join(some)}.") for machine, some in names.items())]
+        setup = section.data["setup"]
+        release = setup["ddlaunch"].split()[1]
+        names.setdefault((setup["Machine"], release), []).append(f"`{section.name}`")
+    lines = [[", ".join(some), release, machine] for (machine, release), some in names.items()]
+    return ["## Releases and machines\n", table(["Benchmarks", "ddlaunch", "Machine"], lines)]
 
 
 def page(sections):
-    shown = [Section(name, sections[name]) for name in (
-        "goodput", "shared_link", "state", "sharded", "preload", "restart", "startup", "scale", "many_ranks")]
-    goodput, link, state, sharded, preload, restart, startup, scale, many_ranks = shown
+    by_name = {name: Section(name, data) for name, data in sections.items()}
+    goodput, link, state, sharded, preload, restart, startup, scale, many_ranks = (by_name[name] for name in (
+        "goodput", "shared_link", "state", "sharded", "preload", "restart", "startup", "scale", "many_ranks"))
     return "\n".join([INTRODUCTION, *goodput_part(goodput), *snapshots_part(goodput, link, state, sharded),
                       *large_states_part(goodput), *restart_part(preload, restart, goodput),
                       *memory_part(preload, state, goodput, startup), *launch_part(preload, startup),
-                      *large_jobs_part(scale, many_ranks), *machines_part(shown)])
+                      *large_jobs_part(scale, many_ranks), *goals_part(by_name.values()),
+                      *machines_part(by_name.values())])
 
 
 def readme_table(goodput):
-    def row(label, what, decimals=None):
-        names = [f"{what}: {launcher}" for launcher in LAUNCHERS]
-        return [label, *(goodput[name] if decimals is None else goodput.rounded(name, decimals) for name in names)]
+    def row(label, what):
+        return [label, *(goodput[f"{what}: {launcher}"] for launcher in LAUNCHERS)]
 
     minutes = number(float(goodput.condition(r"one every (\S+) s")) / 60)
     return table(["", *LAUNCHERS], [
-        row(f"Goodput with a fault every {minutes} minutes", "Goodput", 2),
-        row("The same without the last fault, a sick node", "Goodput without the sick node", 2),
-        row("From a killed worker to the next step", "From a killed worker to the next step"),
+        row(f"Goodput with a fault every {minutes} minutes", "Goodput"),
+        row("The same without the last fault, a sick node", "Goodput without the sick node"),
+        row(KILL_TO_STEP, KILL_TO_STEP),
+        row("Time lost to that fault, with repeated steps and saves", "Killed worker"),
         row("Time lost to a node that falls silent", "Silent node"),
-        row("Cost of saves between the faults", "Cost of saves between faults", 1),
+        row("Cost of saves between the faults", "Cost of saves between faults"),
         row("A node's peak memory, as a multiple of its state", "A node's peak memory / its state")])
 
 
 def further_jobs_text(goodput):
     """Tells of the jobs outside the README's table."""
-    seeds = " and ".join(goodput.rounded(name, 2) for name in goodput.names("(Goodput: ddlaunch, seed .*)"))
-    ours, theirs = (goodput.rounded(f"Goodput: {launcher}, C++", 2) for launcher in ("ddlaunch", "torchrun"))
+    seeds = " and ".join(goodput[name] for name in goodput.names("(Goodput: ddlaunch, seed .*)"))
+    ours, theirs = (goodput[f"Goodput: {launcher}, C++"] for launcher in ("ddlaunch", "torchrun"))
     return f"""With the faults in other orders, ddlaunch reached {seeds}. A C++ program with NCCL reached {ours}, and
         {theirs} with its own checkpoints under torchrun."""
 
 
+def goal_text(goodput):
+    goal = goodput.unmet_goal("Goodput: ddlaunch")
+    return f"The Trainer job [misses](docs/{PAGE}#missed-goals) our goal of {goal.bound}." if goal else ""
+
+
 def readme(text, sections):
     """With the section "Measurements" made from the data."""
-    goodput = Section("goodput", sections["goodput"])
+    goodput, preload = (Section(name, sections[name]) for name in ("goodput", "preload"))
     size = goodput.condition(r"with (\S+ MiB) of weights")
     parts = ["## Measurements\n",
              paragraph(f"""Hugging Face's Trainer ran once under each launcher, with {size} of state on each of three
@@ -253,7 +301,9 @@ def readme(text, sections):
              readme_table(goodput),
              f"![Kept steps over time under each launcher](docs/{GOODPUT_PLOT})\n",
              paragraph(f"""Most of the gain comes from [preloading](docs/reference/preloading.md) and from snapshots in
-                 memory. {further_jobs_text(goodput)} [Benchmarks](docs/{PAGE}) has the method.""")]
+                 memory. A tiny model on one node restarts in {preload['Trainer, restart: ddlaunch']}, and in
+                 {preload['Trainer, restart: torchrun']} under torchrun. {further_jobs_text(goodput)}
+                 {goal_text(goodput)} [Benchmarks](docs/{PAGE}) has the method.""")]
     (old,) = re.findall(r"^## Measurements\n.*?(?=\n## )", text, re.MULTILINE | re.DOTALL)
     return text.replace(old, "\n".join(parts))
 
@@ -267,5 +317,7 @@ def files(sections):
     """{path below docs: text}. `sections`: by the name of their script, each with the "setup" of its run."""
     (restarts,) = sections["preload"]["charts"]
     (kept_steps,) = sections["goodput"]["charts"]
-    return {RESTART_PLOT: bar_plot(restarts), GOODPUT_PLOT: line_plot(kept_steps), PAGE: page(sections),
+    preload = Section("preload", sections["preload"])
+    labels = {name: preload[f"DDP, restart: {name}"] for name in restarts["bars"]}
+    return {RESTART_PLOT: bar_plot(restarts, labels), GOODPUT_PLOT: line_plot(kept_steps), PAGE: page(sections),
             DATA: data_file(sections)}

@@ -9,6 +9,7 @@ from pages import ROOT
 sys.path.insert(0, str(ROOT / "tests" / "bench"))
 import measuring  # noqa: E402
 import report  # noqa: E402
+from rounding import Figure  # noqa: E402
 
 
 @pytest.mark.parametrize("goal, verdict", [
@@ -21,22 +22,33 @@ def test_a_goal_is_met_by_the_result_and_missed_by_the_whole_interval(goal, verd
     assert row.missed == verdict.endswith("MISSED")
 
 
+@pytest.mark.parametrize("result, interval, shown", [
+    ("3.91 ms", "3.66 to 4.25", "3.9 ms"), ("6.73 ms", "6.68 to 6.77", "6.73 ms"), ("6.97 s", "6.78 to 7.53", "7.0 s"),
+    ("10,700 ms", "8,190 to 10,800", "11,000 ms"), ("0.0525", "0.0507 to 0.0611", "0.053"),
+    ("1,360 MiB", "1,360 to 1,360", "1,360 MiB"), ("7.43 MB", "", "7.4 MB"), ("242 s", "", "240 s"), ("9 s", "", "9 s"),
+    ("0", "", "0"), ("0.3 %", "-0.35 to 0.94", "under 1 %"), ("-0.1 %", "-0.35 to 0.21", "under 0.3 %")])
+def test_a_figure_has_the_digits_that_its_interval_allows(result, interval, shown):
+    assert str(Figure.parse(result, interval)) == shown
+
+
 @pytest.fixture
 def sections():
     return json.loads((ROOT / "docs" / report.DATA).read_text(encoding="utf-8"))
 
 
-def set_result(section, what, result):
+def set_result(section, what, result, interval="", goal=""):
     (row,) = (row for row in section["rows"] if row[0] == what)
-    row[1] = result
+    row[1:] = result, interval, goal
 
 
 def test_data_and_plot_show_the_medians(sections):
-    samples = {"a <b> & c": [1, 40, 50], "ddlaunch": [10]}
+    samples = {"a <b> & c": [1, 40.4, 50], "ddlaunch": [10.1]}
+    sections["preload"]["rows"].append(measuring.median("DDP, restart: a <b> & c", samples["a <b> & c"], "s").cells())
+    set_result(sections["preload"], "DDP, restart: ddlaunch", "10.1 s")
     sections["preload"]["charts"] = [measuring.chart("One & all", "s", samples)]
-    sections["further"] = {"rows": [measuring.ratio("a | b", *samples.values(), at_most=1).figures()]}
+    sections["nccl"]["rows"] = [measuring.ratio("a | b", *samples.values(), at_most=5).cells()]
     files = report.files(sections)
-    assert json.loads(files[report.DATA])["further"]["rows"] == [["a | b", "4 times", "0.1 to 5"]]
+    assert json.loads(files[report.DATA])["nccl"]["rows"] == [["a | b", "4 times", "0.099 to 4.95", "at most 5: met"]]
     assert f"(../{report.RESTART_PLOT})" in files[report.PAGE]
     plot = ElementTree.fromstring(files[report.RESTART_PLOT])
     assert [text.text for text in plot.findall("{*}text")] == ["One & all", "ddlaunch", "10 s", "a <b> & c", "40 s"]
@@ -46,11 +58,25 @@ def test_data_and_plot_show_the_medians(sections):
 
 def test_figures_and_conditions_come_from_the_data(sections):
     set_result(sections["shared_link"], "Time lost", "7.77 %")
-    set_result(sections["preload"], "DDP, restart: torchrun", "a | b")
+    set_result(sections["preload"], "DDP, restart: torchrun", "1.23 a | b")
     sections["shared_link"]["method"] = sections["shared_link"]["method"].replace("shard of 8", "shard of 99")
     sections["scale"]["setup"]["Machine"] = "an abacus"
+    sections["scale"]["setup"]["ddlaunch"] = "ddlaunch 9.8.7 (commit 0123)"
     page = " ".join(report.page(sections).split())
-    assert all(text in page for text in ("7.8 %", "99 MiB", "| torchrun | a \\| b |", "an abacus: `scale`"))
+    for text in "7.8 %", "99 MiB", "| torchrun | 1.2 a \\| b |", "| `scale` | 9.8.7 | an abacus |":
+        assert text in page
+
+
+@pytest.mark.parametrize("value, margin, goal, cells", [
+    (22.7, 0, {"at_most": 15}, "23 s | at most 15: missed"),
+    (15.2, 0, {"at_most": 15}, "just over 15 s | at most 15: missed"),
+    (0.897, 0, {"at_least": 0.9, "at_most": 2}, "just under 0.9 s | at least 0.9: missed"),
+    (13.3, 2, {"at_least": 15}, "13 s | at least 15: undecided"),
+    (14, 2, {"at_most": 15}, None)])
+def test_the_page_lists_each_goal_that_is_not_met(sections, value, margin, goal, cells):
+    sections["nccl"]["rows"] = [measuring.Row("A call", value, value - margin, value + margin, "s", **goal).cells()]
+    lines = [line for line in report.page(sections).splitlines() if "A call" in line]
+    assert lines == ([f"| `nccl` | A call | {cells} |"] if cells else [])
 
 
 @pytest.mark.parametrize("name, key, empty", [("state", "rows", []), ("scale", "rows", []), ("goodput", "notes", [])])
@@ -69,8 +95,8 @@ def test_kept_steps_are_drawn_to_scale(sections):
 
 
 def test_a_layout_selects_rows_and_places_them():
-    rows = [["a: x", "1", ""], ["other", "2", ""], ["b: y", "3", ""], ["b: x", "4", ""]]
-    assert report.figures_table("(?P<line>.*): (?P<column>.*)", rows) == report.table(
+    results = {"a: x": "1", "other": "2", "b: y": "3", "b: x": "4"}
+    assert report.figures_table("(?P<line>.*): (?P<column>.*)", results) == report.table(
         ["", "x", "y"], [["a", "1", ""], ["b", "4", "3"]])
 
 
@@ -82,6 +108,13 @@ def test_the_real_page_and_plot_show_the_data_file(sections):
 def test_the_readme_shows_the_data_file(sections):
     text = (ROOT / "README.md").read_text(encoding="utf-8")
     assert report.readme(text, sections) == text, "run tests/bench/run --rewrite"
-    set_result(sections["goodput"], "Goodput: ddlaunch", "0.123")
+    set_result(sections["goodput"], "Goodput: torchrun", "0.123")
     pairs = zip(text.splitlines(), report.readme(text, sections).splitlines(), strict=True)
-    assert [new.split(" | ")[1] for old, new in pairs if old != new] == ["0.12"]
+    assert [new.split(" | ")[3] for old, new in pairs if old != new] == ["0.12 |"]
+
+
+@pytest.mark.parametrize("verdict", ["met", "MISSED"])
+def test_the_readme_says_whether_goodput_misses_its_goal(sections, verdict):
+    set_result(sections["goodput"], "Goodput: ddlaunch", "0.8", goal=f"at least 0.77: {verdict}")
+    text = report.readme((ROOT / "README.md").read_text(encoding="utf-8"), sections)
+    assert ("0.77" in text) == (verdict == "MISSED")
