@@ -9,6 +9,7 @@ import tempfile
 import time
 from pathlib import Path
 
+import node_usage
 from measuring import QUICK, Row, chart, clean_environment, finish, launcher, median, ratio
 
 # isort: split
@@ -17,7 +18,8 @@ from harness.waiting import wait_until
 
 METHOD = """Each launcher starts two `/bin/true` workers on one node, and is timed until it exits. The shell runs
 `true & true & wait`. srun starts a step in an existing allocation. Each ratio comes from runs that alternate with
-ddlaunch's."""
+ddlaunch's. The memory is the sum of the peaks of the agent and its helpers, with each page of their code counted
+once."""
 FLAGS = ["--standalone", "--nproc_per_node=2", "--no-python"]
 TRUE = "/bin/true"
 SHELL = ["/bin/sh", "-c", "true & true & wait"]
@@ -73,14 +75,16 @@ def installed_launchers(folder, environment):
 
 
 def peak_megabytes(environment):
-    """VmHWM of the agent and its helper processes while two workers run, no tee."""
+    """Of the agent and its helper processes while two workers run. Output to a file takes one more helper."""
     mark = f"bench-{procfs.run_identity()}"
-    process = subprocess.Popen([launcher(), *FLAGS, "/bin/sleep", "60"],
-                               env={**environment, procfs.MARK_VARIABLE: mark}, stderr=subprocess.DEVNULL)
+    with tempfile.TemporaryFile() as log:
+        process = subprocess.Popen([launcher(), *FLAGS, "/bin/sleep", "60"],
+                                   env={**environment, procfs.MARK_VARIABLE: mark}, stdout=log, stderr=log)
     try:
         found = wait_until(lambda: len(procfs.workers(mark)) == 2 and procfs.workers(mark), "two workers run")
+        time.sleep(0.3)  # some helpers start after the workers
         helpers = [pid for pid in procfs.children(process.pid) if pid not in found.values()]
-        return sum(procfs.status_value(pid, "VmHWM") for pid in [process.pid, *helpers]) * 1024 / 1e6
+        return node_usage.peak_bytes([process.pid, *helpers]) / 1e6
     finally:
         process.send_signal(signal.SIGTERM)
         process.wait(20)

@@ -1,5 +1,6 @@
 """The page that tests/bench/run writes says what was measured."""
 import json
+import subprocess
 import sys
 from xml.etree import ElementTree
 
@@ -8,6 +9,7 @@ from pages import ROOT
 
 sys.path.insert(0, str(ROOT / "tests" / "bench"))
 import measuring  # noqa: E402
+import node_usage  # noqa: E402
 import report  # noqa: E402
 from rounding import Figure  # noqa: E402
 
@@ -29,6 +31,26 @@ def test_a_goal_is_met_by_the_result_and_missed_by_the_whole_interval(goal, verd
     ("0", "", "0"), ("0.3 %", "-0.35 to 0.94", "under 1 %"), ("-0.1 %", "-0.35 to 0.21", "under 0.3 %")])
 def test_a_figure_has_the_digits_that_its_interval_allows(result, interval, shown):
     assert str(Figure.parse(result, interval)) == shown
+
+
+HOLDER = """import mmap, sys
+with open(sys.argv[1], "rb") as file:
+    mapped = mmap.mmap(file.fileno(), 0, prot=mmap.PROT_READ)
+copy = mapped[:]
+print(flush=True)
+sys.stdin.read()"""
+
+
+@pytest.mark.parametrize("second_file, copies", [("a", 3), ("b", 4)])
+def test_memory_counts_a_shared_file_once_and_all_else_in_full(tmp_path, second_file, copies):
+    size = 32 * 2**20
+    for name in "a", "b":
+        (tmp_path / name).write_bytes(bytes(size))
+    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
+    with (subprocess.Popen([sys.executable, "-c", HOLDER, tmp_path / "a"], **pipes) as first,
+          subprocess.Popen([sys.executable, "-c", HOLDER, tmp_path / second_file], **pipes) as second):
+        assert first.stdout.readline() and second.stdout.readline()
+        assert node_usage.peak_bytes([first.pid, second.pid]) // size == copies
 
 
 @pytest.fixture
