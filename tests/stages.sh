@@ -4,8 +4,8 @@
 # The matrix in .github/workflows/tests.yml repeats release_stages.
 
 full_stages=(tests asan)
-release_stages=(launcher upgrades torchrun pytorch faults resumable trainers finetuning unchanged histories platforms
-                searches asan-units asan-jobs tsan fuzz oldest packages)
+release_stages=(launcher upgrades torchrun pytorch faults resumable trainers finetuning unchanged parallel histories
+                platforms searches asan-units asan-jobs tsan fuzz oldest packages)
 
 # These stages run the pytest cases of the release tier, in the files whose CTest names match.
 declare -A files_of_stage=(
@@ -17,6 +17,7 @@ declare -A files_of_stage=(
     [trainers]='interop/trainer_snapshots|interop/trainer_state'
     [finetuning]='interop/trainer_fine_tuning|interop/sharded_trainer|interop/lightning_snapshots'
     [unchanged]='interop/unchanged_trainers'
+    [parallel]='interop/megatron_.*_faults|interop/megatron_layouts|interop/model_parallel|interop/torchtitan'
     [histories]='interop/python_histories|interop/finished_calls|interop/python_sweeps'
     [platforms]='interop/(browser|kubernetes|mpi.*|ray|slurm.*)'
 )

@@ -47,8 +47,8 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        stage: [launcher, upgrades, torchrun, pytorch, faults, resumable, trainers, finetuning, unchanged, histories,
-                platforms, searches, asan-units, asan-jobs, tsan, fuzz, oldest, packages]
+        stage: [launcher, upgrades, torchrun, pytorch, faults, resumable, trainers, finetuning, unchanged, parallel,
+                histories, platforms, searches, asan-units, asan-jobs, tsan, fuzz, oldest, packages]
     uses: ./.github/workflows/tier.yml
     with:
       tier: release

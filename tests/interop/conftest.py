@@ -78,6 +78,12 @@ def finetuning_python():
     return python_of("finetuning", "full")
 
 
+@pytest.fixture(scope="session")
+def torchtitan_python():
+    """A Python with torchtitan 0.4.0 (TORCHTITAN_PYTHON, else .venvs/torchtitan)."""
+    return python_of("torchtitan", "release")
+
+
 @pytest.fixture
 def resumed(cluster, ddlaunch, tmp_path):
     """resumed(python, [script, argument…]): a training with snapshots; see harness/resumed.py"""

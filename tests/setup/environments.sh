@@ -58,6 +58,14 @@ fill_finetuning() {
     share finetuning torch trainer deepspeed && pip_into finetuning --no-deps peft==0.22.0 trl==1.21.0
 }
 
+# torchtitan with the versions that it asks for, but without wandb and its kernels for GPUs.
+fill_torchtitan() {
+    share torchtitan torch trainer &&
+        pip_into torchtitan 'datasets==4.7.*' 'pyarrow<26' grain==0.2.18 renderers==0.1.12 spmd_types==0.3.1 \
+            torch_remat==0.2.2 torch_checkpointing==0.1.1 einops pillow tensorboard &&
+        pip_into torchtitan --no-deps torchtitan==0.4.0
+}
+
 # The frameworks that snapshots serve, a year older than the others.
 fill_older() {
     pip_into older torch==2.9.1 numpy transformers==4.57.3 accelerate==1.12.0 lightning==2.5.6 torchdata==0.11.0 \
