@@ -10,6 +10,7 @@ from pages import ROOT, Page, all_pages, notes_beside_code, pages_for_users
 SHELL_OPTIONS = {"ranks", "nodes", "with", "exit", "server", "setup", "program"}
 COMMAND = re.compile(r"^ *(\$ |(\S*/)?(ddlaunch|srun|sbatch|mpirun|pip|cmake|ctest) +(-|install|.*\.py))", re.MULTILINE)
 PATH = re.compile(r"(src|include|tests|examples|docs|cmake)/[\w./-]*")
+LAUNCHERS = {"torchrun", "deepspeed", "accelerate", "horovodrun"}
 SOURCES = ("src", "include", "tests", "examples", "cmake", "CMakeLists.txt")
 
 
@@ -67,6 +68,36 @@ def commands_in_prose(page):
     return indented + [span for span in page.code_spans() if re.search(r"ddlaunch .*(\.py|\./\w+)", span)]
 
 
+@cache
+def subcommand_flags():
+    """The flags of each subcommand, from the reference that the launcher generates."""
+    text = (ROOT / "docs/reference/cli.md").read_text(encoding="utf-8")
+    flags_in = re.compile(r"--[\w-]+").findall
+    usual = flags_in(text.partition("\n## Subcommands")[0])
+    sections = re.findall(r"^### ddlaunch ([\w-]+)\n(.*?)(?=^##)", text, re.MULTILINE | re.DOTALL)
+    return {name: {*flags_in(section), *(usual if "the usual flags" in section else [])} for name, section in sections}
+
+
+def wrong_subcommands(page):
+    """Commands in the prose, which no test runs, whose subcommand or one of whose flags does not exist."""
+    wrong = []
+    for span in page.code_spans():
+        found = re.match(r"(ddlaunch )?([a-z][\w-]*)( |$)", span)
+        is_wrapper = " ddlaunch" in span  # as in `env NAME=1 ddlaunch`
+        if not found or is_wrapper or found[2] in {"ddlaunch", *LAUNCHERS}:
+            continue
+        flags = subcommand_flags().get(found[2])
+        is_unknown = flags is None and found[1]
+        if is_unknown or (flags is not None and not flags.issuperset(re.findall(r"--[\w-]+", span))):
+            wrong.append(span)
+    return wrong
+
+
+def examples_in_commands(page):
+    return [path for block in page.blocks if block.language == "sh"
+            for path in re.findall(r"(?<![\w/])examples/[\w./-]+", block.text)]
+
+
 @each_of(all_pages())
 def test_every_example_is_tested(page):
     assert not [block.where for block in page.blocks if not is_tested(page, block)], "see tests/README.md"
@@ -83,17 +114,26 @@ def test_links_and_names_exist(page, known):
     assert not [flag for flag in re.findall(r"`(--[\w-]+)", page.prose) if flag.replace("_", "-") not in known]
 
 
+@each_of(all_pages())
+def test_subcommands_in_the_prose_exist_with_their_flags(page):
+    assert not wrong_subcommands(page)
+
+
 @each_of(pages_for_users())
 def test_no_page_for_users_points_into_the_sources(page):
     assert not pointers_into_sources(page), "src/ is not installed, so state the fact in the manual"
 
 
 @pytest.mark.release_only
-def test_links_hold_in_the_installed_manual(ddlaunch, tmp_path):
+def test_the_installed_manual_has_what_its_links_and_commands_name(ddlaunch, tmp_path):
     subprocess.run(["cmake", "--install", Path(ddlaunch).parent, "--prefix", tmp_path, "--component", "launcher"],
                    check=True, capture_output=True)
-    installed = [Page(tmp_path / "share/doc/ddlaunch" / page.path.relative_to(ROOT)) for page in all_pages()]
-    assert not [(page.path.name, link) for page in installed for link in broken_links(page)]
+    manual = tmp_path / "share/doc/ddlaunch"
+    for source in all_pages():
+        page = Page(manual / source.path.relative_to(ROOT))
+        assert page.blocks == source.blocks, "the commands that are tested are those that are installed"
+        assert not broken_links(page), page.path
+        assert not [path for path in examples_in_commands(page) if not (manual / path).exists()], page.path
 
 
 def test_readme_links_to_every_page():
@@ -116,9 +156,11 @@ def test_pages_that_the_sources_name_exist():
     "```\nls\n```", "```bash\nls\n```", "```sh rank=2\nls\n```", "```sh by=.ci/run\nnobody runs this\n```",
     "```sh by=.ci/run name=unknown\nls\n```", "```text\nddlaunch --nnodes=2 x\n```", "```python\nprint()\n```",
     "```yaml file=unused\na: 1\n```", "```text output\nof nothing\n```", "Run `ddlaunch train.py`.",
-    "    ddlaunch train.py", "[a](missing.md)", "# Here\n[a](#there)", "See `src/README.md`."])
+    "    ddlaunch train.py", "[a](missing.md)", "# Here\n[a](#there)", "See `src/README.md`.",
+    "Run `ddlaunch halt`.", "Run `ddlaunch stop --json`.", "Run `status --quickly`."])
 def test_a_bad_page_is_noticed(text, tmp_path):
     (tmp_path / "page.md").write_text(text + "\n")
     page = Page(tmp_path / "page.md")
     untested = [block for block in page.blocks if not is_tested(page, block)]
-    assert broken_links(page) or pointers_into_sources(page) or commands_in_prose(page) or untested
+    checks = (broken_links, pointers_into_sources, commands_in_prose, wrong_subcommands)
+    assert untested or any(check(page) for check in checks)
