@@ -12,7 +12,7 @@ from harness.many_nodes import LargeJob
 from harness.procfs import status_value
 
 SIZES = (300,) if QUICK else (1000, 10_000)
-RUNS = 1 if QUICK else 2
+RUNS = 1 if QUICK else 5  # fewer give no 95% interval
 IDLE_SECONDS = 4  # each of 10,000 nodes beats once
 FAULTS = {"fail": "a worker fails", "lose": "a node's agent dies", "cascade": "a worker fails on every node"}
 GOALS = {"all join": 10, "a worker fails, until all have heard": 0.5, "a node's agent dies, until all have heard": 0.5}
