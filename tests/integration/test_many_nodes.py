@@ -1,7 +1,9 @@
 """A real coordinator with up to 2,000 nodes. Nothing is timed here: tests/bench/scale.py does that."""
 import pytest
 from harness.many_nodes import LargeJob
+from harness.procfs import children, read, status_value
 from harness.repeats import in_release
+from harness.waiting import wait_until
 
 pytestmark = [pytest.mark.release_only, pytest.mark.tier("full")]  # only that build has tests/bench
 
@@ -22,6 +24,18 @@ def test_no_message_grows_with_the_job(ddlaunch, tmp_path, environment, last, sa
         assert f"first failure: rank {8 * (nodes - 2) + 1} on node{nodes - 1} (pid 1000) {said}" in report
         sizes[nodes] = max(result["largest"] for result in results)
     assert sizes[2000] < sizes[300] + slack < 4000
+
+
+def test_no_helper_keeps_a_copy_of_the_coordinators_memory(ddlaunch, tmp_path, environment):
+    with LargeJob(ddlaunch, 500, tmp_path, environment, PATIENT) as job:
+        pid = job.coordinator.pid
+
+        def kib_by_child():
+            return {read(f"/proc/{child}/comm"): status_value(child, "RssAnon") for child in children(pid)}
+
+        job.do("join")
+        wait_until(lambda: b"ddl-mpi-watch\n" in kib_by_child(), "the last helper runs")
+        assert max(kib_by_child().values()) < status_value(pid, "RssAnon") / 4
 
 
 def test_a_store_on_another_node_is_told_networks(ddlaunch, tmp_path, environment):

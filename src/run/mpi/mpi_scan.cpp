@@ -71,6 +71,9 @@ public:
     }
 
     void run() {
+        if (workers_.empty() && !receive_worker()) {
+            return;
+        }
         restart_pace();
         do {
             if (const std::optional<os::ProcessFacts> found = scan()) {
