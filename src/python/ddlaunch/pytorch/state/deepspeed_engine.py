@@ -9,14 +9,14 @@ import torch
 
 from ..._lines import warn_once
 from ..._pieces import Misfit
-from .holder import LAYOUT, Holder, InPlace, Section, Unsupported
+from .holder import LAYOUT, Holder, InPlace, Section, Unsupported, is_a
 from .model import state_with_parameters
 from .tensors import get_modes, set_modes
 
 _COUNTERS = ("global_steps", "global_samples", "skipped_steps", "micro_steps")
-_UNSUPPORTED = {"pipeline_parallelism": "pipeline parallelism", "has_moe_layers": "mixture of experts",
-                "zero_elastic_checkpoint": "elastic_checkpoint", "curriculum_learning_enabled": "curriculum learning",
+_UNSUPPORTED = {"zero_elastic_checkpoint": "elastic_checkpoint", "curriculum_learning_enabled": "curriculum learning",
                 "random_ltd_enabled": "random_ltd", "zenflow": "ZenFlow", "super_offload": "SuperOffload"}
+_AUTO_EP = "deepspeed.module_inject.auto_ep_layer"
 _PARTITIONS = "single_partition_of_fp32_groups"  # the master weights of stages 1 and 2, as an attribute and as a key
 
 
@@ -32,6 +32,7 @@ class Engine(Holder):
     def __init__(self, name: str, engine: Any, world_size: int) -> None:
         super().__init__(name, engine)
         _check_features(engine)
+        _check_parallelism(engine)
         optimizer = engine.optimizer
         if hasattr(optimizer, "backup_optimizer") and not hasattr(optimizer, "_add_backup_optimizer_state"):
             self.loss = ("with an offload `ratio` below 1, this release of DeepSpeed saves only the offloaded part of "
@@ -42,7 +43,11 @@ class Engine(Holder):
         self.parts = (engine, engine.module, engine.optimizer, engine.lr_scheduler)
         self.fixed_size_cause, self.replicated = "DeepSpeed's flat buffers", ("module",)
         self._is_stage_3 = engine.zero_optimization_partition_weights()
-        self._is_replicated = not self._is_stage_3 and engine.dp_world_size == world_size
+        # A pipeline's stages lower dp_world_size. Experts do not, although each rank may have its own.
+        self._is_replicated = engine.dp_world_size == world_size and not (self._is_stage_3 or engine.has_moe_layers)
+        self._counters = dict.fromkeys(_COUNTERS, engine)  # the object that has each
+        if engine.pipeline_parallelism:
+            self._counters["micro_offset"] = engine.module  # with seed_layers, each layer's seed depends on it
         self._parameters = dict(engine.module.named_parameters(remove_duplicate=False))
         self._shapes = {key: list(getattr(one, "ds_shape", one.shape)) for key, one in self._parameters.items()}
         self._untrained = self._find_untrained() if self._is_stage_3 else {}
@@ -56,7 +61,7 @@ class Engine(Holder):
                 "optimizer": self._capture_optimizer() if self.is_trained else None,
                 "scheduler": engine.lr_scheduler and engine.lr_scheduler.state_dict(),
                 "scaler": scaler and scaler.state_dict(),
-                "counters": {key: getattr(engine, key) for key in _COUNTERS},
+                "counters": {key: getattr(owner, key) for key, owner in self._counters.items()},
                 "training": get_modes(engine)[0],
                 LAYOUT: (int(engine.zero_optimization_stage()), self._shapes)}
 
@@ -113,8 +118,8 @@ class Engine(Holder):
         if entries.get("scaler") and (scaler := self._autocast_scaler()):
             scaler.load_state_dict(entries["scaler"])
         set_modes(engine, entries["training"], [])
-        for key in _COUNTERS:
-            setattr(engine, key, entries["counters"][key])
+        for key, owner in self._counters.items():
+            setattr(owner, key, entries["counters"][key])
 
     def _find_untrained(self) -> dict[str, Any]:
         groups = self.value.optimizer.fp16_groups if self.is_trained else []
@@ -169,6 +174,25 @@ def _check_features(engine: Any) -> None:
     for offload in (engine.zero_offload_optimizer(), engine.zero_offload_param()):
         if getattr(offload, "device", None) == "nvme" and engine.zero_optimization_partition_weights():
             raise Unsupported("DeepSpeed with offloading to NVMe is not supported")
+
+
+def _check_parallelism(engine: Any) -> None:
+    """Refuses those pipelines and experts of which no test shows that they resume with the same bits."""
+    if engine.pipeline_parallelism:
+        if engine.training_data is not None:
+            raise Unsupported("DeepSpeed's pipeline keeps no position in `training_data`; leave that out, name a "
+                              "ddlaunch.Batches, and give its endless() to train_batch()")
+        kind = "a pipeline"
+        others = {"experts": engine.has_moe_layers, "tensor parallelism": engine.is_model_parallel}
+    elif engine.has_moe_layers:
+        kind = "experts"
+        others = {"AutoEP": any(is_a(one, _AUTO_EP, "AutoEPMoELayer") for one in engine.module.modules()),
+                  "tensor parallelism": engine.mp_world_size > 1}
+    else:
+        return
+    for other, is_used in others.items():
+        if is_used:
+            raise Unsupported(f"DeepSpeed with {kind} and {other} is not supported")
 
 
 def _without_padding(parameter: Any) -> torch.Tensor:
