@@ -81,7 +81,7 @@ class Hooks:
             for log in self._logs:
                 stack.enter_context(log.recording(trainer.fit_loop.epoch_loop._batches_that_stepped))
             if training.stop:  # the callback may now decide sooner or later, as a timer does
-                stack.enter_context(replaced(trainer.fit_loop, "min_steps", training.stop["step"]))
+                stack.enter_context(replaced(trainer.fit_loop.epoch_loop, "min_steps", training.stop["step"]))
                 trainer.should_stop = self._has_reached_its_stop()
             result = (self._pass_through if training.is_finished else plain)()
             if training.is_active:
