@@ -7,12 +7,15 @@ nothing that it does.
 from __future__ import annotations
 
 import contextlib
+import functools
+import os
 import sys
 import threading
 import weakref
 from typing import Any
 
 from ._library import library
+from .pytorch import needed_names
 
 _WITHOUT_BUFFER_BROADCASTS = b"give DistributedDataParallel broadcast_buffers=False: it broadcasts into the model"
 _BEFORE_THE_OPTIMIZER = b"synchronise and call check() between backward() and the optimizer's step"
@@ -100,6 +103,7 @@ class _Results:
             on_step = sys.modules["torch.optim.optimizer"].register_optimizer_step_pre_hook
             on_module = sys.modules["torch.nn.modules.module"].register_module_module_registration_hook
             self._hooks = [on_step(_before_optimizer_step), on_module(self._on_submodule)]
+            _warn_of_missing_names()
 
     def on_update(self) -> None:
         if not self.report():
@@ -120,6 +124,14 @@ class _Results:
                 self._wrappers.add(parent)
             if _receives_broadcasts(parent):
                 library.ddl_foreign_nccl_state_at_risk(None)
+
+
+@functools.lru_cache(maxsize=1)
+def _warn_of_missing_names() -> None:
+    missing = needed_names.find_missing(needed_names.RUN_ELASTIC)
+    if missing and os.environ.get("RANK", "0") == "0":
+        library.ddl_tell_user(True, f"run_elastic cannot follow the process groups of {missing}; after a fault, "
+                                    "survivors may hang, or keep a result of NCCL that no check() has covered".encode())
 
 
 def _receives_broadcasts(wrapper: Any) -> bool:

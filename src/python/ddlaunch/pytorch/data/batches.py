@@ -11,6 +11,7 @@ import torch
 
 from ..._library import Error
 from ..._lines import warn, warn_once
+from .. import needed_names
 from ..refusal import refuse
 from . import own_state, random_state, resize, start
 from .loader import Loader, is_of_datasets
@@ -130,6 +131,9 @@ class Batches(StandIn):
                 "looks": max(self._looks, self._expected_looks)}
 
     def load_state_dict(self, state: dict[str, Any]) -> None:
+        if missing := needed_names.find_missing(needed_names.LOADERS):
+            warn_once(f"Batches does not support {missing}; it reads the epoch's batches again, and may miss the "
+                      "random state of the loader's workers")
         loader, position = Loader(self.loader), state["position"]
         is_in_order = "order" in position["layout"] or loader.sampler
         if is_in_order and resize.is_divided_differently(loader, position):

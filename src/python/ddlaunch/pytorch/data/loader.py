@@ -11,6 +11,7 @@ from typing import Any
 from torch.utils.data import DataLoader, IterableDataset
 
 from ..._sampler import Batches as SamplerBatches
+from .. import needed_names
 from . import random_state
 
 _WRAPPED = ("base_dataloader", "loader", "dataloader", "data_loader", "_dataloader", "_loader")
@@ -108,10 +109,11 @@ class Loader:
         return length_of(self.outer)
 
     def is_standard(self) -> bool:
-        """Whether the base iterates with the code of PyTorch or torchdata."""
+        """Whether the base iterates with the code of PyTorch or torchdata, and that has the known private names."""
         methods = [getattr(type(self.base), name, None) for name in ("__iter__", "_get_iterator")]
         modules = (DataLoader.__module__, "torchdata.stateful_dataloader.stateful_dataloader")
-        return all(getattr(method, "__module__", None) in modules for method in methods)
+        is_theirs = all(getattr(method, "__module__", None) in modules for method in methods)
+        return is_theirs and not needed_names.find_missing(needed_names.LOADERS)
 
     def has_unknown_wrapper(self) -> bool:
         return not all(is_of_accelerate(one) or is_of_fabric(one) for one in self.wrappers)

@@ -16,11 +16,11 @@ from typing import Any
 
 import torch
 from torch.utils.data import IterDataPipe, get_worker_info
-from torch.utils.data._utils import worker
 
 from . import random_state
 from .loader import Generators, Loader, parts_of
 
+worker: Any = sys.modules.get("torch.utils.data._utils.worker")  # None if a release has moved it
 _REFERENCES_WHEN_UNUSED = 2  # the loader's, and the argument of getrefcount()
 _TWISTER_WORDS = 624  # a Mersenne Twister has this position until it is first used
 

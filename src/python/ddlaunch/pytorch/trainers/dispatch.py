@@ -13,7 +13,10 @@ import torch
 
 from ..._collectives import barrier
 from ..._library import Error
+from .. import needed_names
+from ..fallback import falls_back
 from ..state.holder import Unsupported, is_a
+from .folder import places_of
 from .start import Call, job_size
 from .training import TrainerSession, agreed, decline
 
@@ -46,7 +49,7 @@ def run(framework: str, plain: Callable[..., Any], trainer: Any, args: tuple[Any
     try:
         call = None
         try:
-            call = _describe(framework, plain, trainer, args, kwargs, is_required=options is not None)
+            call = _describe(framework, plain, trainer, args, kwargs, options=options)
         except Unsupported as reason:
             decline(str(reason), is_required=options is not None)
         if call is None:
@@ -58,25 +61,32 @@ def run(framework: str, plain: Callable[..., Any], trainer: Any, args: tuple[Any
 
 
 def _describe(framework: str, plain: Callable[..., Any], trainer: Any, *arguments: Any,
-              is_required: bool) -> Call | None:
-    """Returns None for a call that is no training, such as a learning rate search. Raises on all ranks or none."""
-    is_hugging_face = framework == "transformers"
+              options: dict[str, Any] | None) -> Call | None:
+    """Returns None for a call that is to run as it is, such as a learning rate search. Raises on all ranks or none."""
+    is_hugging_face, is_required = framework == "transformers", options is not None
     ranks = getattr(trainer.args if is_hugging_face else trainer, "world_size", 1)
     if ranks != job_size():  # the other ranks may never call a trainer, so they are not asked
         raise Unsupported(f"a trainer with world size {ranks} in a job of {job_size()} ranks")
     has_store = os.environ.get("TORCHELASTIC_USE_AGENT_STORE") == "True" or torch.distributed.is_initialized()
     if ranks > 1 and not has_store and not is_required:
         raise Unsupported("a trainer that starts before its process group, in a job whose store rank 0 serves")
-    call, reason = None, None
+    call, reason, missing = None, None, None
     try:
         adapter = importlib.import_module(".hugging_face" if is_hugging_face else ".lightning", __package__)
-        call = adapter.describe(framework, plain, trainer, *arguments)
+        missing = (adapter.find_missing(framework, trainer)
+                   or needed_names.find_missing(needed_names.STATE, needed_names.LOADERS))
+        call = None if missing else adapter.describe(framework, plain, trainer, *arguments)
     except Unsupported as error:
         reason = str(error)
     except Exception as error:  # an unknown version may lack anything that its adapter uses
-        reason = f"this use or version of {framework}: {error!r}"
-    absence = None if is_required else _find_absent_ranks()
-    if reason := absence or agreed(reason):
+        missing = f"this use or version of {framework}: {error!r}"
+    if absence := None if is_required else _find_absent_ranks():
+        raise Unsupported(absence)
+    if reason := agreed(reason or missing):
+        output = getattr(trainer.args, "output_dir", ".") if is_hugging_face else trainer.default_root_dir
+        caller = f"ddlaunch.{'train' if is_hugging_face else 'fit'}()" if is_required else None
+        if falls_back(missing, places_of(output, (options or {}).get("directory")), caller):
+            return None
         raise Unsupported(reason)
     return call
 

@@ -67,6 +67,11 @@ class Folder:
                 self._places = None
 
 
+def places_of(output: str, directory: str | os.PathLike | None) -> list[str | os.PathLike]:
+    """Where a Folder with these arguments may have snapshots. It touches no file."""
+    return [directory] if directory else [os.path.join(output, INSIDE), _path_beside(output)]
+
+
 @contextlib.contextmanager
 def _warning_of_faults() -> Iterator[None]:
     """Suppresses any OSError. Those without a warning mean that another node was faster, or that no move is allowed."""

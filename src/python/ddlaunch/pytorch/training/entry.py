@@ -12,6 +12,8 @@ from ..._elastic import Round
 from ..._library import Error, unsigned
 from ..._snapshots import is_debugging
 from ..._world import World
+from .. import needed_names
+from ..fallback import falls_back
 from ..fields import Fields
 from ..refusal import refuse
 
@@ -71,6 +73,8 @@ class Training:
             refuse("Training", "it needs PyTorch; ddlaunch.Snapshots keeps arrays and bytes without it")
         from .loop import NamedLoop
         from .session import Options
+        if falls_back(needed_names.find_missing(needed_names.STATE, needed_names.LOADERS), [directory], "Training"):
+            return
         objects = {**state, **{name: Fields(state, name) for name in self._assignable}}
         options = Options(directory, identity, stall_budget, disk_interval, place or Round._present)
         self._loop = NamedLoop(objects, frozen_weights, options)

@@ -12,6 +12,8 @@ from collections.abc import Iterable, Iterator
 from typing import Any
 
 from ...._elastic import Round
+from ... import needed_names
+from ...fallback import falls_back
 from ...refusal import refuse
 from .progress import Progress
 
@@ -42,15 +44,22 @@ def resumable(steps: Iterable[Any], *state: Any, loader: Any = None,
     DDP's join(), run_elastic, and DeepSpeed with pipelines, experts, NVMe or a curriculum are refused at the start.
     """
     if "DDLAUNCH_GENERATION" not in os.environ:
-        return steps if loader is None else ((epoch, loader) for epoch in steps)
+        return _plain(steps, loader)
     if Progress.has_begun:
         refuse("resumable()", "it was called a second time; wrap the outermost loop, and give the batches as loader=")
     if Round._present:
         refuse("resumable()", "it does not work under run_elastic; use ddlaunch.Training there")
     from ...training.session import Options
     from .loop import Loop
-    Progress.has_begun = Progress.may_skip = True
+    Progress.has_begun = True
+    if falls_back(needed_names.find_missing(needed_names.STATE, needed_names.LOADERS), [directory], "resumable()"):
+        return _plain(steps, loader)
+    Progress.may_skip = True
     return Loop(steps, state, loader).run(Options(os.fspath(directory), identity, stall_budget, disk_interval))
+
+
+def _plain(steps: Iterable[Any], loader: Any) -> Iterable[Any]:
+    return steps if loader is None else ((epoch, loader) for epoch in steps)
 
 
 def enumerate(iterable: Iterable[Any], start: int = 0) -> Iterator[tuple[int, Any]]:

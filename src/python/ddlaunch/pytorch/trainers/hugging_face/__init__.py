@@ -7,11 +7,16 @@ from typing import Any
 
 import transformers
 
+from ... import needed_names
 from ...state.holder import Unsupported
 from ..start import Call
 from .checkpoints import inspect_checkpoint, list_checkpoints
 from .run import Run
 from .traits import traits_of
+
+
+def find_missing(_framework: str, _trainer: Any) -> str | None:
+    return needed_names.find_missing(needed_names.HUGGING_FACE)
 
 
 def describe(_framework: str, plain: Callable[..., Any], trainer: Any, args: tuple[Any, ...],

@@ -11,6 +11,7 @@ from typing import Any
 from torch.torch_version import TorchVersion
 
 from ...._lines import warn_once
+from ... import needed_names
 from ...state.holder import Unsupported
 from ..start import Call
 from ..training import TrainerSession
@@ -22,12 +23,19 @@ from .traits import traits_of
 _STRATEGIES = ("SingleDeviceStrategy", "DDPStrategy", *SHARDED_STRATEGIES)
 
 
+def find_missing(framework: str, trainer: Any) -> str | None:
+    version = importlib.import_module(framework).__version__
+    if TorchVersion(version) >= (3,):
+        return f"Lightning {version}, which is newer than 2.x"
+    return needed_names.find_missing(needed_names.of_lightning(framework), trainer=trainer)
+
+
 def describe(framework: str, plain: Callable[..., Any], trainer: Any, args: tuple[Any, ...],
              kwargs: dict[str, Any]) -> Call | None:
     """Returns None for a trial run, which is not worth resuming."""
     lightning = importlib.import_module(framework)
-    if not (2, 1) <= TorchVersion(lightning.__version__) < (3,):
-        raise Unsupported(f"Lightning {lightning.__version__}, which is older than 2.1 or newer than 2.x")
+    if TorchVersion(lightning.__version__) < (2, 1):
+        raise Unsupported(f"Lightning {lightning.__version__}, which is older than 2.1")
     if trainer.fast_dev_run or _is_tuning(lightning, trainer):
         remember_callbacks_without_folder(trainer)
         return None

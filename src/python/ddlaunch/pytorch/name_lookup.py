@@ -1,0 +1,78 @@
+"""Looks for a name in a framework's object, class or module, and words its absence. It imports no framework."""
+from __future__ import annotations
+
+import dis
+import functools
+import sys
+import types
+from collections.abc import Iterable
+from typing import Any
+
+_MISSING = object()
+
+
+def first_missing(owner: Any, names: Iterable[str]) -> str | None:
+    """Returns a text such as "torch 3.0.0, whose Module has no _buffers", or None if `owner` has all dotted `names`.
+
+    A class also has the attributes that its objects get, if the module of the class or of a base assigns them."""
+    for name in names:
+        parent = owner
+        for part in name.split("."):
+            child = getattr(parent, part, _MISSING)
+            if child is _MISSING:
+                if isinstance(parent, type) and any(_is_assigned_in(one.__module__, part) for one in parent.__mro__):
+                    break
+                return _describe_absence(owner if parent is None else parent, part)
+            parent = child
+    return None
+
+
+@functools.lru_cache(maxsize=256)
+def _is_assigned_in(module: str, name: str) -> bool:
+    """Reads the module's own code, since other libraries replace the methods of its classes."""
+    try:
+        code = _code_of(module)
+    except (AttributeError, ImportError, OSError):  # an unusual loader must not cost a job its snapshots
+        return True
+    return code is not None and _assigns(code, name)
+
+
+@functools.lru_cache(maxsize=8)
+def _code_of(module: str) -> Any:
+    """None for a module that is not written in Python."""
+    spec = getattr(sys.modules.get(module), "__spec__", None)
+    return spec.loader.get_code(spec.name) if spec and spec.has_location else None
+
+
+def _assigns(code: types.CodeType, name: str) -> bool:
+    if name in code.co_consts:  # as for setattr()
+        return True
+    instructions = dis.get_instructions(code) if name in code.co_names else ()
+    if any(one.opname in ("STORE_ATTR", "STORE_NAME") and one.argval == name for one in instructions):
+        return True
+    return any(_assigns(inner, name) for inner in code.co_consts if isinstance(inner, types.CodeType))
+
+
+def _describe_absence(owner: Any, name: str) -> str:
+    """A program may have subclassed the framework's class, so the first base from a versioned package is named."""
+    if isinstance(owner, types.ModuleType):
+        places = [(owner.__name__, owner.__name__)]
+    else:
+        kinds = (owner if isinstance(owner, type) else type(owner)).__mro__
+        places = [(kind.__module__, kind.__name__) for kind in kinds]
+    for module, place in places:
+        if release := _release_of(module):
+            return f"{release}, whose {place} has no {name}"
+    module, place = places[0]
+    return f"this version of {module.partition('.')[0]}, whose {place} has no {name}"
+
+
+def _release_of(module: str) -> str | None:
+    """Returns a text such as "torch 2.9.0". A namespace such as `megatron` has its version in a package below it."""
+    parts = module.split(".")
+    for length in range(1, len(parts) + 1):
+        package = ".".join(parts[:length])
+        version = getattr(sys.modules.get(package), "__version__", None)
+        if version and package != "__main__":
+            return f"{package} {version}"
+    return None
