@@ -4,7 +4,7 @@ find_program(Python3_EXECUTABLE python3 REQUIRED)
 
 if(NOT DDLAUNCH_SANITIZE)
   foreach(rule include_rules sizes texts wording artefacts format headers clang_tidy python_style python_types
-               python_imports selftest totals_test)
+               python_imports private_names selftest totals_test)
     add_test(NAME lint/${rule} COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/${rule}.py)
     set_tests_properties(lint/${rule} PROPERTIES
       LABELS lint TIMEOUT 900 SKIP_RETURN_CODE 77

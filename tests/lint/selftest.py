@@ -65,6 +65,21 @@ class PythonImports(unittest.TestCase):
         self.assertIn("no entry", self.findings({"pytorch/trainers/a": "from ..compat.release_0_3 import f"}))
 
 
+class PrivateNames(unittest.TestCase):
+    def findings(self, **sources: str) -> str:
+        files = {f"src/python/ddlaunch/pytorch/{name}.py": text for name, text in sources.items()}
+        return run("private_names", files)[1]
+
+    def test_each_kind_of_use_needs_a_check(self):
+        for use in ("model._secret", "getattr(model, '_secret')", "f(_secret=1)", "from torch._secret import f"):
+            self.assertIn("nothing checks _secret", self.findings(a=use))
+            self.assertEqual(self.findings(a=use, needed_names="T = {'torch': '_other _secret'}"), "clean\n")
+
+    def test_required_and_own_names(self):
+        for other in ("require(model, 'a._secret')", "N = ('_secret',)\nrequire(model, *N)", "self._secret = 1"):
+            self.assertEqual(self.findings(a="model._secret", b=other), "clean\n")
+
+
 class IncludeRules(unittest.TestCase):
     def refused(self, name: str, *includes: str) -> str:
         status, out = run("include_rules", {name: "".join(f"#include {include}\n" for include in includes)})
