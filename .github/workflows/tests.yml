@@ -40,6 +40,15 @@ jobs:
       compiler: ${{ matrix.compiler }}
       minutes: 120
 
+  newest:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    needs: full
+    uses: ./.github/workflows/tier.yml
+    with:
+      tier: newest
+      compiler: gcc
+      minutes: 90
+
   # One job for each of the release_stages in tests/stages.sh. They start from the compiler cache that `full` has filled.
   release:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' || github.ref_type == 'tag'

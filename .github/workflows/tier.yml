@@ -1,4 +1,4 @@
-name: One tier of tests/run
+name: One tier of tests/run, or tests/newest
 
 on:
   workflow_call:
@@ -71,11 +71,12 @@ jobs:
             ${{ inputs.runner }}-${{ inputs.compiler }}-full-
       - name: Run the tests
         run: |
+          if [ "$TIER" = newest ]; then exec ./tests/newest; fi
           if [ "$TIER" != default ]; then set -- "--$TIER"; fi
           ./tests/run "$@" ${STAGE:+"--stage=$STAGE"}
       # Of the release stages, only `upgrades` saves its cache, because the releases that it compiles never change.
       - uses: actions/cache/save@v4
-        if: ${{ !cancelled() && steps.cache.outputs.cache-hit != 'true' && (inputs.stage == '' || inputs.stage == 'upgrades') }}
+        if: ${{ !cancelled() && steps.cache.outputs.cache-hit != 'true' && inputs.tier != 'newest' && (inputs.stage == '' || inputs.stage == 'upgrades') }}
         with:
           path: /tmp/ccache
           key: ${{ steps.cache.outputs.cache-primary-key }}
