@@ -25,6 +25,9 @@ bool begins_with_long_dash(const std::string& word) {
 }
 
 std::string unknown_flag(const std::string& word) {
+    if (word.starts_with("--ft-") || word.starts_with("--ft_")) {
+        return printable(word) + ": is a flag of ft_launcher; put that name in front: ddlaunch ft_launcher ...";
+    }
     const std::size_t dashes = std::min(word.find_first_not_of('-'), word.size());
     return plan::no_such_flag(word, plan::nearest_flag(std::string_view(word).substr(dashes)));
 }
@@ -83,9 +86,14 @@ const plan::FlagInfo* flag_of_variable(const std::string& name) {
 
 }  // namespace
 
-Result<plan::Requested> read_arguments(const std::vector<std::string>& words, plan::Requested requested) {
+Result<plan::Requested> read_arguments(const std::vector<std::string>& words, plan::Requested requested,
+                                       const FurtherFlags& further) {
     plan::FlagWords line(words);
-    const Result<void> read = line.read([&line, &requested](const plan::FlagWord& word) {
+    const Result<void> read = line.read([&line, &requested, &further](const plan::FlagWord& word) -> Result<void> {
+        const Result<bool> taken = further && word.is_long() ? further(line, word) : false;
+        if (!taken || *taken) {
+            return taken ? Result<void>() : unexpected(taken.error());
+        }
         return word.is_long() ? take_long(line, word, requested) : take_letters(line, word.text, requested);
     });
     if (!read) {

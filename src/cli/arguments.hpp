@@ -6,18 +6,23 @@
 // what a whole launch may take.
 #pragma once
 
+#include <functional>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "base/result.hpp"
+#include "plan/flags/flag_words.hpp"
 #include "plan/flags/requested.hpp"
 
 namespace ddl::cli {
 
+// Is offered each long flag first, for a launcher that adds flags to torchrun's. Says whether it has taken the flag.
+using FurtherFlags = std::function<Result<bool>(plan::FlagWords&, const plan::FlagWord&)>;
+
 // `requested`: flags that stood in front of another launcher's name.
 [[nodiscard]] Result<plan::Requested> read_arguments(const std::vector<std::string>& words,
-                                                     plan::Requested requested = {});
+                                                     plan::Requested requested = {}, const FurtherFlags& further = {});
 
 // "OMP_NUM_THREADS=4 torchrun ...", "env A=1 torchrun ...": takes the variables in front away and returns them.
 [[nodiscard]] std::vector<std::pair<std::string, std::string>> take_assignments(std::vector<std::string>& words);

@@ -11,7 +11,8 @@ namespace ddl::cli {
 inline constexpr std::string_view kLaunchUsage =
     "ddlaunch [flags] SCRIPT.py|PROGRAM [its arguments]\n"
     "ddlaunch [flags] -m MODULE [its arguments]\n"
-    "ddlaunch torchrun|torch.distributed.launch|deepspeed|accelerate launch|horovodrun [that launcher's arguments]";
+    "ddlaunch torchrun|torch.distributed.launch|ft_launcher [that launcher's arguments]\n"
+    "ddlaunch deepspeed|accelerate launch|horovodrun [that launcher's arguments]";
 
 inline constexpr std::string_view kLaunchExamples =
     "ddlaunch --standalone --nproc-per-node 4 train.py                            # one node\n"
@@ -24,7 +25,7 @@ inline constexpr std::string_view kShortHelp =
 
 Usage
   ddlaunch [flags] SCRIPT.py|PROGRAM|-m MODULE [its arguments]
-  ddlaunch torchrun|deepspeed|accelerate launch|horovodrun [its arguments]
+  ddlaunch torchrun|deepspeed|accelerate launch|horovodrun|ft_launcher [...]
   ddlaunch status|stop|restart|drain|resize|test [arguments]
 
 Examples

@@ -15,15 +15,18 @@
 #include "cli/version.hpp"
 #include "plan/config/config_file.hpp"
 #include "plan/flags/compatibility.hpp"
+#include "plan/flags/typed_command.hpp"
 #include "plan/flags/typed_flag.hpp"
 #include "plan/host_facts.hpp"
 #include "plan/launchers/accelerate_line.hpp"
 #include "plan/launchers/deepspeed_line.hpp"
+#include "plan/launchers/ft_launcher_line.hpp"
 #include "plan/launchers/horovod_line.hpp"
 #include "plan/pasted_text.hpp"
 #include "plan/program/python_call.hpp"
 #include "plan/program/python_choice.hpp"
 #include "plan/quoted.hpp"
+#include "plan/secrets.hpp"
 #include "plan/shell_words.hpp"
 
 namespace ddl::cli {
@@ -184,6 +187,27 @@ Result<Command> parse_accelerate(std::vector<std::string> words, const plan::Req
     return parse_foreign_line(kAccelerateLine, words, own, environment, yaml);
 }
 
+Result<Command> parse_ft_launcher(const std::vector<std::string>& words, plan::Requested own,
+                                  const std::vector<std::string>& environment, const plan::YamlSource& yaml) {
+    own.command_line = plan::typed_again(own) + " ft_launcher " + plan::command_line(plan::without_secrets(words));
+    plan::FtFlags flags;
+    Result<plan::Requested> requested = read_arguments(
+        words, std::move(own),
+        [&flags](plan::FlagWords& line, const plan::FlagWord& word) { return plan::take_ft_flag(line, word, flags); });
+    if (requested && requested->is_on(Flag::kHelp)) {
+        return PrintText{plan::foreign_help("ddlaunch ft_launcher [torchrun's flags] [flags] SCRIPT [its arguments]",
+                                            plan::ft_launcher_flags())};
+    }
+    Result<Command> command = requested ? launch(std::move(*requested), environment) : unexpected(requested.error());
+    Launch* line = command ? std::get_if<Launch>(&*command) : nullptr;
+    if (line == nullptr) {
+        return command;
+    }
+    requested =
+        plan::with_ft_flags(std::move(line->requested), std::move(flags), {environment, read_small_file, "", yaml});
+    return requested ? Result<Command>(Launch{std::move(*requested), line->dry_run}) : unexpected(requested.error());
+}
+
 // The Python of a launcher's own file: that of its first line, or the one next to it.
 std::string python_of_launcher(const std::string& file) {
     std::string line(256, '\0');
@@ -253,6 +277,9 @@ Result<Command> parse_launcher(const plan::LauncherLine& line, plan::Requested o
     if (line.launcher != plan::Launcher::kOwnLaunch) {
         own.says_torchrun = true;
         own.macros = plan::Macros::kTorchrun;
+    }
+    if (line.launcher == plan::Launcher::kFtLauncher) {
+        return parse_ft_launcher(line.words, std::move(own), environment, yaml);
     }
     Result<plan::Requested> requested = read_arguments(line.words, std::move(own));
     if (!requested) {

@@ -39,7 +39,7 @@ constexpr std::string_view kSyntaxRules =
 - An unknown or contradictory flag gives exit code 2. A flag that has no effect gives a note.
 - Another launcher's command can follow `ddlaunch`. After its name, spell ddlaunch's flags in full.
 
-`ddlaunch --print-compatibility` lists the flags of torchrun, DeepSpeed, Accelerate and Horovod, and what each does here.)";
+`ddlaunch --print-compatibility` lists the flags of the other launchers, and what each does here.)";
 
 constexpr std::string_view kConfigRules =
     R"(`--config FILE` or `DDL_CONFIG` names a file of flags. An empty `--config=` overrides the variable.

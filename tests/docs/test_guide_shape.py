@@ -1,6 +1,6 @@
 """The manual stays short, each page of the guide begins with a command, and pages that a release names still exist."""
 import pytest
-from pages import ROOT, Page, pages_matching
+from pages import ROOT, pages_matching
 
 GUIDE = pages_matching("docs/guide/*.md")
 
@@ -37,13 +37,3 @@ def test_a_page_of_the_guide_begins_with_a_command_and_its_tested_output(page):
 @pytest.mark.parametrize("name, wanted", PAGES_NAMED_BY_RELEASES.items())
 def test_a_page_that_a_release_names_has_its_subject(name, wanted):
     assert wanted in (ROOT / name).read_text(encoding="utf-8")
-
-
-@pytest.mark.parametrize("flag", [
-    "--ft-rank-heartbeat-timeout", "--ft-initial-rank-heartbeat-timeout", "--ft-rank-section-timeouts",
-    "--ft-rank-out-of-section-timeout", "--ft-safety-factor", "--ft-max-no-progress-cycles",
-    "--ft-node-health-check-endpoint", "--ft-enable-nic-healthcheck", "--ft-gpu-memory-reclaim-timeout",
-    "--ft-cfg-path", "--enable-ft-package", "--calc-ft-timeouts"])
-def test_a_flag_of_ft_launcher_is_rejected_and_the_guide_names_its_replacement(flag, run, ddlaunch):
-    assert flag in run([ddlaunch, f"{flag}=1", "--no-python", "true"]).expect(2).err
-    assert flag in Page(ROOT / "docs/guide/other-launchers.md").code_spans()

@@ -19,6 +19,7 @@
 #include "plan/config/config_file.hpp"
 #include "plan/dry_run.hpp"
 #include "plan/hosts/remote_plan.hpp"
+#include "plan/launchers/ft_launcher_line.hpp"
 #include "plan/launchers/horovod_line.hpp"
 #include "plan/launchers/launcher_line.hpp"
 #include "plan/make_plan.hpp"
@@ -65,6 +66,14 @@ Result<plan::Requested> read_ray_line(const std::vector<std::string>& words) {
     return requested;
 }
 
+Result<plan::Requested> read_ft_line(const std::vector<std::string>& words, const plan::ForeignFacts& facts) {
+    plan::FtFlags flags;
+    const Result<plan::Requested> requested = cli::read_arguments(
+        words, {},
+        [&flags](plan::FlagWords& line, const plan::FlagWord& word) { return plan::take_ft_flag(line, word, flags); });
+    return requested ? plan::with_ft_flags(*requested, flags, facts) : requested;
+}
+
 // Not cli::parse(), which opens the files that the words name.
 Result<plan::Requested> read_line(Input input) {
     static_cast<void>(cli::take_assignments(input.words));
@@ -73,12 +82,16 @@ Result<plan::Requested> read_line(Input input) {
         return unexpected(other.error());
     }
     std::vector<std::string> words = *other ? (*other)->words : input.words;
+    const auto read = [&input](const std::string&) {
+        return Result<std::string>(input.file);
+    };
     if (*other && (*other)->launcher == plan::Launcher::kHorovodrun) {
         spell_flags(words, plan::horovod_flags());
-        const auto read = [&input](const std::string&) {
-            return Result<std::string>(input.file);
-        };
         return plan::through_horovodrun(words, {input.environment, read});
+    }
+    if (*other && (*other)->launcher == plan::Launcher::kFtLauncher) {
+        spell_flags(words, plan::ft_launcher_flags());
+        return read_ft_line(words, {input.environment, read});
     }
     spell_flags(words, plan::flag_table());
     return !words.empty() && words[0] == "ray" ? read_ray_line({words.begin() + 1, words.end()})

@@ -122,6 +122,8 @@ def launch_lines():
         yield b"@%c1\nx.py" % flag
     for flag in range(128, 256, 4):
         yield b"horovodrun\n-np\n2\n@%c1\npython\nx.py" % flag
+    for flag in range(128, 144):
+        yield b"ft_launcher\n@%c1\nx.py" % flag
     yield from (
         b"--nnodes=2:3\n--rdzv-endpoint=h0,[fd00::1]:7\n--rdzv-id=j\n--rdzv-conf=join_timeout=5\n-m\na.b",
         b"--nnodes=2\n--node-rank=1\n--master-addr=h0\n--token-file=t\nx.py\n\nPET_TEE=0:3\n\n0123456789abcdef",
@@ -130,6 +132,7 @@ def launch_lines():
         b"--config=f\n--no-python\n./x\n\nCUDA_VISIBLE_DEVICES=1,0\n\n#!/bin/sh\nmax-restarts: 3/1h\nenv: A=b\n",
         b"--hostfile=f\n--exclude=w1:0\nx.py\n\nNCCL_DEBUG=INFO\n\nw0 slots=2\nw1 slots=2\n",
         b"horovodrun\n-np\n3\n-H\nw0:2,w1:1\npython\nx.py",
+        b"ft_launcher\n--nnodes=2:3\n--master-addr=h0\n--ft-param-rank_section_timeouts=a:1.5,b:none\nx.py",
         b"ray\n--nnodes=2\n--rdzv-endpoint=h0\n--num-cpus=2\n--\npython\nx.py",
         b"store\n--port=7\n--allow=10.0.0.0/8,fd00::1", b"status\n--json\nh0:7", b"drain\nh1\n--rdzv-id=j",
         b"resize\n2", b"timeline\n-o\nt\nevents", b"replace-torchrun\n--undo", b"ray-node\n--\npython\nx.py",

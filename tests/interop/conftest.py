@@ -60,6 +60,12 @@ def trainer_python():
 
 
 @pytest.fixture(scope="session")
+def resiliency_python():
+    """A Python with PyTorch 2.16 and nvidia-resiliency-ext (RESILIENCY_PYTHON, else .venvs/resiliency)."""
+    return python_of("resiliency", "release")
+
+
+@pytest.fixture(scope="session")
 def older_python():
     """A Python with PyTorch, transformers, accelerate, Lightning and DeepSpeed of a year earlier (OLDER_PYTHON, else
     .venvs/older)."""

@@ -23,14 +23,16 @@ constexpr std::array kPrograms = {Name{"torchrun", Launcher::kTorchrun},
                                   Name{kShort, Launcher::kDeepspeed},
                                   Name{"accelerate", Launcher::kAccelerate},
                                   Name{"accelerate-launch", Launcher::kAccelerateLaunch},
-                                  Name{"horovodrun", Launcher::kHorovodrun}};
+                                  Name{"horovodrun", Launcher::kHorovodrun},
+                                  Name{"ft_launcher", Launcher::kFtLauncher}};
 
 constexpr std::array kModules = {Name{"torch.distributed.run", Launcher::kTorchrun},
                                  Name{"torch.distributed.launch", Launcher::kTorchLaunch},
                                  Name{"deepspeed.launcher.runner", Launcher::kDeepspeed},
                                  Name{"accelerate.commands.accelerate_cli", Launcher::kAccelerate},
                                  Name{"accelerate.commands.launch", Launcher::kAccelerateLaunch},
-                                 Name{"horovod.runner.launch", Launcher::kHorovodrun}};
+                                 Name{"horovod.runner.launch", Launcher::kHorovodrun},
+                                 Name{"nvidia_resiliency_ext.fault_tolerance.launcher", Launcher::kFtLauncher}};
 
 // Started by DeepSpeed's launcher on each host, with an encoded list of hosts.
 constexpr std::string_view kDeepspeedInner = "deepspeed.launcher.launch";

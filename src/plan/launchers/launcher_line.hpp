@@ -22,7 +22,8 @@ enum class Launcher : std::uint8_t {
     kDeepspeed,
     kAccelerate,  // its first word is a command
     kAccelerateLaunch,
-    kHorovodrun
+    kHorovodrun,
+    kFtLauncher
 };
 
 struct LauncherLine {

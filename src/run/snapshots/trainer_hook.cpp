@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "plan/launchers/ft_launcher_line.hpp"
 #include "plan/worker_environment.hpp"
 #include "run/workers/crash_catcher.hpp"
 
@@ -36,33 +37,44 @@ Result<std::string> find_hook_folder() {
             continue;
         }
         if (folder.find(':') != std::string::npos) {
-            return fail("--snapshots: PYTHONPATH cannot name " + folder + "; install ddlaunch in a path without ':'");
+            return fail("PYTHONPATH cannot name " + folder + "; install ddlaunch in a path without ':'");
         }
         return folder;
     }
-    return fail("--snapshots: the Python package is not installed with " + launcher.string() +
-                "; install all of ddlaunch, or drop the flag");
+    return fail("the Python package is not installed with " + launcher.string() + "; install all of ddlaunch");
+}
+
+// An agent that a hostfile has started gets the line's variables as its own.
+bool is_ft_launcher_job(const plan::LaunchPlan& plan, const plan::HostFacts& host) {
+    return std::ranges::count(plan.fixed_environment, plan::kFtTimeoutsVariable, &plan::Variable::name) > 0 ||
+           (host.by_starter && plan::lookup(host.environment, plan::kFtTimeoutsVariable).found);
 }
 
 }  // namespace
 
 Result<plan::LaunchPlan> with_trainer_hook(plan::LaunchPlan plan, const plan::HostFacts& host) {
-    if (!plan.job.snapshots || plan.test.when == plan::NodeTest::kOnly) {
+    if (!(plan.job.snapshots || is_ft_launcher_job(plan, host)) || plan.test.when == plan::NodeTest::kOnly) {
         return plan;
     }
+    const std::string cause = plan.job.snapshots ? "--snapshots" : "ft_launcher";
     const Result<std::string> folder = find_hook_folder();
     if (!folder) {
-        return unexpected(folder.error());
+        return fail(cause + ": " + folder.error().message + ", or drop " + cause);
     }
     const std::vector<plan::Variable> given = plan::worker_environment(plan, {}, host.environment);
     const auto value_of = [&given](const char* name) {
         const auto found = std::ranges::find(given, name, &plan::Variable::name);
         return found == given.end() ? "" : found->value;
     };
-    const auto set = [&plan](const char* name, const std::string& value) {
-        plan.fixed_environment.push_back({name, value, "--snapshots"});
+    const auto set = [&plan, &cause](const char* name, const std::string& value) {
+        plan.fixed_environment.push_back({name, value, cause});
     };
     set("DDLAUNCH_HOOK", *folder);
+    if (!plan.job.snapshots) {
+        set("DDLAUNCH_FT_CLIENT", "only");  // the hook then serves RankMonitorClient, and leaves trainers alone
+    } else if (!value_of("DDLAUNCH_FT_CLIENT").empty()) {
+        set("DDLAUNCH_FT_CLIENT", "");  // it is inherited from a job around this one
+    }
     if (plan.worker_variables == plan::WorkerVariables::kUnlessAlone && plan.workers == 1) {
         set("DDLAUNCH_LONE_WORKER", "1");  // with RANK and its relatives, the program would form a process group
     }
