@@ -5,7 +5,9 @@
 #include <optional>
 
 #include "base/text.hpp"
+#include "plan/launchers/launcher_line.hpp"
 #include "plan/placeholders.hpp"
+#include "plan/program/python_call.hpp"
 #include "plan/quoted.hpp"
 #include "plan/rendezvous/token.hpp"
 #include "plan/schedulers/service_link.hpp"
@@ -16,21 +18,64 @@ namespace ddl::plan {
 namespace {
 
 // Only flags that a training script is unlikely to have itself.
-void note_flag_behind_script(const Asked& asked, LaunchPlan& plan) {
+std::string launcher_flag_behind_script(const Asked& asked) {
     constexpr std::array kOfLaunchers = {Flag::kNprocPerNode, Flag::kNnodes, Flag::kStandalone, Flag::kRdzvEndpoint,
                                          Flag::kMaxRestarts};
-    if (asked.on(Flag::kNoPython)) {  // the program may be another launcher
-        return;
-    }
     for (const std::string& word : asked.program()) {
         const std::string name = dashed(word.substr(0, word.find('=')));
         for (const Flag flag : kOfLaunchers) {
             if (name.starts_with("--") && name == spelling(flag) && !asked.given(flag)) {
-                plan.notes.push_back(name + " is passed to the program, since it comes after it; put ddlaunch's own " +
-                                     "flags before the program");
-                return;
+                return name;
             }
         }
+    }
+    return "";
+}
+
+// Scripts have such flags too, so one counts only if its value speaks of other nodes.
+bool speaks_of_other_nodes(const std::string& flag, const std::string& value) {
+    const std::int64_t number = parse_integer(value.substr(value.rfind(':') + 1)).value_or(0);  // npos + 1 is 0
+    if (flag == "--nnodes" || flag == "--num-nodes" || flag == "--num-machines") {
+        return number > 1;
+    }
+    if (flag == "--node-rank" || flag == "--machine-rank") {
+        return number > 0;
+    }
+    const bool is_host_list = (flag == "--hosts" || flag == "-H") && number > 0 && value.find(',') != std::string::npos;
+    return is_host_list || (flag == "--hostfile" && !value.empty() && value != "/dev/null");
+}
+
+std::string node_flag_behind_script(const std::vector<std::string>& program) {
+    for (std::size_t i = 1; i < program.size(); ++i) {
+        const std::size_t equals = program[i].find('=');
+        const std::string name = program[i].substr(0, equals);
+        const std::string next = i + 1 < program.size() ? program[i + 1] : "";
+        if (speaks_of_other_nodes(dashed(name), equals == std::string::npos ? next : program[i].substr(equals + 1))) {
+            return name;
+        }
+    }
+    return "";
+}
+
+void note_misplaced_words(const Asked& asked, LaunchPlan& plan) {
+    const std::vector<std::string>& program = asked.program();
+    if (const std::string launcher = launcher_in_program(program, asked.on(Flag::kModule)); !launcher.empty()) {
+        if (plan.workers > 1) {  // one launcher on each node may be meant
+            plan.notes.push_back(quoted(launcher) + " is a launcher too, so each of the " +
+                                 std::to_string(plan.workers) +
+                                 " workers starts workers of its own; remove it and its flags");
+        }
+        return;
+    }
+    if (program.empty() || (asked.on(Flag::kNoPython) && !is_python_name(program.front()))) {
+        return;  // the program may start a launcher
+    }
+    const std::string passed = " is passed to the program, since it comes after it";
+    if (const std::string flag = node_flag_behind_script(program); !flag.empty() && plan.rendezvous.max_nodes == 1) {
+        plan.notes.push_back(flag + passed + ", so this node runs a job of its own; for one job on several nodes, " +
+                             "put the launcher's flags before the program");
+    } else if (const std::string own = launcher_flag_behind_script(asked); !own.empty()) {
+        plan.notes.push_back(own + passed + "; put ddlaunch's own flags before the program");
     }
 }
 
@@ -81,7 +126,7 @@ void note_mistyped_variables(const HostFacts& host, LaunchPlan& plan) {
 }  // namespace
 
 void note_first_mistakes(const Asked& asked, const HostFacts& host, LaunchPlan& plan) {
-    note_flag_behind_script(asked, plan);
+    note_misplaced_words(asked, plan);
     note_idle_log_directory(asked, plan);
     note_mistyped_variables(host, plan);
     note_unfilled_placeholders(plan);

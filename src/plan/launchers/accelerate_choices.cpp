@@ -31,6 +31,8 @@ public:
                 return unexpected(done.error());
             }
         }
+        note_shortened();
+        note_unused_parts();
         return std::move(request_);
     }
 
@@ -194,6 +196,31 @@ private:
             request_.notes.push_back(fault.message + "; not used by this launch, so it has no effect");
         }
         return {};
+    }
+
+    void note_shortened() {
+        for (const auto& [typed, name] : words_.shortened) {
+            request_.notes.push_back(typed + " is read as --" + name +
+                                     ", although accelerate itself rejects a shortened flag; write it in full");
+        }
+    }
+
+    // Such a flag does not turn its framework on, so the job would train without it in silence.
+    void note_unused_parts() {
+        for (const auto& [part, way] :
+             {std::pair(AcceleratePart::kDeepspeed, "--use_deepspeed"), std::pair(AcceleratePart::kFsdp, "--use_fsdp"),
+              std::pair(AcceleratePart::kMegatron, "--use_megatron_lm")}) {
+            std::vector<std::string> unused;
+            for (const auto& [name, typed] : words_.values) {
+                if (accelerate_setting(name)->part == part && request_.choices.find(name) != nullptr) {
+                    unused.push_back("--" + name);
+                }
+            }
+            if (!unused.empty() && !is_in_use(part, request_.choices, request_.way)) {
+                request_.notes.push_back(join(unused, ", ") + ": no effect without " + way +
+                                         (words_.has("multi_gpu") ? "; write that in place of --multi_gpu" : ""));
+            }
+        }
     }
 
     const ForeignWords& words_;

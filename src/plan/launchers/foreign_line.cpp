@@ -80,6 +80,10 @@ Result<void> take_foreign(std::span<const ForeignFlag> table, FlagWords& line, F
     if (const std::string flaw = why_pasted_at_edge(*value); !flaw.empty()) {
         return fail(word.name + ": " + quoted(*value) + " " + flaw);
     }
+    if (const std::string name = underscored(word.name.substr(2));
+        word.is_long() && name != (*flag)->name && name != (*flag)->other) {
+        result.shortened.emplace(word.name, (*flag)->name);
+    }
     result.values.insert_or_assign(std::string((*flag)->name), std::move(*value));
     return {};
 }

@@ -34,6 +34,9 @@ constexpr std::array kModules = {Name{"torch.distributed.run", Launcher::kTorchr
                                  Name{"horovod.runner.launch", Launcher::kHorovodrun},
                                  Name{"nvidia_resiliency_ext.fault_tolerance.launcher", Launcher::kFtLauncher}};
 
+// These start workers too, but their lines cannot stand behind ddlaunch.
+constexpr std::array<std::string_view, 3> kUnreadLaunchers = {"ddlaunch", "mpirun", "mpiexec"};
+
 // Started by DeepSpeed's launcher on each host, with an encoded list of hosts.
 constexpr std::string_view kDeepspeedInner = "deepspeed.launcher.launch";
 
@@ -102,6 +105,20 @@ Result<std::optional<LauncherLine>> find_launcher_line(const std::vector<std::st
     const bool bare = first.find('/') == std::string::npos;
     const std::optional<Launcher> launcher = bare && first == kShort ? std::nullopt : launcher_of_file(first);
     return launcher ? std::optional(LauncherLine{*launcher, bare ? "" : first, rest(words, 1)}) : std::nullopt;
+}
+
+std::string launcher_in_program(const std::vector<std::string>& words, bool as_module) {
+    const std::optional<LauncherLine> line = find_launcher_line(words, as_module).value_or(std::nullopt);
+    if (!line) {
+        const std::string path = words.empty() || as_module ? "" : words.front();
+        return std::ranges::count(kUnreadLaunchers, path.substr(path.rfind('/') + 1)) > 0 ? path : "";
+    }
+    const std::string name = join({words.begin(), words.end() - std::ssize(line->words)}, " ");
+    if (line->launcher != Launcher::kAccelerate) {
+        return name;
+    }
+    // It need not be the next word, since DeepSpeed's line puts --local_rank there.
+    return std::ranges::count(line->words, "launch") > 0 ? name + " launch" : "";
 }
 
 std::optional<std::string> nearest_launcher(std::string_view word) {

@@ -128,6 +128,10 @@ std::string advice_for_missing(const Asked& asked, const HostFacts& host, const 
             return missing + "the quotes make it a single file name; remove them";
         }
     }
+    if (const std::string launcher = launcher_in_program(asked.program(), false); !launcher.empty()) {
+        return missing + "a launcher cannot be another launcher's script, so remove " + quoted(launcher) +
+               " and its flags";
+    }
     const bool script = name.find('.') != std::string::npos;  // whose arguments may name a Python
     if (const std::string turned = behind_starter(asked.program()); bare && !script && !turned.empty()) {
         return missing + "try " + turned;
