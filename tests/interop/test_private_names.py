@@ -95,7 +95,7 @@ def test_an_unfinished_training_starts_anew_only_on_request(launch, call):
 
 @release
 @pytest.mark.parametrize(("framework", "renamed"), [("trainer", "transformers _maybe_log_save_evaluate"),
-                                                    ("lightning", "lightning _batches_that_stepped")])
+                                                    ("lightning", "lightning _data_source")])
 @pytest.mark.parametrize("by_flag", [True, False], ids=["flag", "call"])
 def test_a_trainer_ends_with_the_same_bits(launch, tmp_path, framework, renamed, by_flag):
     def notes():
