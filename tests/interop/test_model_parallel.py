@@ -55,3 +55,17 @@ def test_other_set_ups_are_refused_with_their_cause(run, ddlaunch, finetuning_py
     assert len(lines) == 2 and "`training_data`" in job.err, job.describe()
     for line in lines:
         assert [name for name, cause in causes.items() if cause not in line["errors"].get(name, "")] == [], line
+
+
+RESUMABLE_PIPELINE = """
+import ddlaunch
+from model_parallel_engines import make_pipeline
+for _ in ddlaunch.resumable(range(1), make_pipeline(["zero0"])):
+    pass
+"""
+
+
+def test_resumable_refuses_a_pipeline(run, ddlaunch, deepspeed_python, tmp_path):
+    (tmp_path / "train.py").write_text(RESUMABLE_PIPELINE)
+    env = {**environment(deepspeed_python), "PYTHONPATH": f"{python_package()}:{SCRIPTS}"}
+    assert "with a pipeline" in run(agent(ddlaunch, ["train.py"]), env=env).expect(67, 120).err

@@ -41,7 +41,7 @@ def resumable(steps: Iterable[Any], *state: Any, loader: Any = None,
     size, data with a length that cannot be divided anew goes on at the same share of its epoch, with a warning that
     samples may be repeated or missed.
 
-    DDP's join(), run_elastic, and DeepSpeed with pipelines, experts, NVMe or a curriculum are refused at the start.
+    DDP's join(), run_elastic, and DeepSpeed with pipelines, AutoEP, NVMe or a curriculum are refused at the start.
     """
     if "DDLAUNCH_GENERATION" not in os.environ:
         return _plain(steps, loader)

@@ -86,6 +86,8 @@ class Loop:
             self._state = LoopState(named)
         except Unsupported as error:
             _refuse(str(error))
+        if any(engine.pipeline_parallelism for engine in self._state.engines):  # it fetches batches inside its steps
+            _refuse("DeepSpeed with a pipeline is not supported; use ddlaunch.Training")
         self._names = sorted(named)
         self._is_numbered = isinstance(getattr(steps, "iterable", steps), (range, itertools.count))  # also in tqdm
         if loader is not None and not self._is_numbered:
