@@ -26,7 +26,9 @@ void read_as_table(std::string_view bytes) {
         Piece whole = piece;
         whole.box = whole_box(piece.global_shape);
         fuzz::promise(finder.find(piece, 0).has_value(), "a stored piece is found");
-        fuzz::promise(finder.find(whole, 0).has_value() == (whole.bytes() == piece.bytes()), "coverage is exact");
+        if (table->find(piece.name).size() == 1) {
+            fuzz::promise(finder.find(whole, 0).has_value() == (whole.bytes() == piece.bytes()), "coverage is exact");
+        }
         const auto check_run = [&piece, &whole](std::uint64_t from, std::uint64_t to, std::uint64_t count) {
             fuzz::promise(piece.position + (from + count) * piece.element_bytes <= kPartBytes, "a run is in its part");
             fuzz::promise(to + count <= whole.box.elements(), "a run is in its tensor");

@@ -19,7 +19,8 @@ typedef enum ddl_piece_kind {
 } ddl_piece_kind;
 
 typedef struct ddl_piece {
-    const char* name; /* unique in its part. Names that begin with a dot are bookkeeping, and are not exported */
+    const char* name; /* unique in its part, except that one section may have several shards of a tensor. Names that
+                         begin with a dot are bookkeeping, and are not exported */
     const char* type; /* safetensors' name, such as "F32", "BF16" or "U8"; another text for a type that it lacks */
     uint64_t element_bytes;
     uint32_t kind;

@@ -1,6 +1,7 @@
 #include "state/format/piece.hpp"
 
 #include <algorithm>
+#include <map>
 
 #include "base/concat.hpp"
 #include "wire/word_codec.hpp"
@@ -44,6 +45,11 @@ const char* fault_of_piece(const Piece& piece) {
     return room == 0 || piece.position > kMaxTensorBytes ? "is too large" : nullptr;
 }
 
+// Only such pieces may have the same name in one table.
+bool are_shards_of_one_tensor(const Piece& one, const Piece& other) {
+    return one.kind == PieceKind::kShard && other.kind == PieceKind::kShard && have_same_type_and_shape(one, other);
+}
+
 unexpected<Error> refuse_repeated_name(const std::string& name) {
     return fail("two pieces have the name " + name);
 }
@@ -78,19 +84,23 @@ Result<void> TableSections::set(unsigned index, std::span<const Piece> pieces) {
         return fail("a table has no section " + std::to_string(index));
     }
     auto section = std::make_shared<Section>();
+    std::map<std::string_view, const Piece*> first_of_name;
     for (const Piece& piece : pieces) {
         if (Result<void> valid = validate_piece(piece); !valid) {
             return valid;
         }
-        if (!section->names.insert(piece.name).second) {
+        const auto [first, is_new] = first_of_name.emplace(piece.name, &piece);
+        if (!is_new && !are_shards_of_one_tensor(*first->second, piece)) {
             return refuse_repeated_name(piece.name);
         }
+        section->names.insert(piece.name);
         if (piece.bytes() > 0 && piece.position + piece.bytes() > section->end) {
             section->end = piece.position + piece.bytes();
             section->last_name = piece.name;
         }
         section->encoded += wire::encode_fields(piece);
     }
+    section->count = pieces.size();
     sections_[index] = pieces.empty() ? nullptr : section;
     return {};
 }
@@ -101,6 +111,7 @@ bool TableSections::empty() const {
 
 Result<std::string> TableSections::encode(std::uint64_t part_bytes) const {
     std::string encoded;
+    std::uint64_t count = 0;
     std::vector<std::string_view> names;
     for (const auto& section : sections_) {
         if (!section) {
@@ -112,11 +123,12 @@ Result<std::string> TableSections::encode(std::uint64_t part_bytes) const {
         const auto added = names.insert(names.end(), section->names.begin(), section->names.end());
         std::inplace_merge(names.begin(), added, names.end());
         encoded += section->encoded;
+        count += section->count;
     }
     if (const auto repeated = std::ranges::adjacent_find(names); repeated != names.end()) {
         return refuse_repeated_name(std::string(*repeated));
     }
-    return names.empty() ? encoded : wire::encode_words({names.size()}) + encoded;
+    return count == 0 ? encoded : wire::encode_words({count}) + encoded;
 }
 
 std::optional<PieceTable> PieceTable::decode(std::string_view encoded, std::uint64_t part_bytes) {
@@ -135,22 +147,30 @@ std::optional<PieceTable> PieceTable::decode(std::string_view encoded, std::uint
     for (std::size_t index = 0; index < table.pieces_.size(); ++index) {
         table.by_name_.push_back(index);
     }
-    const auto name_at = [&table](std::uint64_t index) -> std::string_view {
-        return table.pieces_[index].name;
+    const auto piece_at = [&table](std::uint64_t index) -> const Piece& {
+        return table.pieces_[index];
     };
-    std::ranges::sort(table.by_name_, {}, name_at);
-    if (std::ranges::adjacent_find(table.by_name_, {}, name_at) != table.by_name_.end()) {
+    const auto clash = [](const Piece& one, const Piece& other) {
+        return one.name == other.name && !are_shards_of_one_tensor(one, other);
+    };
+    std::ranges::sort(
+        table.by_name_, [](const Piece& one, const Piece& other) { return one.name < other.name; }, piece_at);
+    if (std::ranges::adjacent_find(table.by_name_, clash, piece_at) != table.by_name_.end()) {
         return std::nullopt;
     }
     return table;
 }
 
-const Piece* PieceTable::find(std::string_view name) const {
+std::vector<const Piece*> PieceTable::find(std::string_view name) const {
     const auto name_at = [this](std::uint64_t index) -> std::string_view {
         return pieces_[index].name;
     };
-    const auto found = std::ranges::lower_bound(by_name_, name, {}, name_at);
-    return found != by_name_.end() && name_at(*found) == name ? &pieces_[*found] : nullptr;
+    std::vector<const Piece*> found;
+    auto index = std::ranges::lower_bound(by_name_, name, {}, name_at);
+    for (; index != by_name_.end() && name_at(*index) == name; ++index) {
+        found.push_back(&pieces_[*index]);
+    }
+    return found;
 }
 
 }  // namespace ddl::state

@@ -59,6 +59,7 @@ private:
     struct Section {
         std::string encoded;
         std::set<std::string> names;
+        std::uint64_t count = 0;
         std::uint64_t end = 0;  // the position behind the piece that ends last
         std::string last_name;  // the name of that piece
     };
@@ -69,13 +70,14 @@ private:
 // The table of a stored part.
 class PieceTable {
 public:
-    // Returns nullopt unless all pieces are valid, have different names and lie inside the part's bytes.
+    // Returns nullopt unless all pieces are valid and lie inside the part's bytes, and only shards share a name.
     [[nodiscard]] static std::optional<PieceTable> decode(std::string_view encoded, std::uint64_t part_bytes);
 
     [[nodiscard]] const std::vector<Piece>& pieces() const {
         return pieces_;
     }
-    [[nodiscard]] const Piece* find(std::string_view name) const;
+    // Several results are shards of one tensor, with the same type and global shape.
+    [[nodiscard]] std::vector<const Piece*> find(std::string_view name) const;
 
 private:
     std::vector<Piece> pieces_;

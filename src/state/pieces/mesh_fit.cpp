@@ -70,11 +70,12 @@ double MeshFit::predicted_offset(std::int64_t rank, std::size_t axis) const {
            std::round(steps.inner * move.inner + steps.outer * move.outer);
 }
 
-std::int64_t MeshFit::closest_rank(const Extents& element, const std::vector<bool>& is_read) const {
+std::int64_t MeshFit::closest_rank(const Extents& element, const std::vector<bool>& is_read,
+                                   std::int64_t spacing) const {
     std::int64_t best = origin_.rank;
     std::tuple best_cost{std::numeric_limits<double>::infinity(), true, group_size_};
     const std::int64_t first = origin_.rank - origin_.rank % group_size_;
-    for (std::int64_t rank = first; rank < first + group_size_; ++rank) {
+    for (std::int64_t rank = first + (origin_.rank - first) % spacing; rank < first + group_size_; rank += spacing) {
         double distance = 0;
         for (std::size_t axis = 0; axis < axes_.size(); ++axis) {
             distance += boxes_between(predicted_offset(rank, axis), axes_[axis].extent, element[axis]);

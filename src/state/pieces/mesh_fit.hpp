@@ -31,8 +31,9 @@ public:
         return error_;
     }
     // Returns the rank of the first shard's group whose box should be closest. If several should have the element, it
-    // prefers one whose table has not been read.
-    [[nodiscard]] std::int64_t closest_rank(const Extents& element, const std::vector<bool>& is_read) const;
+    // prefers one whose table has not been read. It considers only every `spacing`th rank from the first shard's.
+    [[nodiscard]] std::int64_t closest_rank(const Extents& element, const std::vector<bool>& is_read,
+                                            std::int64_t spacing) const;
 
 private:
     struct ByDimension {

@@ -1,5 +1,8 @@
 #include "state/pieces/piece_finder.hpp"
 
+#include <algorithm>
+#include <deque>
+
 #include "base/concat.hpp"
 #include "state/pieces/shard_search.hpp"
 
@@ -16,6 +19,22 @@ bool is_untyped_form_of(const Piece& stored, const Piece& wanted) {
            stored.global_shape == wanted.global_shape;
 }
 
+// Returns the smallest box around the pieces that have elements, or an empty one.
+Box box_around(const std::vector<const Piece*>& pieces) {
+    Box around = pieces.front()->box;
+    for (const Piece* const piece : pieces) {
+        if (around.elements() == 0) {
+            around = piece->box;
+        }
+        for (std::size_t axis = 0; piece->box.elements() > 0 && axis < around.shape.size(); ++axis) {
+            const std::uint64_t end = std::max(around.end(axis), piece->box.end(axis));
+            around.offsets[axis] = std::min(around.offsets[axis], piece->box.offsets[axis]);
+            around.shape[axis] = end - around.offsets[axis];
+        }
+    }
+    return around;
+}
+
 }  // namespace
 
 // What has been found of one wanted piece.
@@ -25,17 +44,19 @@ struct PieceFinder::Assembly {
     std::vector<PieceSource> sources{};
     std::string misfit{};
     bool has_seen_name = false;
+    std::deque<Box> seen_boxes{};  // a ShardSearch points to these
 
     [[nodiscard]] bool is_open() const {
         return misfit.empty() && !missing.empty();
     }
 
-    // Takes what the table has of the missing boxes. Returns the stored box, or null if none fits.
+    // Takes what the table has of the missing boxes. Returns the box around its shards, or null if none fits.
     const Box* take_from(std::uint64_t part, const PieceTable& table) {
-        const Piece* const stored = table.find(wanted.name);
-        if (stored == nullptr) {
+        const std::vector<const Piece*> shards = table.find(wanted.name);
+        if (shards.empty()) {
             return nullptr;
         }
+        const Piece* const stored = shards.front();
         has_seen_name = true;
         if (!have_same_type_and_shape(*stored, wanted) && !is_untyped_form_of(*stored, wanted)) {
             misfit = concat({wanted.name, " is ", type_and_shape_text(*stored), " in the snapshot, but ",
@@ -46,10 +67,12 @@ struct PieceFinder::Assembly {
             misfit = wanted.name + " is one rank's own in the snapshot, but the program shares it between the ranks";
             return nullptr;
         }
-        for (Box& region : take_overlap(missing, stored->box)) {
-            sources.push_back({part, stored, std::move(region)});
+        for (const Piece* const shard : shards) {
+            for (Box& region : take_overlap(missing, shard->box)) {
+                sources.push_back({part, shard, std::move(region)});
+            }
         }
-        return &stored->box;
+        return &seen_boxes.emplace_back(box_around(shards));
     }
 };
 

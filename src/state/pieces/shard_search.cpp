@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <bit>
+#include <numeric>
 #include <span>
 
 namespace ddl::state {
@@ -19,6 +20,7 @@ ShardSearch::ShardSearch(std::uint64_t world_size, std::uint64_t start)
 
 void ShardSearch::on_table(std::uint64_t rank, const Box* box) {
     is_read_[rank] = true;
+    ++tables_read_;
     if (box != nullptr && box->elements() > 0) {
         shards_.push_back({static_cast<std::int64_t>(rank), box});
     } else if (box != nullptr && !empty_rank_) {
@@ -73,8 +75,12 @@ ShardSearch::Rank ShardSearch::extrapolate(const Extents& element) const {
         }
     }
     std::ranges::stable_sort(meshes, {}, &MeshFit::error);
+    std::int64_t spacing = 0;  // a tensor of one tensor-parallel rank is only on every 2nd, 4th or 8th rank
+    for (const SeenShard& shard : shards_) {
+        spacing = std::gcd(spacing, shard.rank - shards_.front().rank);
+    }
     for (const MeshFit& mesh : meshes) {
-        if (const Rank rank = if_unread(mesh.closest_rank(element, is_read_))) {
+        if (const Rank rank = if_unread(mesh.closest_rank(element, is_read_, spacing))) {
             return rank;
         }
     }
@@ -91,8 +97,9 @@ ShardSearch::Rank ShardSearch::nearest_unread(std::int64_t rank) const {
 }
 
 // Chooses a rank while no shard with elements is known. An uneven split leaves the last ranks of a group empty, so
-// after an empty shard it tries the first rank of each possible group. Otherwise the tensor probably belongs to another
-// pipeline stage, so it probes the ranks at a spacing that halves with each pass.
+// after an empty shard it tries the first rank of each possible group. Otherwise it alternates between two guesses.
+// The tensor may belong to another tensor-parallel rank, which is near. Or it belongs to another pipeline stage, for
+// which it probes the ranks at a spacing that halves with each pass.
 ShardSearch::Rank ShardSearch::look_for_any_shard() const {
     if (empty_rank_) {
         const std::vector<std::int64_t> sizes = mesh_sizes();
@@ -104,6 +111,9 @@ ShardSearch::Rank ShardSearch::look_for_any_shard() const {
     }
     if (const Rank adjacent = unread_around(start_, 1)) {
         return adjacent;
+    }
+    if (tables_read_ % 2 == 0) {
+        return nearest_unread(start_);
     }
     for (auto spacing = static_cast<std::int64_t>(std::bit_floor(is_read_.size())); spacing > 0; spacing /= 2) {
         for (std::int64_t distance = 0; distance < std::ssize(is_read_); distance += spacing) {

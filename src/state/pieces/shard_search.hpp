@@ -32,6 +32,7 @@ private:
     [[nodiscard]] Rank look_for_any_shard() const;
 
     std::int64_t start_;
+    std::size_t tables_read_ = 0;
     std::vector<bool> is_read_;               // by rank
     std::vector<SeenShard> shards_;           // those with elements; next_rank() puts the closest first
     std::optional<std::int64_t> empty_rank_;  // the first rank that was seen to have an empty shard

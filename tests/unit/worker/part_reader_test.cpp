@@ -120,7 +120,9 @@ TEST(PieceTable, JoinsItsSectionsAndRefusesContradictions) {
     EXPECT_FALSE(PieceTable::decode(*table.encode(8), 7));
     EXPECT_FALSE(table.encode(7));
     EXPECT_FALSE(table.set(4, pieces));
-    EXPECT_FALSE(table.set(1, std::vector{pieces[0], pieces[0]}));
+    Piece other_type = pieces[0];
+    other_type.type = "I8";
+    EXPECT_FALSE(table.set(1, std::vector{pieces[0], other_type}));
     ASSERT_TRUE(table.set(1, pieces));
     EXPECT_FALSE(table.encode(8)) << "two sections have the same names";
 }

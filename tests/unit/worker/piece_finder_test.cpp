@@ -82,8 +82,34 @@ struct Mesh {
     }
 };
 
+// The layout of Megatron. A weight's first axis counts the layers. Each place in the model has an optimiser's buffer of
+// its own name, which the data-parallel ranks cut. A rank's slice has a box for each parameter in it.
+struct StackedLayers {
+    std::uint64_t stages = 1;
+    std::uint64_t replicas = 1;
+    std::uint64_t tensor_ranks = 1;
+
+    [[nodiscard]] std::uint64_t size() const {
+        return stages * replicas * tensor_ranks;
+    }
+
+    std::vector<Piece> operator()(std::uint64_t rank) const {
+        const std::uint64_t stage = rank / (size() / stages);
+        const std::uint64_t tensor_rank = rank % tensor_ranks;
+        const Piece weights = chunk_of(whole_shard("weights", {4 * stages, 4096, 64}), 0, stage, stages);
+        const Piece buffer = whole_shard(extents_text({stage, tensor_rank}), {1'000'000'007});
+        std::vector<Piece> pieces;
+        for (std::uint64_t index = 0; index < 4; ++index) {
+            pieces.push_back(chunk_of(chunk_of(weights, 1, tensor_rank, tensor_ranks), 0, index, 4));
+            pieces.push_back(chunk_of(chunk_of(buffer, 0, rank / tensor_ranks % replicas, replicas), 0, index, 4));
+        }
+        return pieces;
+    }
+};
+
 // Tries every 37th rank from the last one down, which meets each place along the inner dimensions.
-std::size_t most_tables_read(const Mesh& before, const Mesh& after) {
+template <class Layout = Mesh>
+std::size_t most_tables_read(const Layout& before, const Layout& after) {
     std::size_t most = 0;
     for (std::uint64_t rank = (after.size() - 1) % 37; rank < after.size(); rank += 37) {
         CountingFinder counting(before.size(), proportional_rank(rank, after.size(), before.size()), before);
@@ -121,6 +147,26 @@ TEST(PieceFinder, ReadsFewTablesOnMeshesOfTwoDimensions) {
 TEST(PieceFinder, ReadsFewTablesOfPipelineStages) {
     EXPECT_LE(most_tables_read({.stages = 8, .shards = 128}, {.stages = 8, .shards = 125}), 6U);
     EXPECT_LE(most_tables_read({.stages = 8, .shards = 128}, {.stages = 10, .shards = 100}), 32U);
+}
+
+TEST(PieceFinder, ReadsFewTablesThatHaveSeveralShardsOfATensor) {
+    EXPECT_EQ(most_tables_read<StackedLayers>({4, 32, 8}, {4, 32, 8}), 1U);
+    EXPECT_LE(most_tables_read<StackedLayers>({4, 32, 8}, {4, 31, 8}), 64U);
+    EXPECT_LE(most_tables_read<StackedLayers>({4, 31, 8}, {4, 32, 8}), 64U);
+    EXPECT_LE(most_tables_read<StackedLayers>({1, 512, 8}, {1, 500, 8}), 64U);
+    EXPECT_LE(most_tables_read<StackedLayers>({1, 1024, 1}, {1, 512, 1}), 8U);
+}
+
+TEST(PieceFinder, OnlyShardsOfOneTensorShareAName) {
+    const Piece first = chunk_of(whole_shard("w", {8}), 0, 0, 2);
+    const auto is_accepted_beside_it = [&first](const Piece& second) {
+        return TableSections().set(0, std::vector{first, second}).has_value();
+    };
+    Piece own = first;
+    own.kind = PieceKind::kOwn;
+    EXPECT_TRUE(is_accepted_beside_it(chunk_of(whole_shard("w", {8}), 0, 1, 2)));
+    EXPECT_FALSE(is_accepted_beside_it(whole_shard("w", {9})));
+    EXPECT_FALSE(is_accepted_beside_it(own));
 }
 
 TEST(PieceFinder, FindsShardsThatFollowNoPattern) {
