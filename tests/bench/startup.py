@@ -9,11 +9,10 @@ import tempfile
 import time
 from pathlib import Path
 
-import node_usage
 from measuring import QUICK, Row, chart, clean_environment, finish, launcher, median, ratio
 
 # isort: split
-from harness import procfs, slurm
+from harness import footprint, procfs, slurm
 from harness.waiting import wait_until
 
 METHOD = """Each launcher starts two `/bin/true` workers on one node, and is timed until it exits. The shell runs
@@ -84,7 +83,7 @@ def peak_megabytes(environment):
         found = wait_until(lambda: len(procfs.workers(mark)) == 2 and procfs.workers(mark), "two workers run")
         time.sleep(0.3)  # some helpers start after the workers
         helpers = [pid for pid in procfs.children(process.pid) if pid not in found.values()]
-        return node_usage.peak_bytes([process.pid, *helpers]) / 1e6
+        return footprint.peak_bytes([process.pid, *helpers]) / 1e6
     finally:
         process.send_signal(signal.SIGTERM)
         process.wait(20)

@@ -5,11 +5,11 @@ import sys
 from xml.etree import ElementTree
 
 import pytest
+from harness import footprint
 from pages import ROOT
 
 sys.path.insert(0, str(ROOT / "tests" / "bench"))
 import measuring  # noqa: E402
-import node_usage  # noqa: E402
 import report  # noqa: E402
 from rounding import Figure  # noqa: E402
 
@@ -50,7 +50,7 @@ def test_memory_counts_a_shared_file_once_and_all_else_in_full(tmp_path, second_
     with (subprocess.Popen([sys.executable, "-c", HOLDER, tmp_path / "a"], **pipes) as first,
           subprocess.Popen([sys.executable, "-c", HOLDER, tmp_path / second_file], **pipes) as second):
         assert first.stdout.readline() and second.stdout.readline()
-        assert node_usage.peak_bytes([first.pid, second.pid]) // size == copies
+        assert footprint.peak_bytes([first.pid, second.pid]) // size == copies
 
 
 @pytest.fixture

@@ -7,6 +7,7 @@ import time
 import pytest
 
 from harness.fixtures import need
+from harness.footprint import peak_bytes
 from harness.launching import agent, launch_on
 from harness.procfs import children, marked, stat_fields, status_value, workers
 from harness.waiting import wait_until
@@ -61,7 +62,7 @@ def test_several_nodes_listen_where_they_must(cluster, ddlaunch):
 def test_memory_of_agent_and_guard(run, ddlaunch, mark):
     process = running(run, ddlaunch)
     helpers = [pid for pid in children(process.pid) if pid not in workers(mark).values()]
-    peak = sum(status_value(pid, "VmHWM") for pid in [process.pid, *helpers])
+    peak = peak_bytes([process.pid, *helpers]) // 1024
     assert peak < 15 * 1024, f"{peak} KiB"
 
 
