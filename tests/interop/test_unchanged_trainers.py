@@ -3,18 +3,13 @@
 The scripts save no checkpoints, so only a snapshot can bring a step back. In each step they assert that their weights
 and optimiser are sharded as the set-up says.
 """
-import json
 from pathlib import Path
 
 import pytest
-from harness.launching import agent
-from harness.procfs import kill_all
+from harness.launches import LIMIT_S, STEPS, Launches
 from harness.repeats import in_release
-from harness.waiting import wait_until
 
 SCRIPTS = Path(__file__).parent / "scripts"
-LIMIT_S = 400
-KILLED_STEP, STEPS = 34, 40  # a new epoch begins between the two
 
 release = pytest.mark.tier("release")
 
@@ -31,55 +26,12 @@ def variables(case):
     return {"HF_HUB_OFFLINE": "1", "DS_ACCELERATOR": "cpu", "DDL_PRELOAD": modules}
 
 
-class Launches:
-    """Launches of one case on one host. Snapshots keep their own pace, and the workers' Python lacks our package."""
-
-    def __init__(self, host, ddlaunch, python, folder, case):
-        self.host, self.ddlaunch, self.folder, self.case = host, ddlaunch, folder, case
-        self.env = {**variables(case), "PYTHON_EXEC": python, "OMP_NUM_THREADS": "1", "TRAINING_STEPS": str(STEPS),
-                    "TRAINING_HELD_STEP": str(KILLED_STEP), "TRAINING_LOG": "steps"}
-        host.mount_own_shm()  # so that `status` finds no other job
-
-    def start(self, *flags, ranks=2):
-        (self.folder / "steps").write_text("")
-        self.job = self.host.run(agent(self.ddlaunch, program(self.case), *flags, workers_here=ranks), env=self.env)
-        return self.job
-
-    def start_and_kill(self, restarts):
-        """Kills a worker in KILLED_STEP, after a snapshot. Returns the digests of that round."""
-        for name in ("slow", "hold"):
-            (self.folder / name).touch()
-        self.start("--snapshots", f"--max-restarts={restarts}")
-        self._await(lambda: self.notes() and self._snapshot_step() > 0)
-        (self.folder / "slow").unlink()
-        self._await(lambda: len(self.digests()) == 2 * KILLED_STEP)  # transformers 4.46 begins some steps twice
-        digests, victim = self.digests(), self.notes()[-1]["pid"]
-        (self.folder / "steps").write_text("")
-        kill_all([victim])
-        (self.folder / "hold").unlink()
-        return digests
-
-    def notes(self):
-        return [json.loads(line) for line in (self.folder / "steps").read_text().split("\n")[:-1]]
-
-    def digests(self):
-        return {(note["rank"], note["step"]): note["digest"] for note in self.notes()}
-
-    def _await(self, condition):
-        wait_until(lambda: condition() or not self.job.running, self.job.describe, LIMIT_S, every=0.2)
-        assert self.job.running, self.job.describe()
-
-    def _snapshot_step(self):
-        status = self.host.run([self.ddlaunch, "status", "--json"])
-        snapshot = json.loads(status.out).get("snapshot") if status.wait() == 0 else None
-        return snapshot["step"] if snapshot else 0
-
-
 @pytest.fixture
 def launches(request, cluster, ddlaunch, tmp_path):
     """launches(environment, case), with the name of an environment in .venvs"""
     host = cluster(1)[0]
-    return lambda name, case: Launches(host, ddlaunch, request.getfixturevalue(f"{name}_python"), tmp_path, case)
+    return lambda name, case: Launches(host, ddlaunch, request.getfixturevalue(f"{name}_python"), tmp_path,
+                                       program(case), variables(case))
 
 
 @pytest.mark.parametrize(("venv", "case"), [

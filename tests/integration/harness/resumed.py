@@ -22,7 +22,8 @@ MAX_REPEATED_STEPS = 2  # the step that was under way, and the one whose snapsho
 START_SECONDS = 120
 
 # worker: SIGKILL at any moment. writer: the same while it writes its part. node, coordinator: SIGKILL for an agent,
-# whose memory goes with it. flush: the same as soon as the snapshots' directory changes.
+# whose memory goes with it. flush: the same as soon as the snapshots' directory changes. A further kind is
+# hang, in which a worker sleeps in its next step; the job then needs a limit.
 FAULTS = ("writer", "coordinator", "worker", "node", "flush")
 WEIGHTS = (4, 1, 4, 1, 1)  # a new agent has to import the framework again
 
@@ -35,21 +36,22 @@ def _read_notes(path, _size):
 class Resumed:
     """`program` is a script and its arguments. Call one of the three scenarios, once.
 
-    `flags` are for the launcher, and the snapshots lie in or below `directory`.
-    With two nodes, the job waits for a killed coordinator to come back. With three, it elects another."""
+    `flags` are for ddlaunch, on the command line of `launcher` if there is one. The snapshots lie in or below
+    `directory`. With two nodes, the job waits for a killed coordinator to come back. With three, it elects another.
+    """
 
     def __init__(self, cluster, ddlaunch, folder, python, program, workers=1, env=None, nodes=2, flags=(),
-                 directory="snapshots"):
+                 directory="snapshots", launcher=()):
         self.hosts, self.ddlaunch, self.folder, self.workers = cluster(nodes + 1), ddlaunch, folder, workers
         self.command, self.flags, self.directory = [python, *program], flags, directory
-        self.nodes, self.ranks = nodes, nodes * workers
+        self.nodes, self.ranks, self.launcher = nodes, nodes * workers, launcher
         self.env = {"PYTHONPATH": python_package(), "OMP_NUM_THREADS": "1", "PYTHON_EXEC": str(python), **(env or {})}
         self.job = None
         for host in self.hosts:
             host.mount_own_shm()
 
-    def survives_faults(self, count, seed=None, steps_put_off=0):
-        """With a snapshot in every step. The first five faults are one of each kind.
+    def survives_faults(self, count, seed=None, steps_put_off=0, first=FAULTS):
+        """With a snapshot in every step. The faults of the kinds in `first` come first.
 
         `steps_put_off` is the number of steps in a row after which the program takes no snapshot."""
         seed = int(os.environ.get("DDLAUNCH_FAULT_FIRST", "1")) if seed is None else seed
@@ -58,7 +60,7 @@ class Resumed:
         (self.folder / "hold").touch()
         self._launch()
         generation = 0
-        for index, kind in enumerate([*FAULTS, *chance.choices(FAULTS, WEIGHTS, k=count)][:count]):
+        for index, kind in enumerate([*first, *chance.choices(FAULTS, WEIGHTS, k=count)][:count]):
             round_ = self._await_steps(generation, STEPS_PER_FAULT * index + chance.randint(1, STEPS_PER_FAULT))
             generation = round_[0]["generation"]
             print(f"seed {seed}, fault {index}: {kind} after step {round_[0]['step']}")
@@ -125,8 +127,9 @@ class Resumed:
     def _launch(self):
         endpoints = ",".join(f"{host.name}:{PORT}" for host in self.hosts)
         self.job = Job(self.hosts, self.ddlaunch, self.folder, self.nodes, "--node-failure-limit=0", *self.flags,
-                       workers=self.workers, lease=3 * TIME_SCALE, rendezvous=[f"--rdzv_endpoint={endpoints}"],
-                       agents=0, program=self.command[1:], rejoin=START_SECONDS * TIME_SCALE)
+                       workers=self.workers, lease=3 * TIME_SCALE, agents=0,
+                       rendezvous=[*self.launcher, f"--rdzv_endpoint={endpoints}"],
+                       program=self.command[1:], rejoin=START_SECONDS * TIME_SCALE)
         for host in self.hosts:
             self.job.start(host.index, env=self.env)
 
@@ -170,6 +173,8 @@ class Resumed:
             time.sleep(delay)
         if kind == "writer" and self.notes()[-1]["step"] < self.steps - STEPS_PER_FAULT // 2:
             (self.folder / f"die.{victim['rank']}").touch()
+        elif kind == "hang":
+            (self.folder / f"hang.{victim['rank']}").touch()
         elif kind in ("writer", "worker"):
             kill_all([victim["pid"]])
         else:

@@ -34,6 +34,9 @@ def note(step, *values):
         log.write(json.dumps(entry) + "\n")
     if os.path.exists("slow"):
         time.sleep(0.2)
+    if os.path.exists(f"hang.{RANK}"):
+        os.remove(f"hang.{RANK}")
+        time.sleep(3600)
     while step == HELD_STEP and os.path.exists("hold"):
         time.sleep(0.02)
 
