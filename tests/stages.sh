@@ -17,7 +17,7 @@ declare -A files_of_stage=(
     [trainers]='interop/trainer_snapshots|interop/trainer_state'
     [finetuning]='interop/trainer_fine_tuning|interop/sharded_trainer|interop/lightning_snapshots'
     [unchanged]='interop/unchanged_trainers|interop/private_names'
-    [parallel]='interop/megatron_.*_faults|interop/megatron_layouts|interop/model_parallel|interop/torchtitan'
+    [parallel]='interop/megatron.*|interop/model_parallel|interop/torchtitan'
     [histories]='interop/python_histories|interop/finished_calls|interop/python_sweeps'
     [platforms]='interop/(browser|kubernetes|mpi.*|ray|slurm.*)'
 )

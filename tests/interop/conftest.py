@@ -85,6 +85,24 @@ def finetuning_python():
 
 
 @pytest.fixture(scope="session")
+def megatron_python():
+    """A Python with megatron-core 0.21, but without nvidia-resiliency-ext."""
+    return python_of("megatron", "full")
+
+
+@pytest.fixture(scope="session")
+def megatron_older_python():
+    """A Python with megatron-core 0.17, the first release whose wheel has the training loop."""
+    return python_of("megatron_older", "release")
+
+
+@pytest.fixture(scope="session")
+def megatron_resiliency_python():
+    """A Python with megatron-core 0.21 and nvidia-resiliency-ext."""
+    return python_of("megatron_resiliency", "release")
+
+
+@pytest.fixture(scope="session")
 def torchtitan_python():
     """A Python with torchtitan 0.4.0 (TORCHTITAN_PYTHON, else .venvs/torchtitan)."""
     return python_of("torchtitan", "release")

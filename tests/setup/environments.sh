@@ -82,6 +82,31 @@ fill_earliest() {
         pip_into earliest --no-deps --no-build-isolation deepspeed==0.15.4
 }
 
+# Wheels that ask for Python 3.12, or for a newer glibc. Their Python files also run on Debian 12.
+unpack_wheels() { # NAME REQUIREMENT…
+    local machine
+    machine=$(uname -m)
+    pip_into "$1" --no-deps --python-version 3.12 --ignore-requires-python --platform "manylinux_2_28_$machine" \
+        --platform "manylinux_2_39_$machine" --target "$(echo "$venvs/$1"/lib/python3*/site-packages)" "${@:2}"
+}
+
+# Megatron-LM's training loop, which megatron-core has had since 0.17.
+fill_megatron() {
+    share_torch megatron && pip_into megatron omegaconf packaging psutil pyyaml &&
+        unpack_wheels megatron megatron-core==0.21.0
+}
+
+fill_megatron_older() {
+    share megatron_older megatron torch && unpack_wheels megatron_older megatron-core==0.17.1
+}
+
+# Megatron with nvidia-resiliency-ext, which its --async-save needs.
+fill_megatron_resiliency() {
+    share megatron_resiliency megatron torch &&
+        pip_into megatron_resiliency defusedxml grpcio httpx nvidia-ml-py protobuf &&
+        unpack_wheels megatron_resiliency nvidia-resiliency-ext==0.7.1
+}
+
 # NVIDIA's ft_launcher, and torchrun's etcd client. The wheel asks for a newer glibc, which only its profiler needs.
 fill_resiliency() {
     share_torch resiliency &&
