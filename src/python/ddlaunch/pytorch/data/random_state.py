@@ -1,6 +1,6 @@
 """The state of random generators as plain values, and new streams for ranks that join a training.
 
-The global generators are Python's, NumPy's, and PyTorch's on the CPU and on an accelerator.
+The global generators are Python's, NumPy's, PyTorch's on the CPU and on an accelerator, and Megatron's streams.
 """
 from __future__ import annotations
 
@@ -29,6 +29,8 @@ def capture(device: torch.device | None = None) -> dict[str, Any]:
         state["numpy"] = get_state(numpy_random)
     for kind in _accelerators_in_use():
         state[kind] = getattr(torch, kind).get_rng_state(_device_of(kind, device))
+    for name, stream in _megatron_streams().items():
+        state[f"megatron.{name}"] = stream if isinstance(stream, torch.Tensor) else stream.get_state()
     return state
 
 
@@ -49,6 +51,13 @@ def restore(state: dict[str, Any], device: torch.device | None = None) -> None:
     for kind in _ACCELERATORS:
         if kind in state:
             getattr(torch, kind).set_rng_state(state[kind], _device_of(kind, device))
+    streams = _megatron_streams()
+    for name, stream in streams.items():
+        saved = state.get(f"megatron.{name}")
+        if saved is not None and isinstance(stream, torch.Tensor):
+            streams[name] = saved
+        elif saved is not None:
+            stream.set_state(saved)
 
 
 @contextlib.contextmanager
@@ -62,7 +71,7 @@ def preserved(device: torch.device | None = None) -> Iterator[None]:
 
 
 def global_generators(device: torch.device | None = None) -> dict[str, Any]:
-    """The generators whose states capture() returns, under the same keys."""
+    """The generators whose states capture() returns, under the same keys. Megatron's streams are left out."""
     generators = {"python": random, "torch": torch.default_generator, "numpy": sys.modules.get("numpy.random")}
     for kind in _accelerators_in_use():
         module, index = getattr(torch, kind), _device_of(kind, device).index
@@ -134,6 +143,14 @@ def _with_arrays(state: Any) -> Any:
     if isinstance(state, dict):
         return {key: _with_arrays(value) for key, value in state.items()}
     return sys.modules["numpy"].frombuffer(*state).copy() if isinstance(state, tuple) else state
+
+
+def _megatron_streams() -> dict[str, Any]:
+    """Megatron's own table of the streams for dropout. Each is a generator's state, or with CUDA graphs a generator."""
+    module = sys.modules.get("megatron.core.tensor_parallel.random")
+    with contextlib.suppress(AssertionError):  # the program has not seeded them
+        return getattr(module, "get_all_rng_states", dict)() or {}
+    return {}
 
 
 def _accelerators_in_use() -> list[str]:

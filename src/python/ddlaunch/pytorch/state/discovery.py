@@ -8,6 +8,7 @@ import torch
 
 from ..data import random_state
 from ..fields import Fields
+from . import megatron
 from .deepspeed_engine import Engine
 from .flattening import FlatState
 from .holder import Holder, Unsupported, is_a
@@ -92,6 +93,8 @@ def _holder_of(name: str, value: Any) -> Holder:
         return BareTensor(name, value)
     if is_a(value, "accelerate", "Accelerator"):
         return Attribute(name, value, "step")
+    if megatron.is_distributed(value):
+        return megatron.DistributedOptimizer(name, value)
     if has_state(value):
         return Stateful(name, value)
     is_loader = isinstance(value, torch.utils.data.DataLoader)

@@ -12,7 +12,7 @@ from ..data.loader import is_a
 from .dummy_steps import DummySteps
 from .unpickling import Permits
 
-__all__ = ["LAYOUT", "FirstTensor", "Holder", "InPlace", "Section", "Unsupported", "is_a"]
+__all__ = ["LAYOUT", "Block", "FirstTensor", "Holder", "InPlace", "Section", "Unsupported", "is_a"]
 
 LAYOUT = "(layout)"  # the key of an entry without tensors that says how the others are arranged
 
@@ -46,6 +46,16 @@ class FirstTensor:
     device: torch.device
 
 
+@dataclasses.dataclass
+class Block:
+    """A rank's box of a tensor that a framework shards by itself. A rank may have several blocks of one name."""
+
+    name: str
+    local: torch.Tensor
+    global_shape: tuple[int, ...]
+    offsets: tuple[int, ...]
+
+
 class Holder:
     """The base class of the adapters that capture and load one kind of object.
 
@@ -67,6 +77,10 @@ class Holder:
         self.dummy_steps = DummySteps()
         self.first_tensors: dict[str, FirstTensor] = {}
         self.new: Collection[str] = ()  # during a load that allows new state: what find_new() has returned
+        # A snapshot saves these beside the entries, and a load fills them. They are in no record, so their boxes may
+        # differ between the two.
+        self.blocks: list[Block] = []
+        self.inner_optimizers: list[Any] = []  # the optimizers of torch.optim inside another package's object
 
     def name_of(self, key: str) -> str:
         return f"{self.name}.{key}" if key else self.name
@@ -86,6 +100,10 @@ class Holder:
         """The tensors that usually change only in an optimizer's step, and so may be copied in the background.
 
         The keys name them in messages."""
+        return {}
+
+    def trained_tensors(self) -> dict[str, Any]:
+        """The tensors that the check of a resume watches, for an object that live.py cannot look into."""
         return {}
 
     def find_new(self, _keys: Collection[str], _live: dict[str, Any], _layout: Any) -> Collection[str]:

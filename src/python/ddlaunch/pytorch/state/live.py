@@ -130,7 +130,7 @@ def _values_of(holder: Holder, names: dict[int, str], attributes: Collection[str
         return _of_module(holder.value, prefix)
     if isinstance(holder, Optimizer):
         return {**named(holder.loose), **_of_optimizer(holder.value, names, prefix)}
-    return {holder.name: holder.value} if isinstance(holder, BareTensor) else {}
+    return {holder.name: holder.value} if isinstance(holder, BareTensor) else named(holder.trained_tensors())
 
 
 def _of_module(model: Any, prefix: str = "", with_parameters: bool = True) -> dict[str, Any]:

@@ -10,8 +10,8 @@ from ..._pieces import Misfit, Piece, check_pieces, load_pieces
 from ..._snapshots import Snapshot
 from . import rebuilding
 from .flattening import FlatState
-from .holder import LAYOUT
-from .records import ObjectRecord, SavedTensor
+from .holder import LAYOUT, Block
+from .records import ObjectRecord, SavedTensor, piece_of
 from .targets import Targets, empty_like
 from .tensors import as_plain, is_dense, order_of
 from .unpickling import Global, globals_in, unpickle
@@ -45,6 +45,8 @@ class RecordLoad:
         for key in self._keys:
             for saved in record.tensors[key]:
                 self._plan(saved)
+        for block in self.holder.blocks:
+            self._plan_block(block)
         check_pieces(snapshot, record.owner, self._pieces)
 
     def read(self) -> dict[str, Any]:
@@ -79,6 +81,14 @@ class RecordLoad:
             memory = empty_like(saved, memory.shape, "cpu")
             self._staged.append((target.local, memory))
         self._pieces.append(saved.piece(target.box, order_of(memory)))
+        self._memory.append(memory)
+
+    def _plan_block(self, block: Block) -> None:
+        memory = block.local
+        if not is_dense(memory):
+            memory = torch.empty(memory.shape, dtype=memory.dtype, device="cpu")
+            self._staged.append((block.local, memory))
+        self._pieces.append(piece_of(block, order_of(memory)))
         self._memory.append(memory)
 
     def _entry(self, key: str) -> Any:

@@ -25,7 +25,9 @@ _first_frozen: weakref.WeakKeyDictionary[Any, list[str]] = weakref.WeakKeyDictio
 
 def wrappers_of(model: Any) -> list[Any]:
     """The model's wrappers, outermost first, and then the model itself."""
-    attribute = "module" if isinstance(model, DistributedDataParallel) else _WRAPPED_MODULES.get(type(model).__name__)
+    is_ddp = isinstance(model, DistributedDataParallel)
+    is_ddp = is_ddp or is_a(model, "megatron.core.distributed", "DistributedDataParallel")
+    attribute = "module" if is_ddp else _WRAPPED_MODULES.get(type(model).__name__)
     return [model, *wrappers_of(getattr(model, attribute))] if attribute else [model]
 
 

@@ -26,7 +26,7 @@ from .holder import FirstTensor, Holder
 from .loader import ALLOWING, RecordLoad
 from .model import Model
 from .objects import CallerValues, Container, Generator
-from .optimizer import Optimizer
+from .optimizer import Optimizer, parameters_of
 from .overlap import Overlap, is_capturing_a_graph
 from .records import ObjectRecord, read_records
 from .resizing import Entry, Resizing
@@ -97,10 +97,13 @@ class NamedState:
         self.models += [one.value for one in engines]
         self.optimizers = [one.outermost for one in self.holders if isinstance(one, Optimizer)]
         self.optimizers += [engine.optimizer for engine in self.engines]
+        inner_optimizers = [one for holder in self.holders for one in holder.inner_optimizers]
+        self.optimizers += inner_optimizers
         self._seeding = Seeding({one.name: one.value for one in self.holders if isinstance(one, Generator)}, self._rank)
         self.generators = list(self._seeding.generators.values())
-        devices = (leaf.local.device for state in states for leaf in state.leaves.values())
-        self.device = next((one for one in devices if one.type != "cpu"), None)
+        tensors = [leaf.local for state in states for leaf in state.leaves.values()]
+        tensors += [one for optimizer in inner_optimizers for one in parameters_of(optimizer)]
+        self.device = next((one.device for one in tensors if one.device.type != "cpu"), None)
 
     def describe(self) -> str:
         """The models' parameters and the kinds of the optimizers. The text does not depend on the world size."""

@@ -2,7 +2,7 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Collection
+from collections.abc import Collection, Iterator
 from typing import Any
 
 import torch
@@ -12,6 +12,10 @@ from .holder import LAYOUT, Holder, InPlace, Section, is_a
 from .model import Model
 
 _ODD_KEYS = "(odd keys)"  # the key under which a saved state has the result of _odd_keys()
+
+
+def parameters_of(optimizer: Any) -> Iterator[Any]:
+    return (parameter for group in optimizer.param_groups for parameter in group["params"])
 
 
 def unwrapped(optimizer: Any, *attributes: str) -> Any:
@@ -50,7 +54,7 @@ class Optimizer(Holder):
         self.new_models: list[Model] = []  # during a load: those that the snapshot lacks
 
     def parameters(self) -> list[Any]:
-        return [one for group in self.value.param_groups for one in group["params"]]
+        return list(parameters_of(self.value))
 
     def capture(self) -> dict[str, Any]:
         self._name_parameters()

@@ -108,7 +108,7 @@ class Overlap:
         """Appends blocks, given as addresses and sizes. Those that are watched tensors are copied later."""
         summed: list[_Watched] = []
         places = []
-        for is_candidate, group in itertools.groupby(blocks, self._candidates.__contains__):
+        for is_candidate, group in itertools.groupby(self._rejoined(blocks), self._candidates.__contains__):
             run, offset = list(group), part.tell()
             if not is_candidate:
                 part.write_memory(run)
@@ -142,6 +142,17 @@ class Overlap:
         while self._hooks:
             self._hooks.pop().remove()
         self._named_weights, self._stepping = list, {}
+
+    def _rejoined(self, blocks: Sequence[tuple[int, int]]) -> list[tuple[int, int]]:
+        """Joins adjacent blocks that are no watched tensors by themselves, such as the two halves of a gated layer."""
+        joined: list[tuple[int, int]] = []
+        for block in blocks:
+            last = joined[-1] if joined else (0, 0)
+            if sum(last) == block[0] and last not in self._candidates and block not in self._candidates:
+                joined[-1] = (last[0], last[1] + block[1])
+            else:
+                joined.append(block)
+        return joined
 
     def _before_step(self, optimizer: Any, arguments: tuple[Any, ...], keywords: dict[str, Any]) -> Any:
         """Waits for the copy before the optimizer changes anything, after the step's closure if possible.

@@ -19,6 +19,7 @@ from ..._library import Error
 from ..._pieces import Kind, Misfit, Piece, load_bytes
 from ..._snapshots import Snapshot
 from .flattening import FlatState
+from .holder import Block
 from .rebuilding import torch_constant
 from .shards import Box
 from .unpickling import Permits, unpickle
@@ -67,6 +68,12 @@ class SavedTensor:
         kind = Kind.SHARD if box else self.kind
         return Piece(self.name, type_name(self.dtype), element_bytes(self.dtype), kind,
                      self.shape, box.shape if box else None, box.offsets if box else None, order, position)
+
+
+def piece_of(block: Block, order: Sequence[int]) -> Piece:
+    local = block.local
+    return Piece(block.name, type_name(local.dtype), local.element_size(), Kind.SHARD, block.global_shape, local.shape,
+                 block.offsets, order)
 
 
 @functools.lru_cache

@@ -11,7 +11,7 @@ from ..._snapshots import PartWriter, SnapshotWriter
 from .flattening import FlatState, Leaf
 from .holder import Holder, Section
 from .overlap import Overlap
-from .records import SavedTensor, encode_record, encode_tensors
+from .records import SavedTensor, encode_record, encode_tensors, piece_of
 from .shards import Box, box_of, distribution_of
 from .tensors import as_dense, collects_gradients, device_type, dtype_name, gpu_index, is_dtensor, order_of
 
@@ -26,26 +26,36 @@ class Rules:
 
 
 class _Tensors:
-    """One section's tensors at one snapshot. The lists have an item for each."""
+    """One section's tensors at one snapshot. The lists have an item for each leaf, and then for each block."""
 
     def __init__(self, states: list[FlatState]) -> None:
         self.leaves = [(state.holder, leaf) for state in states for leaf in state.leaves.values()]
+        self.blocks = [block for state in states for block in state.holder.blocks]
         self.dense: list[torch.Tensor] = []  # keeps copies alive until they are written
         self.memory: list[tuple[int, int]] = []  # addresses and sizes
         self.twins: list[int] = []  # the number of the first tensor with the same memory
         self.signature: list[Any] = []  # all that the layout depends on
-        first_users: dict[Any, int] = {}
-        for number, (holder, leaf) in enumerate(self.leaves):
-            local, dense = leaf.local, as_dense(leaf.local)
-            memory = (dense.data_ptr(), dense.numel() * dense.element_size())
-            twin = first_users.setdefault(memory if memory[1] and dense is local else id(leaf.value), number)
+        self._first_users: dict[Any, int] = {}
+        for holder, leaf in self.leaves:
+            local, twin = leaf.local, self._add(leaf.value, leaf.local)
             spec = None if leaf.value is local else getattr(leaf.value, "_spec", None)
-            self.dense.append(dense)
-            self.memory.append(memory)
-            self.twins.append(twin)
             self.signature.append((leaf.name, type(leaf.value), local.dtype, local.shape, local.stride(), local.device,
                                    collects_gradients(leaf.value), spec, twin, leaf.entry in holder.replicated,
                                    holder.has_first_memory(leaf.name, local)))
+        for block in self.blocks:
+            local, twin = block.local, self._add(block.local, block.local)
+            self.signature.append((block.name, local.dtype, local.shape, local.stride(), twin, block.global_shape,
+                                   block.offsets))
+
+    def _add(self, value: Any, local: torch.Tensor) -> int:
+        """Returns the tensor's item of `twins`."""
+        dense = as_dense(local)
+        memory = (dense.data_ptr(), dense.numel() * dense.element_size())
+        twin = self._first_users.setdefault(memory if memory[1] and dense is local else id(value), len(self.twins))
+        self.dense.append(dense)
+        self.memory.append(memory)
+        self.twins.append(twin)
+        return twin
 
 
 class _PartLayout:
@@ -95,6 +105,8 @@ class _Layout:
                 pieces[number] = saved.piece(box, saved.order)
             else:  # this mark tells an export what it lacks
                 self.own.add(bytes_piece(f".omitted.{saved.name}", 0), number, 0)
+        for number, block in enumerate(tensors.blocks, len(tensors.leaves)):
+            pieces[number] = piece_of(block, order_of(tensors.dense[number]))
         self.lists = {name: encode_tensors(some) for name, some in lists.items()}
         # Sorting by size puts the large blocks, which may be copied later, next to each other.
         for number in sorted(pieces, key=lambda one: tensors.memory[one][1]):

@@ -6,9 +6,9 @@ import weakref
 from typing import Any
 
 from ..._lines import warn_once
-from ..state.optimizer import unwrapped
+from ..state.optimizer import parameters_of, unwrapped
 from ..state.tensors import local_of
-from .optimizer_watch import is_compiling, parameters_of
+from .optimizer_watch import is_compiling
 
 MAX_WAIT = 128  # steps
 

@@ -3,20 +3,16 @@ from __future__ import annotations
 
 import contextlib
 import functools
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from typing import Any
 
 import torch
 
-from ..state.optimizer import unwrapped
+from ..state.optimizer import parameters_of, unwrapped
 from ..state.overlap import is_capturing_a_graph
 from ..state.tensors import is_dtensor
 
 is_compiling = getattr(getattr(torch, "compiler", None), "is_compiling", lambda: False)
-
-
-def parameters_of(optimizer: Any) -> Iterator[Any]:
-    return (parameter for group in optimizer.param_groups for parameter in group["params"])
 
 
 def steps_made(optimizer: Any) -> int:

@@ -5,7 +5,7 @@ import weakref
 from typing import Any
 
 from ...state.optimizer import unwrapped
-from ...training.optimizer_watch import parameters_of
+from ...state.optimizer import parameters_of
 from ...training.session import Session
 
 
