@@ -38,7 +38,7 @@ Common flags
   --rdzv-endpoint HOST[:PORT]   Where the nodes meet [with c10d, port 29400]
   --hostfile FILE               Start the job on these hosts, by ssh
   --max-restarts N[/DURATION]   Restart the job after failures
-  --snapshots                   Let Trainer and Lightning resume from memory
+  --snapshots                   Snapshots for Trainer, Lightning and Megatron
   --hang-timeout DURATION       Fail if no worker prints for this long [0: off]
   --tee 3 --log-dir DIR         Also write each worker's output to files
   --dry-run                     Print the plan, and start nothing

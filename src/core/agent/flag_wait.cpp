@@ -24,10 +24,11 @@ FlagWait::FlagWait(const plan::LaunchPlan& plan) {
         return;
     }
     if (plan.job.snapshots) {
-        flags_.push_back(
-            {"--snapshots", &ProgramSigns::has_trainer,
-             "no call of Hugging Face's Trainer.train or Lightning's Trainer.fit was seen on rank 0. Other loops need "
-             "ddlaunch.Training; python -I, -E or -S, or a wrapper that resets variables, hides the call"});
+        flags_.push_back({"--snapshots", &ProgramSigns::has_trainer,
+                          "no call of Hugging Face's Trainer.train, Lightning's Trainer.fit or Megatron's pretrain was "
+                          "seen on rank 0. "
+                          "Other loops need ddlaunch.Training; python -I, -E or -S, or a wrapper that resets "
+                          "variables, hides the call"});
         flags_.back().warns_after_stop = true;
     }
     if (plan.chooses_snapshot) {

@@ -1,4 +1,4 @@
-"""--snapshots: wraps the trainers' methods when their modules are imported.
+"""--snapshots: wraps the trainers' methods when their modules are imported, and serves NVIDIA's RankMonitorClient.
 
 _hook/sitecustomize.py loads this module without the rest of the package, also in wrappers, tools and the preloader.
 So nothing here reads a rank or talks to the agent before a trainer is called.
@@ -9,14 +9,20 @@ import contextlib
 import functools
 import os
 import sys
-from collections.abc import Callable, Iterator
+import types
+from collections.abc import Iterator
 from importlib.machinery import ModuleSpec
-from importlib.util import spec_from_file_location
+from importlib.util import find_spec, spec_from_file_location
 from typing import Any
 
 # The modules that define a class Trainer, and its method that trains.
 _METHODS = {"transformers.trainer": "train", "lightning.pytorch.trainer.trainer": "fit",
             "pytorch_lightning.trainer.trainer": "fit"}
+_MEGATRON = "megatron.training.training"
+_RESILIENCY = "nvidia_resiliency_ext"
+_MONITOR = f"{_RESILIENCY}.fault_tolerance.rank_monitor_client"
+# `ddlaunch ft_launcher` without --snapshots sets this variable.
+_PATCHED = {_MONITOR} if os.environ.get("DDLAUNCH_FT_CLIENT") == "only" else {_MONITOR, _MEGATRON, *_METHODS}
 _HOOK_VARIABLE = "DDLAUNCH_HOOK"
 _WARN, _PUT = 1, 2  # NoteRequest::Action in wire/job_note.hpp
 _TRAINER_NOTE = "trainer"  # kTrainerNote in core/agent/flag_wait.hpp
@@ -32,7 +38,7 @@ class _Finder:
     def find_spec(self, name: str, path: Any = None, target: Any = None) -> ModuleSpec | None:
         if name == __package__:  # this Python may have no such package, or that of another release
             return spec_from_file_location(name, os.path.join(os.path.dirname(__file__), "__init__.py"))
-        if name not in _METHODS or name in self._searched:
+        if name not in _PATCHED or name in self._searched:
             return None
         self._searched.add(name)
         try:
@@ -48,8 +54,8 @@ class _Finder:
 
 def install() -> None:
     sys.meta_path.insert(0, _Finder())
-    for name in _METHODS.keys() & sys.modules.keys():  # a .pth file may have imported a trainer before this hook
-        _wrap_trainer(sys.modules[name])
+    for name in _PATCHED & sys.modules.keys():  # a .pth file may have imported a trainer before this hook
+        _patch(sys.modules[name])
 
 
 def _wrap_after_loading(loader: Any) -> None:
@@ -57,10 +63,19 @@ def _wrap_after_loading(loader: Any) -> None:
 
     def exec_module(module: Any) -> None:
         plain(module)
-        if module.__name__ in _METHODS:  # an archive has one loader for many modules
-            _wrap_trainer(module)
+        if module.__name__ in _PATCHED:  # an archive has one loader for many modules
+            _patch(module)
 
     loader.exec_module = exec_module
+
+
+def _patch(module: Any) -> None:
+    if module.__name__ == _MONITOR:
+        _replace_monitor(module)
+    elif module.__name__ == _MEGATRON:
+        _wrap_megatron(module)
+    else:
+        _wrap_trainer(module)
 
 
 def _wrap_trainer(module: Any) -> None:
@@ -71,23 +86,81 @@ def _wrap_trainer(module: Any) -> None:
 
     @functools.wraps(plain)
     def with_snapshots(self: Any, *args: Any, **kwargs: Any) -> Any:
-        run = _load_entry() if "DDLAUNCH_GENERATION" in os.environ else None
+        entry = _load_entry() if "DDLAUNCH_GENERATION" in os.environ else None
         with _no_hook_in_children():
-            return run(framework, plain, self, args, kwargs) if run else plain(self, *args, **kwargs)
+            return entry.run(framework, plain, self, args, kwargs) if entry else plain(self, *args, **kwargs)
 
     setattr(module.Trainer, method, with_snapshots)
 
 
+def _wrap_megatron(module: Any) -> None:
+    plain = vars(module).get("pretrain")
+    if plain is None:
+        return
+
+    @functools.wraps(plain)
+    def with_snapshots(*args: Any, **kwargs: Any) -> Any:
+        entry = _load_entry() if "DDLAUNCH_GENERATION" in os.environ else None
+        call = functools.partial(plain, *args, **kwargs)
+        with _no_hook_in_children():
+            return entry.pretrain(module, call) if entry else call()
+
+    module.pretrain = with_snapshots
+    if _RESILIENCY not in sys.modules and not find_spec(_RESILIENCY):
+        _stand_in_for_resiliency()
+
+
+def _replace_monitor(module: Any) -> None:
+    """NVIDIA's client needs the socket of its own launcher, so it stays only where that launcher runs below ours."""
+    if "FT_RANK_MONITOR_IPC_SOCKET" not in os.environ and hasattr(module, "RankMonitorClient"):
+        module.RankMonitorClient.__new__ = staticmethod(_make_monitor)
+
+
+def _make_monitor(*_: Any) -> Any:
+    from ._rank_monitor import RankMonitorClient
+    return RankMonitorClient()
+
+
+class _NoLocalCheckpoints:
+    """Stands in for NVIDIA's LocalCheckpointManager and its replication. The adapter brings a manager of its own."""
+
+    is_stand_in = True
+
+    def __init__(self, *_: Any, **__: Any) -> None:
+        pass
+
+    @staticmethod
+    def from_replication_params(*_: Any) -> None:
+        return None
+
+    def find_latest(self) -> int:
+        return -1
+
+
+def _stand_in_for_resiliency() -> None:
+    """Provides just the modules that Megatron imports by name.
+
+    Their packages stay missing, so any code that asks whether nvidia-resiliency-ext is installed learns the truth."""
+    members: dict[str, dict[str, Any]] = {
+        "fault_tolerance": {"RankMonitorClient": _make_monitor},
+        "checkpointing.local.ckpt_managers.local_manager": {"LocalCheckpointManager": _NoLocalCheckpoints},
+        "checkpointing.local.replication.strategies": {"CliqueReplicationStrategy": _NoLocalCheckpoints},
+        "checkpointing.local.replication.group_utils": {"GroupWrapper": None, "parse_group_sequence": None}}
+    for path, values in members.items():
+        name = f"{_RESILIENCY}.{path}"
+        vars(sys.modules.setdefault(name, types.ModuleType(name))).update(values)
+
+
 @functools.lru_cache(maxsize=1)
-def _load_entry() -> Callable | None:
+def _load_entry() -> Any:
     """None if this Python cannot load the package."""
     _tell_agent(_PUT, key=_TRAINER_NOTE)
     try:
-        from .pytorch.trainers.entry import run
+        from .pytorch.trainers import entry
     except Exception as error:
         _tell_agent(_WARN, text=f"snapshots: none are taken, because {sys.executable} cannot load ddlaunch: {error}")
         return None
-    return run
+    return entry
 
 
 @contextlib.contextmanager

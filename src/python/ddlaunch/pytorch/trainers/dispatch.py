@@ -52,7 +52,7 @@ def run(framework: str, plain: Callable[..., Any], trainer: Any, args: tuple[Any
             call = _describe(framework, plain, trainer, args, kwargs, options=options)
         except Unsupported as reason:
             decline(str(reason), is_required=options is not None)
-        if call is None:
+        if call is None or call.run is None:
             return plain(trainer, *args, **kwargs)
         with contextlib.closing(TrainerSession(call, options)) as training:
             return call.run(training)
@@ -80,7 +80,7 @@ def _describe(framework: str, plain: Callable[..., Any], trainer: Any, *argument
         reason = str(error)
     except Exception as error:  # an unknown version may lack anything that its adapter uses
         missing = f"this use or version of {framework}: {error!r}"
-    if absence := None if is_required else _find_absent_ranks():
+    if absence := None if is_required else find_absent_ranks():
         raise Unsupported(absence)
     if reason := agreed(reason or missing):
         output = getattr(trainer.args, "output_dir", ".") if is_hugging_face else trainer.default_root_dir
@@ -92,7 +92,7 @@ def _describe(framework: str, plain: Callable[..., Any], trainer: Any, *argument
 
 
 @functools.lru_cache
-def _find_absent_ranks() -> str | None:
+def find_absent_ranks() -> str | None:
     """A wrapper may hide --snapshots from some ranks. Those wait in PyTorch, so this wait must end before theirs."""
     try:
         barrier(_SECONDS_IN_A_GROUP if torch.distributed.is_initialized() else _SECONDS_BEFORE_A_GROUP)

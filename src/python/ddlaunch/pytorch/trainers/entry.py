@@ -1,4 +1,4 @@
-"""Snapshots for Hugging Face's Trainer and for Lightning. A framework is imported only when its function is called."""
+"""Snapshots for Hugging Face's Trainer, Lightning and Megatron. A framework is imported only when it is called."""
 from __future__ import annotations
 
 import os
@@ -18,6 +18,16 @@ def run(framework: str, plain: Callable[..., Any], trainer: Any, args: tuple[Any
         warn_once(f"none are taken, because this version of PyTorch lacks what they need: {error!r}")
         return plain(trainer, *args, **kwargs)
     return dispatch.run(framework, plain, trainer, args, kwargs, None)
+
+
+def pretrain(module: Any, plain: Callable[[], Any]) -> Any:
+    """What --snapshots calls in place of Megatron's pretrain(), which `module` defines and `plain` calls."""
+    try:
+        from . import megatron
+    except Exception as error:
+        warn_once(f"none are taken, because this version of PyTorch or Megatron lacks what they need: {error!r}")
+        return plain()
+    return megatron.pretrain(module, plain)
 
 
 def train(trainer: Any, *args: Any, directory: str | os.PathLike | None = None, identity: str | None = None,

@@ -17,6 +17,7 @@ from ..._lines import warn, warn_once
 class OwnCheckpoint(NamedTuple):
     step: int
     is_whole: bool  # False: it loads, but lacks state
+    is_exact: bool = False  # it has all that a snapshot of its step has
 
 
 @dataclass
@@ -87,16 +88,20 @@ def choose(remarks: Remarks, present: dict[str, int], named: str | None, wants_n
             continue
         if found := inspect(path, remarks):
             _pass_over(unreadable)
-            # No checkpoint has what a call leaves at its end.
-            is_partial = not found.is_whole or "ended_at" in remarks.notes
-            kind = CheckpointKind.PARTIAL if is_partial else CheckpointKind.INEXACT
-            return Fallback(path, oldest_step(found.step, kind))
+            return Fallback(path, oldest_step(found.step, _kind_of(found, has_ended="ended_at" in remarks.notes)))
         unreadable.append(path)
     if wants_newest and (len(unreadable) > 1 or any(foreign.get(path) == present[path] for path in unreadable)):
         remarks.foreign = foreign  # so that a restart decides in the same way
         return Fallback(unreadable[0])
     _pass_over(unreadable)
     return Fallback(None if wants_newest else named)
+
+
+def _kind_of(checkpoint: OwnCheckpoint, has_ended: bool) -> CheckpointKind:
+    """Only an exact checkpoint has what a call leaves at its end."""
+    if checkpoint.is_exact:
+        return CheckpointKind.EXACT
+    return CheckpointKind.INEXACT if checkpoint.is_whole and not has_ended else CheckpointKind.PARTIAL
 
 
 def _pass_over(paths: list[str]) -> None:

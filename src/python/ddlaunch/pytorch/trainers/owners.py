@@ -49,7 +49,7 @@ class Owners:
         self.inspector = values.Inspector(self._held, [values.package_of(type(one)) for one in self._roots.values()])
         self.parents: dict[str, Any] = {}  # the objects that the last walk() has looked into, by path
         self._hold(tuple(objects.values()))
-        self._trained, self._trainer, self.trainer_name = objects["model"], owners[0], type(owners[0]).__name__
+        self._trained, self._trainer, self.trainer_name = objects.get("model"), owners[0], type(owners[0]).__name__
         self.models: dict[str, Any] = {}
         for place, value in self.walk():
             if self.is_separate_model(value) and (saved_models is None or str(place) in saved_models):
@@ -71,7 +71,8 @@ class Owners:
         A resume names those that had changed, but never restores them, since many describe a cache."""
         arguments = getattr(getattr(self._trainer, "args", None), "__dict__", {})
         yield from ((Place("args", key), arguments) for key, one in arguments.items() if type(one) in (int, float))
-        for name, model in {"model": self._trained, **self.models}.items():
+        trained = {} if self._trained is None else {"model": self._trained}
+        for name, model in {**trained, **self.models}.items():
             has_views = has_flat_parameters(model)  # FSDP puts views into the layers, and converts their buffers
             for path, layer in core_of(model).named_modules(prefix=name):
                 if values.package_of(type(layer)) == "deepspeed" or is_a(layer, "torchmetrics", "Metric"):

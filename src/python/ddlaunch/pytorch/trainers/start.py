@@ -39,8 +39,11 @@ class Call:
     inspect: Callable[[str, Remarks], OwnCheckpoint | None]
     subjects: tuple[Any, ...]  # the trainer, and for Lightning also its model and its data
     device: torch.device  # this rank's device
-    run: Callable[[Any], Any]  # takes the TrainerSession, and calls the framework with the adapter's hooks
+    # Takes the TrainerSession, and calls the framework with the adapter's hooks. None if the framework is running.
+    run: Callable[[Any], Any] | None = None
     traits: Callable[[], dict[str, str | None]] = dict  # those that only the adapter can see
+    directory: str | None = None  # the snapshots' folder, if the framework's arguments name one
+    keeps_saved_rates: bool = True  # False: the framework decides which learning rate holds after a load
 
 
 def own_rank() -> int:
@@ -56,7 +59,7 @@ class Opening:
 
     def __init__(self, call: Call, options: dict[str, Any]) -> None:
         named = os.fspath(call.checkpoint) if call.checkpoint else None
-        self.folder = Folder(call.output, options.get("directory"), ARRIVAL_SECONDS)
+        self.folder = Folder(call.output, options.get("directory") or call.directory, ARRIVAL_SECONDS)
         self.directory = self.folder.path
         options = {"identity": None, **options, "directory": self.directory}
         parameters = () if call.model is None else call.model.named_parameters()

@@ -96,6 +96,7 @@ class TrainerSession:
         self.is_finished = bool(self._order.is_finished)  # the call only restores what it left the first time
         self.stop = opening.stop or {}  # what leave() was given, if this call is to stop there again
         self._device, self._note_end = call.device, opening.note_end
+        self._keeps_saved_rates = call.keeps_saved_rates
         self._modes: list[Any] = []  # each model with its modes, as they were loaded
         self._differing: list[str] = []  # the frozen weights that the snapshot lacks, and that have other values now
         self._offered = -1
@@ -107,10 +108,10 @@ class TrainerSession:
             return self._converted.values
         return self._reader.own_values(snapshot, own_rank() if own_rank() < snapshot.world_size else 0)
 
-    def values_of_rank_0(self) -> Any:
-        """Returns the small state that rank 0 has saved. Call it before mark_loaded()."""
+    def values_of(self, rank: int) -> Any:
+        """Returns the small state that an old rank has saved. Call it before mark_loaded()."""
         snapshot = self._snapshot
-        return self._reader.own_values(snapshot, 0) if snapshot and snapshot.has_pieces else self.values
+        return self._reader.own_values(snapshot, rank) if snapshot and snapshot.has_pieces else self.values
 
     def saved_weight(self, key: str) -> torch.Tensor | None:
         """A copy on the host of a tensor in the state_dict() of "model", unless the snapshot has only its checksum."""
@@ -144,7 +145,8 @@ class TrainerSession:
             self.give_up(reason)
             return False
         self._watch(self._state)
-        if self.old_world_size == job_size() and not earlier:  # a script may adapt its rate to the world size
+        is_same_size = self.old_world_size == job_size()  # a script may adapt its rate to the world size
+        if self._keeps_saved_rates and is_same_size and not earlier:
             check.warn_of_overruled_rates(self._saved.get("rates"), check.configured_rates(self._state.optimizers))
         return True
 
@@ -220,6 +222,13 @@ class TrainerSession:
         closed = self._saved.get("closable", ()) if self.is_finished else ()
         return self._attributes.begin(is_resized, self.is_finished or bool(self.stop), closed)
 
+    def between_steps(self, has_saved: bool = False) -> None:
+        """Call it in place of offer() where no snapshot can be taken."""
+        self.complete_resume()
+        self._state.settle()
+        self._folder.on_step(has_saved)
+        self.check.between_steps()
+
     def offer(self, step: int, inputs: Any, collect: Callable[[], dict[str, Any]], force: bool = False,
               delays_stop: bool = False) -> bool:
         """Takes the snapshot if it is due, before a step or at the end. `inputs` are the step's, or None.
@@ -229,10 +238,7 @@ class TrainerSession:
         is_new, self._offered = step > self._offered, step
         if not is_new or not self.is_active:
             return False
-        self.complete_resume()
-        self._state.settle()
-        self._folder.on_step(has_saved=force)
-        self.check.between_steps()
+        self.between_steps(has_saved=force)
         if not (self._state.is_due(step) or (force and self._snapshots.enabled)):
             self.check.observe_inputs(inputs)
             return False

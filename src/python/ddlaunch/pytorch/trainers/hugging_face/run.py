@@ -59,7 +59,7 @@ class Run:
     def _make_checkpoint(self) -> str:
         trainer, step, files = self._trainer, self._training.step, {}
         if "files" in self._kept:
-            files = {**self._training.values_of_rank_0()["files"], **self._kept["files"]}
+            files = {**self._training.values_of(0)["files"], **self._kept["files"]}
         folder = self._until_first_step.enter_context(overrides.folder_with(files, step))
         counters.write_state_file(trainer, self._kept, folder, self._epochs.step_to_tell(step))
         self._until_begun.enter_context(overrides.loading_only_own_files(trainer, overrides.LOADERS))
