@@ -167,6 +167,13 @@ def snapshots_part(goodput, link, state, sharded):
                 {state['`async_save` with Adam, staged by a thread']}.""")]
 
 
+def megatron_text(megatron):
+    share, theirs = megatron.condition(r"state, (\S+ MiB)"), megatron["NVIDIA's local checkpoint"]
+    return paragraph(f"""Megatron-LM, with {share} on each of two ranks, stalled for {megatron['ddlaunch, overlapped']},
+        and for {megatron['ddlaunch, at once']} where the copy could not overlap a step. A local checkpoint of NVIDIA's
+        manager took {theirs} without `--async-save`. One memcpy took {megatron['One memcpy']} there.""")
+
+
 def large_states_part(goodput):
     return ["## What a fault loses with a large state\n",
             goodput.data["appendix"].split("### Projection to large states\n\n")[1]]
@@ -256,7 +263,8 @@ def page(sections):
     goodput, link, state, sharded, preload, restart, startup, scale, many_ranks = (by_name[name] for name in (
         "goodput", "shared_link", "state", "sharded", "preload", "restart", "startup", "scale", "many_ranks"))
     return "\n".join([INTRODUCTION, *goodput_part(goodput), *snapshots_part(goodput, link, state, sharded),
-                      *large_states_part(goodput), *restart_part(preload, restart, goodput),
+                      megatron_text(by_name["megatron_stall"]), *large_states_part(goodput),
+                      *restart_part(preload, restart, goodput),
                       *memory_part(preload, state, goodput, startup), *launch_part(preload, startup),
                       *large_jobs_part(scale, many_ranks), *goals_part(by_name.values()),
                       *machines_part(by_name.values())])
