@@ -181,7 +181,7 @@ def test_another_set_up_trains_without_snapshots(launches, arguments, named):
 def test_the_same_bits_after_five_faults(resumed, megatron_python):
     """Two nodes have a tensor-parallel pair each. The limit on Megatron's section "step" ends the hang."""
     layout = f"{SHARDED} --tensor-model-parallel-size 2 --hidden-size 256 --ft-num-warmup-iters 1"
-    training = resumed(megatron_python, program(layout, CHECKPOINTS), workers=2, env=VARIABLES,
+    training = resumed(megatron_python, program(layout), arguments=CHECKPOINTS.split(), workers=2, env=VARIABLES,
                        launcher=["ft_launcher"],
                        flags=["--snapshots", f"--ft-rank-section-timeouts=step:{15 * TIME_SCALE:g}"])
     training.survives_faults(5, first=("writer", "hang", "node", "worker", "coordinator"))

@@ -38,13 +38,14 @@ class Resumed:
 
     `flags` are for ddlaunch, on the command line of `launcher` if there is one. The snapshots lie in or below
     `directory`. With two nodes, the job waits for a killed coordinator to come back. With three, it elects another.
-    """
+    The script gets the further `arguments` only under ddlaunch."""
 
     def __init__(self, cluster, ddlaunch, folder, python, program, workers=1, env=None, nodes=2, flags=(),
-                 directory="snapshots", launcher=()):
+                 directory="snapshots", launcher=(), arguments=()):
         self.hosts, self.ddlaunch, self.folder, self.workers = cluster(nodes + 1), ddlaunch, folder, workers
         self.command, self.flags, self.directory = [python, *program], flags, directory
         self.nodes, self.ranks, self.launcher = nodes, nodes * workers, launcher
+        self.arguments = arguments
         self.env = {"PYTHONPATH": python_package(), "OMP_NUM_THREADS": "1", "PYTHON_EXEC": str(python), **(env or {})}
         self.job = None
         for host in self.hosts:
@@ -129,7 +130,7 @@ class Resumed:
         self.job = Job(self.hosts, self.ddlaunch, self.folder, self.nodes, "--node-failure-limit=0", *self.flags,
                        workers=self.workers, lease=3 * TIME_SCALE, agents=0,
                        rendezvous=[*self.launcher, f"--rdzv_endpoint={endpoints}"],
-                       program=self.command[1:], rejoin=START_SECONDS * TIME_SCALE)
+                       program=[*self.command[1:], *self.arguments], rejoin=START_SECONDS * TIME_SCALE)
         for host in self.hosts:
             self.job.start(host.index, env=self.env)
 
