@@ -186,3 +186,13 @@ def test_the_same_bits_after_five_faults(resumed, megatron_python):
                        flags=["--snapshots", f"--ft-rank-section-timeouts=step:{15 * TIME_SCALE:g}"])
     training.survives_faults(5, first=("writer", "hang", "node", "worker", "coordinator"))
     assert re.search(r"section .step", training.job.said()), training.job.said()
+
+
+@release
+def test_megatron_has_the_arguments_that_the_manual_names(run, megatron_python):
+    named = """--use-checkpoint-args --calc-ft-timeouts --no-load-optim --dataloader-type --freeze-all-layers
+        --inprocess-restart --data-parallel-random-init --logits-save-dir --dist-ckpt-optim-fully-reshardable"""
+    code = ("import tiny_megatron, argparse; parser = argparse.ArgumentParser(); "
+            "tiny_megatron.arguments.add_megatron_arguments(parser); print(*parser._option_string_actions)")
+    known = run([megatron_python, "-c", code], env={**VARIABLES, "PYTHONPATH": str(SCRIPT.parent)}).expect(0, LIMIT_S)
+    assert set(named.split()) <= set(known.out.split())
