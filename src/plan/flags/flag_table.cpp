@@ -124,7 +124,7 @@ constexpr FlagInfo kRows[] = {
     {Flag::kKeepChildren, "keep-children", '\0', "", kEnd, kUsed, kOurs,
      "Do not kill the processes that a successful worker leaves running"},
     {Flag::kByName, "snapshots", '\0', "", kEnd, kUsed, kOurs,
-     "Take snapshots of Hugging Face's Trainer, Lightning and Megatron-LM, with no code change"},
+     "Take snapshots of an unchanged Hugging Face Trainer, Lightning or Megatron-LM"},
     {Flag::kResume, "resume", '\0', "auto|never|latest|STEP", kEnd, kUsed, kOurs,
      "Which snapshot to start from; auto: the newest, if nothing has changed [auto]"},
     {Flag::kCrashStacks, "crash-stacks", '\0', "auto|trace|off", kEnd, kUsed, kOurs,
