@@ -9,6 +9,7 @@ from harness.fixtures import DDP_SCRIPT, Reference, Training, assert_same_curve,
 from harness.launching import agent, wait_for_workers
 from harness.preloading import await_preloader, preloaded
 from harness.procfs import assert_nothing_left, read, workers
+from harness.repeats import in_release
 from harness.waiting import TIME_SCALE, wait_until
 
 RANKS, EPOCHS, VICTIM = 3, 6, 1
@@ -18,8 +19,7 @@ WITH_KEEP = Path(__file__).with_name("scripts") / "digits_with_keep.py"
 
 
 @pytest.mark.parametrize("script, torch_python", [
-    (EXAMPLE, "newest"), (WITH_KEEP, "newest"),
-    pytest.param(WITH_KEEP, "distribution", marks=pytest.mark.tier("release"))
+    in_release(EXAMPLE, "newest"), (WITH_KEEP, "newest"), in_release(WITH_KEEP, "distribution")
 ], indirect=["torch_python"], ids=["training", "keep", "keep-distribution"])
 def test_survivors_train_on(run, ddlaunch, script, torch_python, tmp_path, mark, hold):
     """One is killed while all train, and the one in its place while the others wait for it in init_process_group()."""

@@ -12,7 +12,7 @@ def left_by(folder, rank):
     return [json.loads(line) for line in (folder.path / f"left.{rank}").read_text().splitlines()]
 
 
-@pytest.mark.parametrize("framework", ["trainer", "lightning"])
+@pytest.mark.parametrize("framework", [in_release("trainer"), "lightning"])
 @pytest.mark.parametrize(("venv", "ranks"), [("trainer", 1), in_release("trainer", 2), in_release("older", 1)])
 def test_each_call_leaves_the_same(request, run, ddlaunch, tmp_path, framework, venv, ranks):
     def launch(name, kills="", **env):

@@ -71,6 +71,7 @@ def test_ddp_trains_and_draws_its_own_numbers(both_ways, ddlaunch, torch_python)
     assert forks == usual
 
 
+@pytest.mark.tier("release")
 def test_accelerate_trains(both_ways, ddlaunch, accelerate_python):
     forks, usual = both_ways([ddlaunch, RESTARTS, "--nproc-per-node=2", SCRIPTS / "accelerate_train.py"],
                              PYTHON_EXEC=accelerate_python)

@@ -14,15 +14,18 @@ PRELOADED = {
     # Lightning reads the rank while it is imported, so forks can share only the slow modules that it needs.
     "lightning": "torch._dynamo,scipy.signal,transformers.models.auto.modeling_auto",
 }
+CASES = [(name, history) for name in PRELOADED for history in HISTORIES]
+# In --full, test_finished_calls.py takes Lightning through several trainings.
+CASES_IN_FULL = [("loop", "stages"), ("trainer", "folds-skipped")]
 
 
-@pytest.fixture(scope="module", params=PRELOADED)
+@pytest.fixture(scope="module")
 def program(request, trainer_python):
     env = {"PYTHON_EXEC": trainer_python, "PYTHONPATH": python_package(), "DDL_PRELOAD": PRELOADED[request.param],
            "OMP_NUM_THREADS": "1", "HF_HUB_OFFLINE": "1"}
     return Program([SCRIPTS / f"history_{request.param}.py"], env, is_trainer=request.param != "loop")
 
 
-@pytest.mark.parametrize("history", mostly_in_release(HISTORIES, in_full=["stages", "folds-skipped"]))
+@pytest.mark.parametrize(("program", "history"), mostly_in_release(CASES, in_full=CASES_IN_FULL), indirect=["program"])
 def test_each_training_has_its_own_result(play, program, history):  # noqa: F811
     play(program, history)

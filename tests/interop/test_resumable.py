@@ -57,6 +57,7 @@ def launch(run, ddlaunch, deepspeed_python):
     return start
 
 
+@RELEASE
 def test_replicated_state_loads_at_another_world_size(launch, tmp_path):
     before = launch(2, "replicated", fail_after=10)
     after = launch(1, "replicated")

@@ -12,11 +12,11 @@ SCRIPT = Path(__file__).parent / "scripts" / "torch_failures.py"
 
 IN_FULL = [
     Kind("exception", 1, ANY_END, ranks=2, nodes=2),
-    Kind("killed", 137, "signalled", ranks=2),
     Kind("in_a_lock", 134, "hung", flags=(f"--hang-timeout={2 * TIME_SCALE:g}",), ranks=2),
 ]
 KINDS = [
     *IN_FULL,
+    Kind("killed", 137, "signalled", ranks=2),
     Kind("exception", 1, ANY_END, elastic=True, ranks=2),
     Kind("recorded", 1, ANY_END, ranks=2),
     Kind("recorded_and_slow", 1, ANY_END, ranks=2),

@@ -127,6 +127,7 @@ def told(job, key):
     return [line[key] for line in lines if key in line]
 
 
+@RELEASE
 def test_trainings_in_a_row_survive_a_fault_in_one_and_a_fault_behind_the_last(launch, run, env, tmp_path):
     job = launch("folds", restarts=2)
     assert told(job, "start") in ([0, 0, 6, step, 0, 6, 6, 6] for step in (3, 4)), job.err
@@ -144,7 +145,8 @@ def test_each_child_process_gets_its_own_fold(launch, run, env, method, ranks, m
     assert told(job, "result") == told(plain, "result")
 
 
-@pytest.mark.parametrize("named", [{}, in_release({"IDENTITY": "one"})], ids=["by_command", "by_identity"])
+@RELEASE
+@pytest.mark.parametrize("named", [{}, {"IDENTITY": "one"}], ids=["by_command", "by_identity"])
 def test_another_shape_is_named_and_leaves_the_snapshots(launch, tmp_path, named):
     def parts():
         return {path: path.read_bytes() for path in tmp_path.glob("snapshots/run*")}
@@ -169,6 +171,7 @@ def test_a_training_on_a_gpu_resumes_and_checks_itself(launch, gpus):
     assert told(job, "result") == told(launch("gpu", **gpus.environment()), "result")  # the fault comes only once
 
 
+@RELEASE
 def test_survivors_of_run_elastic_go_back_to_the_snapshot(launch):
     job = launch("elastic", restarts=2, ranks=2)
     assert told(job, "start") in ([0, 0, 4], [0, 0, 5]) and len(set(told(job, "pid"))) == 1, job.err

@@ -37,7 +37,7 @@ def launches(request, cluster, ddlaunch, tmp_path):
 @pytest.mark.parametrize(("venv", "case"), [
     ("trainer", "trainer ddp"),
     ("trainer", "lightning ddp"),
-    ("finetuning", "trainer zero3 lora"),
+    in_release("finetuning", "trainer zero3 lora"),
     in_release("older", "trainer zero2"),
     in_release("older", "lightning fsdp2 pytorch_lightning"),
     in_release("earliest", "trainer ddp lora"),
