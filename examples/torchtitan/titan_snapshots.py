@@ -11,11 +11,11 @@ from torchtitan.config import derive, override
 
 
 class Averages:
-    """Hides the class of torchtitan's EMA: an Optimizer that never makes a step, for which snapshots could wait."""
+    """Wraps torchtitan's EMA. That is an Optimizer that never steps, and snapshots must not wait for its step."""
 
     def __init__(self, ema):
         self.state_dict, self.load_state_dict = ema.state_dict, ema.load_state_dict
-        self.tensors = [state for part in ema.optimizers for state in part.state.values()]  # for the check of a resume
+        self.tensors = [state for part in ema.optimizers for state in part.state.values()]  # checked after a resume
 
 
 class CheckpointsAndSnapshots(CheckpointManager):

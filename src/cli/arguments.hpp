@@ -17,7 +17,7 @@
 
 namespace ddl::cli {
 
-// Is offered each long flag first, for a launcher that adds flags to torchrun's. Says whether it has taken the flag.
+// Parses the flags that a launcher adds to torchrun's. It sees each long flag first, and returns true if it took it.
 using FurtherFlags = std::function<Result<bool>(plan::FlagWords&, const plan::FlagWord&)>;
 
 // `requested`: flags that stood in front of another launcher's name.

@@ -32,7 +32,7 @@ std::string launcher_flag_behind_script(const Asked& asked) {
     return "";
 }
 
-// Scripts have such flags too, so one counts only if its value speaks of other nodes.
+// A script may have flags of these names too, so a flag counts only if its value implies more than one node.
 bool speaks_of_other_nodes(const std::string& flag, const std::string& value) {
     const std::int64_t number = parse_integer(value.substr(value.rfind(':') + 1)).value_or(0);  // npos + 1 is 0
     if (flag == "--nnodes" || flag == "--num-nodes" || flag == "--num-machines") {
@@ -60,7 +60,7 @@ std::string node_flag_behind_script(const std::vector<std::string>& program) {
 void note_misplaced_words(const Asked& asked, LaunchPlan& plan) {
     const std::vector<std::string>& program = asked.program();
     if (const std::string launcher = launcher_in_program(program, asked.on(Flag::kModule)); !launcher.empty()) {
-        if (plan.workers > 1) {  // one launcher on each node may be meant
+        if (plan.workers > 1) {  // with one worker, the user may want one launcher on each node
             plan.notes.push_back(quoted(launcher) + " is a launcher too, so each of the " +
                                  std::to_string(plan.workers) +
                                  " workers starts workers of its own; remove it and its flags");

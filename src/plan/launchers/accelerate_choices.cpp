@@ -205,7 +205,7 @@ private:
         }
     }
 
-    // Such a flag does not turn its framework on, so the job would train without it in silence.
+    // An option of DeepSpeed, FSDP or Megatron does not enable that framework, so the job would silently not use it.
     void note_unused_parts() {
         for (const auto& [part, way] :
              {std::pair(AcceleratePart::kDeepspeed, "--use_deepspeed"), std::pair(AcceleratePart::kFsdp, "--use_fsdp"),

@@ -43,7 +43,7 @@ struct ForeignWords {
     std::vector<std::string> program;                        // as typed
     std::vector<std::string> script;                         // the same as argparse reads a script and its arguments
     Requested own;                                           // flags of ddlaunch's own that stand among them
-    std::map<std::string, std::string> shortened;            // ForeignFlag::name, by the beginning of it that was typed
+    std::map<std::string, std::string> shortened;            // maps each typed abbreviation to its ForeignFlag::name
 
     [[nodiscard]] bool has(std::string_view name) const {
         return values.find(name) != values.end();

@@ -122,7 +122,7 @@ Result<bool> take_ft_flag(FlagWords& line, const FlagWord& word, FtFlags& flags)
     if (const std::string flaw = why_pasted_at_edge(*value); !flaw.empty()) {
         return fail(word.name + ": " + quoted(*value) + " " + flaw);
     }
-    if (typed != flag->name) {  // the old names ended with release 0.4, which had no other rendezvous
+    if (typed != flag->name) {  // an old name implies release 0.4 or earlier, which had only the legacy rendezvous
         flags.try_emplace("ft_rdzv_impl", Setting{"legacy", word.name});
     }
     flags.insert_or_assign(std::string(flag->name), Setting{std::move(*value), word.name});

@@ -1,7 +1,7 @@
 // The flags that NVIDIA's ft_launcher has beyond torchrun's: those of release 0.6, and their names in other releases.
 //
-// cli reads such a line as torchrun's, and offers each long flag to take_ft_flag() first. Values are only collected
-// here; plan/launchers/ft_launcher_line.hpp says what they mean. Pure.
+// cli parses an ft_launcher command as it does torchrun's, but offers each long flag to take_ft_flag() first. This file
+// only collects the values, and does no I/O. plan/launchers/ft_launcher_line.hpp interprets them.
 #pragma once
 
 #include <map>
@@ -17,7 +17,7 @@ using FtFlags = std::map<std::string, Setting, std::less<>>;  // by ForeignFlag:
 
 [[nodiscard]] std::span<const ForeignFlag> ft_launcher_flags();
 
-// False for a flag that may be torchrun's or ddlaunch's. Errors: a missing value, or an unknown --ft-* flag.
+// Returns false if the flag is not one of ft_launcher's own. Errors: a missing value, or an unknown --ft-* flag.
 [[nodiscard]] Result<bool> take_ft_flag(FlagWords& line, const FlagWord& word, FtFlags& flags);
 
 }  // namespace ddl::plan

@@ -18,12 +18,12 @@ namespace {
 
 constexpr char kFtDefault[] = "ft_launcher's default";
 
-// The keys of the file that ddlaunch uses. Each has a flag with "ft_" in front.
+// ddlaunch uses these keys of the YAML file. Each stands for the flag of the same name with "ft_" in front.
 constexpr auto kFtFileKeys =
     std::to_array<std::string_view>({"initial_rank_heartbeat_timeout", "rank_heartbeat_timeout",
                                      "rank_section_timeouts", "rank_out_of_section_timeout", "log_level", "segment"});
 
-// The section may be at any depth, so that a training's own file can hold it.
+// The section may be at any depth, so that it can be part of the training's own configuration file.
 const ConfigNode* find_ft_section(const ConfigNode& node) {
     const auto own = std::ranges::find(node.items, "fault_tolerance", &ConfigNode::key);
     if (own != node.items.end()) {
@@ -37,7 +37,7 @@ const ConfigNode* find_ft_section(const ConfigNode& node) {
     return nullptr;
 }
 
-// A map is written as its flag takes it: "setup:600,step:None".
+// Converts a YAML value to a flag's syntax. A map becomes "setup:600,step:None".
 std::string as_flag_value(const ConfigNode& node) {
     std::vector<std::string> pairs;
     pairs.reserve(node.items.size());
@@ -83,7 +83,7 @@ Result<void> add_section_limits(std::vector<std::string>& members, std::string_v
     return {};
 }
 
-// Each step takes the flags that it uses. What is left at the end has no effect.
+// Each step removes the flags that it uses from flags_. Those left at the end are reported as having no effect.
 class FtLauncherLine {
 public:
     FtLauncherLine(Requested requested, FtFlags flags, const ForeignFacts& facts)
@@ -103,7 +103,7 @@ public:
     }
 
 private:
-    // An empty text and origin if the flag is not given.
+    // Removes the flag and returns it. The text and origin are empty if the flag was not given.
     Setting take(const std::string& name) {
         auto node = flags_.extract(name);
         return node ? std::move(node.mapped()) : Setting{};
@@ -115,7 +115,7 @@ private:
         }
     }
 
-    // If ddlaunch's flag is typed too, that one counts.
+    // Sets ddlaunch's `flag` from ft_launcher's flag `name`, unless the user has typed `flag` too.
     void pass_on(const std::string& name, Flag flag) {
         if (flags_.contains(name) && !requested_.is_typed(flag)) {
             requested_.set(flag, take(name));
@@ -200,7 +200,7 @@ private:
         return {};
     }
 
-    // Unlike torchrun, ft_launcher takes the master's address and port for the endpoint of c10d.
+    // Unlike torchrun, ft_launcher uses --master-addr and --master-port as the c10d endpoint if none is given.
     void meet_at_master() {
         const std::optional<Setting> address = requested_[Flag::kMasterAddr];
         const std::optional<Setting> port = requested_[Flag::kMasterPort];
@@ -218,7 +218,7 @@ private:
     Result<void> pass_timeouts() {
         pass_on("workers_stop_timeout", Flag::kRestartGrace);
         pass_on("term_timeout", Flag::kShutdownTimeout);
-        offer(Flag::kRestartGrace, {"15", kFtDefault, false});  // else a rank that may be saving would get the 1800 s
+        offer(Flag::kRestartGrace, {"15", kFtDefault, false});  // or a restart could wait 1800 s for a saving rank
         offer(Flag::kShutdownTimeout, {"1800", kFtDefault, false});
         std::vector<std::string> members;
         for (const auto& [name, key] : {std::pair{"ft_initial_rank_heartbeat_timeout", "initial_heartbeat"},
@@ -239,14 +239,14 @@ private:
     }
 
     Result<void> plan_logs() {
-        // Python's other names and numbers for ddlaunch's levels.
+        // Maps Python's other level names and numbers to ddlaunch's levels.
         const std::map<std::string, std::string> levels = {{"dbg", "debug"},      {"10", "debug"},   {"20", "info"},
                                                            {"warn", "warning"},   {"30", "warning"}, {"40", "error"},
                                                            {"critical", "error"}, {"50", "error"}};
         if (const auto level = flags_.find("ft_log_level"); level != flags_.end()) {
             const std::string name = lower_case(level->second.text);
             level->second.text = levels.contains(name) ? levels.at(name) : name;
-            level->second.typed = false;  // so that -q and -v go before it
+            level->second.typed = false;  // so that -q and -v override it
             pass_on("ft_log_level", Flag::kLogLevel);
         }
         if (const Setting prefix = take("ft_per_cycle_applog_prefix"); !prefix.text.empty()) {

@@ -1,7 +1,7 @@
-// What a line of NVIDIA's ft_launcher means beyond torchrun's: its own flags, its YAML file and its defaults.
+// Translates what NVIDIA's ft_launcher adds to torchrun (flags, a YAML file and defaults) into ddlaunch's flags.
 //
 // Called by cli. Timeouts go to the workers, where the import hook (run/snapshots/trainer_hook.hpp) stands in for that
-// launcher's RankMonitorClient. Its sockets are never served. Files are read through ForeignFacts.
+// launcher's RankMonitorClient. ddlaunch opens no rank monitor sockets. Files are read through ForeignFacts.
 #pragma once
 
 #include <string_view>
@@ -10,11 +10,11 @@
 
 namespace ddl::plan {
 
-// A JSON object of seconds, with the optional keys "initial_heartbeat", "heartbeat", "out_of_section" and "sections",
-// which is an object by name. What has no key has no limit. Every such line sets it, and so it marks these jobs.
+// Holds timeouts in seconds as a JSON object: "initial_heartbeat", "heartbeat", "out_of_section", and "sections" with
+// one for each section name. A missing key means no limit. The variable is always set, so it marks ft_launcher jobs.
 inline constexpr std::string_view kFtTimeoutsVariable = "DDLAUNCH_FT_TIMEOUTS";
 
-// `requested` has the rest of the line, and its variables and --config, since those go before a default.
+// `requested` must already hold the other flags, the variables and --config, which override ft_launcher's defaults.
 [[nodiscard]] Result<Requested> with_ft_flags(Requested requested, FtFlags flags, const ForeignFacts& facts);
 
 }  // namespace ddl::plan

@@ -34,7 +34,7 @@ constexpr std::array kModules = {Name{"torch.distributed.run", Launcher::kTorchr
                                  Name{"horovod.runner.launch", Launcher::kHorovodrun},
                                  Name{"nvidia_resiliency_ext.fault_tolerance.launcher", Launcher::kFtLauncher}};
 
-// These start workers too, but their lines cannot stand behind ddlaunch.
+// These programs start workers too, but ddlaunch does not translate their command lines.
 constexpr std::array<std::string_view, 3> kUnreadLaunchers = {"ddlaunch", "mpirun", "mpiexec"};
 
 // Started by DeepSpeed's launcher on each host, with an encoded list of hosts.
@@ -117,7 +117,7 @@ std::string launcher_in_program(const std::vector<std::string>& words, bool as_m
     if (line->launcher != Launcher::kAccelerate) {
         return name;
     }
-    // It need not be the next word, since DeepSpeed's line puts --local_rank there.
+    // "launch" need not be the first argument, since `ddlaunch deepspeed` inserts --local_rank there.
     return std::ranges::count(line->words, "launch") > 0 ? name + " launch" : "";
 }
 

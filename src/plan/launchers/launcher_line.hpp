@@ -39,7 +39,7 @@ struct LauncherLine {
 [[nodiscard]] Result<std::optional<LauncherLine>> find_launcher_line(const std::vector<std::string>& words,
                                                                      bool as_module);
 
-// The launcher that a worker's command would start, as it is typed: "accelerate launch". Empty for any other program.
+// If a worker's command is itself a launcher, returns its name as typed, such as "accelerate launch". Otherwise "".
 [[nodiscard]] std::string launcher_in_program(const std::vector<std::string>& words, bool as_module);
 
 // "torchrun", for a word close enough to a launcher's name: torchrun.exe, torch-run.

@@ -20,7 +20,7 @@ MpiWatch::MpiWatch(Children& children, const plan::LaunchPlan& plan, const std::
     if (plan.workers > 1 && !is_served_) {
         ignored_ = inherited;
     }
-    // A coordinator needs about 30 KiB for each node. A fork after they have joined would keep a copy of all that.
+    // A coordinator needs about 30 KiB per node. A helper forked after the nodes join would keep a copy of that memory.
     constexpr int kMaxNodesForLateFork = 100;
     if (plan.rendezvous.max_nodes > kMaxNodesForLateFork) {
         start_helper();

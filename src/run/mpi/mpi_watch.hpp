@@ -20,8 +20,8 @@ namespace ddl::run {
 
 class MpiWatch {
 public:
-    // `inherited`: by the workers. The helper is forked just after the first workers, or at once in a job of many
-    // nodes. If that fails, nothing is watched.
+    // `inherited` is the environment that the workers inherit. The helper is forked just after the first workers, or
+    // at once in a job of many nodes. If the fork fails, nothing is watched.
     MpiWatch(Children& children, const plan::LaunchPlan& plan, const std::vector<std::string>& inherited,
              std::function<void(const std::string&)> warn);
 

@@ -44,7 +44,7 @@ Result<std::string> find_hook_folder() {
     return fail("the Python package is not installed with " + launcher.string() + "; install all of ddlaunch");
 }
 
-// An agent that a hostfile has started gets the line's variables as its own.
+// An agent that was started through a hostfile finds the variable in its own environment, not in its plan.
 bool is_ft_launcher_job(const plan::LaunchPlan& plan, const plan::HostFacts& host) {
     return std::ranges::count(plan.fixed_environment, plan::kFtTimeoutsVariable, &plan::Variable::name) > 0 ||
            (host.by_starter && plan::lookup(host.environment, plan::kFtTimeoutsVariable).found);
@@ -73,7 +73,7 @@ Result<plan::LaunchPlan> with_trainer_hook(plan::LaunchPlan plan, const plan::Ho
     if (!plan.job.snapshots) {
         set("DDLAUNCH_FT_CLIENT", "only");  // the hook then serves RankMonitorClient, and leaves trainers alone
     } else if (!value_of("DDLAUNCH_FT_CLIENT").empty()) {
-        set("DDLAUNCH_FT_CLIENT", "");  // it is inherited from a job around this one
+        set("DDLAUNCH_FT_CLIENT", "");  // clear the value inherited from an enclosing job
     }
     if (plan.worker_variables == plan::WorkerVariables::kUnlessAlone && plan.workers == 1) {
         set("DDLAUNCH_LONE_WORKER", "1");  // with RANK and its relatives, the program would form a process group

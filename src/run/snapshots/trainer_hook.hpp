@@ -1,4 +1,4 @@
-// --snapshots and ft_launcher's lines: gives the workers the variables that bring the import hook into their Pythons.
+// Sets the variables that make each worker's Python load the import hook, for --snapshots and for ft_launcher jobs.
 //
 // Called by main() after make_plan(). The hook is part of the Python package that was installed with this launcher
 // (python/README.md). Nothing is written, and no Python is started.
@@ -10,7 +10,7 @@
 
 namespace ddl::run {
 
-// Any other plan stays as it is. Error: the package is missing, or PYTHONPATH cannot name its folder.
+// Other jobs' plans are unchanged. Error: the package is missing, or PYTHONPATH cannot name its folder.
 [[nodiscard]] Result<plan::LaunchPlan> with_trainer_hook(plan::LaunchPlan plan, const plan::HostFacts& host);
 
 }  // namespace ddl::run

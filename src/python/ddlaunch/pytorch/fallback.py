@@ -1,4 +1,4 @@
-"""Lets a training go on without snapshots if a release of its framework lacks something that they need."""
+"""Lets a training go on without snapshots if a release of its framework lacks a name that snapshots need."""
 from __future__ import annotations
 
 import glob
@@ -11,15 +11,16 @@ from .._lines import warn_once
 from .._snapshots import is_debugging
 from .refusal import refuse
 
-_RECORDS = ("training-*.record", "training-*.json")  # of an unfinished training; the second is of release 0.3.0
+# An unfinished training leaves such a file. Release 0.3.0 wrote the second form.
+_RECORDS = ("training-*.record", "training-*.json")
 
 
 def falls_back(missing: str | None, directories: Iterable[str | os.PathLike], caller: str | None) -> bool:
-    """Whether any rank has found something `missing`. If so, one line says it. All ranks call it.
+    """Returns True, with a warning, if any rank reports something `missing`. All ranks must call this function.
 
-    `caller` names the program's call, and is None under --snapshots. A program that calls ddlaunch may have no other
-    way to resume. So its job ends if going on would throw away the progress in one of the `directories`."""
-    if is_debugging():  # the rank may run alone, and is there only to load a snapshot
+    `caller` names the function of ddlaunch that the program called, and is None under --snapshots. A program that calls
+    ddlaunch may have no other way to resume, so its job fails if going on would discard progress in `directories`."""
+    if is_debugging():  # a debugged rank may run alone, and its only purpose is to load a snapshot
         if missing:
             refuse(caller or "--snapshots", f"snapshots do not support {missing}")
         return False
@@ -38,6 +39,7 @@ def falls_back(missing: str | None, directories: Iterable[str | os.PathLike], ca
 
 
 def _of_first_rank(text: str | None) -> str | None:
+    """Returns, on all ranks, the `text` of the lowest rank that has one."""
     rank, ranks = int(os.environ.get("RANK", "0")), int(os.environ.get("WORLD_SIZE", "1"))
     first = all_reduce(rank if text else ranks, "min") if ranks > 1 else ranks
     return broadcast(text, first) if first < ranks else text

@@ -1,4 +1,4 @@
-"""Looks for a name in a framework's object, class or module, and words its absence. It imports no framework."""
+"""Looks up names in a framework's object, class or module, and describes a missing one. It imports no framework."""
 from __future__ import annotations
 
 import dis
@@ -14,7 +14,7 @@ _MISSING = object()
 def first_missing(owner: Any, names: Iterable[str]) -> str | None:
     """Returns a text such as "torch 3.0.0, whose Module has no _buffers", or None if `owner` has all dotted `names`.
 
-    A class also has the attributes that its objects get, if the module of the class or of a base assigns them."""
+    For a class, an instance attribute counts as present if the module of the class or of a base assigns it."""
     for name in names:
         parent = owner
         for part in name.split("."):
@@ -29,7 +29,7 @@ def first_missing(owner: Any, names: Iterable[str]) -> str | None:
 
 @functools.lru_cache(maxsize=256)
 def _is_assigned_in(module: str, name: str) -> bool:
-    """Reads the module's own code, since other libraries replace the methods of its classes."""
+    """Searches the module's code as loaded from its file, since other libraries may have replaced its methods."""
     try:
         code = _code_of(module)
     except (AttributeError, ImportError, OSError):  # an unusual loader must not cost a job its snapshots
@@ -39,13 +39,13 @@ def _is_assigned_in(module: str, name: str) -> bool:
 
 @functools.lru_cache(maxsize=8)
 def _code_of(module: str) -> Any:
-    """None for a module that is not written in Python."""
+    """Returns None for a module that is not written in Python."""
     spec = getattr(sys.modules.get(module), "__spec__", None)
     return spec.loader.get_code(spec.name) if spec and spec.has_location else None
 
 
 def _assigns(code: types.CodeType, name: str) -> bool:
-    if name in code.co_consts:  # as for setattr()
+    if name in code.co_consts:  # the string may be an argument of setattr()
         return True
     instructions = dis.get_instructions(code) if name in code.co_names else ()
     if any(one.opname in ("STORE_ATTR", "STORE_NAME") and one.argval == name for one in instructions):

@@ -1,6 +1,6 @@
 """The private names of PyTorch and of the trainers that this package needs. It imports no framework.
 
-A table maps a public class or a module to its names. A row applies only if the program has imported its owner.
+Each table maps a public class or a module to the names needed in it. A row applies only once that has been imported.
 tests/lint/private_names.py fails if the package uses a name that nothing checks.
 """
 from __future__ import annotations
@@ -11,7 +11,8 @@ from typing import Any
 
 from .name_lookup import first_missing
 
-# These releases have all names. Earlier ones are not checked: they cannot change, and the code allows for their gaps.
+# These releases have all the names below. Earlier releases are not checked: they cannot change, and this package
+# already handles the names that they lack.
 _COMPLETE_IN = {"torch": (2, 16), "torchdata": (0, 11), "datasets": (5, 2), "accelerate": (1, 16), "deepspeed": (0, 20),
                 "transformers": (5, 24), "torchmetrics": (1, 9), "lightning": (2, 6), "pytorch_lightning": (2, 6),
                 "lightning_fabric": (2, 6)}
@@ -78,7 +79,7 @@ def of_lightning(package: str) -> dict[str, str]:
 
 
 def find_missing(*tables: dict[str, str], trainer: Any = None) -> str | None:
-    """Describes the first name that is gone, as first_missing() does. `trainer` is asked in place of its class."""
+    """Describes the first missing name, as first_missing() does. `trainer` is searched instead of its class."""
     for table in tables:
         for path, names in table.items():
             owner = owner_at(path)
@@ -91,7 +92,7 @@ def find_missing(*tables: dict[str, str], trainer: Any = None) -> str | None:
 
 
 def owner_at(path: str) -> Any:
-    """Returns None unless it is imported. getattr() would import it in a package that loads its parts lazily."""
+    """Returns the module or class at `path`, or None if it is not imported. getattr() could trigger a lazy import."""
     module, _, name = path.rpartition(".")
     return sys.modules.get(path) or getattr(sys.modules.get(module), "__dict__", {}).get(name)
 

@@ -1,4 +1,4 @@
-"""Lets an adapter ask for the private names that it uses. Any release of a framework may rename them."""
+"""Lets an adapter check that the private names it uses exist. Any release of a framework may rename them."""
 from __future__ import annotations
 
 from typing import Any
@@ -12,7 +12,7 @@ def require(owner: Any, *names: str) -> None:
 
         require(trainer, "_run_stage", "fit_loop._combined_loader")
 
-    The error's text fits behind "snapshots do not support ". A name whose value is None counts as present.
+    The error's text completes "snapshots do not support ...". A name whose value is None counts as present.
     """
     if missing := first_missing(owner, names):
         raise Unsupported(missing)

@@ -43,9 +43,9 @@ class Engine(Holder):
         self.parts = (engine, engine.module, engine.optimizer, engine.lr_scheduler)
         self.fixed_size_cause, self.replicated = "DeepSpeed's flat buffers", ("module",)
         self._is_stage_3 = engine.zero_optimization_partition_weights()
-        # A pipeline's stages lower dp_world_size. Experts do not, although each rank may have its own.
+        # A pipeline makes dp_world_size smaller than world_size. Experts do not, although they may differ by rank.
         self._is_replicated = engine.dp_world_size == world_size and not (self._is_stage_3 or engine.has_moe_layers)
-        self._counters = dict.fromkeys(_COUNTERS, engine)  # the object that has each
+        self._counters = dict.fromkeys(_COUNTERS, engine)  # maps each counter's name to the object that holds it
         if engine.pipeline_parallelism:
             self._counters["micro_offset"] = engine.module  # with seed_layers, each layer's seed depends on it
         self._parameters = dict(engine.module.named_parameters(remove_duplicate=False))
@@ -177,7 +177,7 @@ def _check_features(engine: Any) -> None:
 
 
 def _check_parallelism(engine: Any) -> None:
-    """Refuses those pipelines and experts of which no test shows that they resume with the same bits."""
+    """Refuses setups with a pipeline or experts for which no test shows a bit-identical resume."""
     if engine.pipeline_parallelism:
         if engine.training_data is not None:
             raise Unsupported("DeepSpeed's pipeline keeps no position in `training_data`; leave that out, name a "
