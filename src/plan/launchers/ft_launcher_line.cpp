@@ -4,6 +4,7 @@
 #include <array>
 #include <utility>
 
+#include "base/host_text.hpp"
 #include "base/text.hpp"
 #include "plan/config/config_tree.hpp"
 #include "plan/flags/grammar.hpp"
@@ -209,7 +210,8 @@ private:
             return;
         }
         Setting endpoint = address ? *address : *port;
-        endpoint.text = (address ? address->text : "127.0.0.1") + ":" + (port ? port->text : "29500");
+        const std::string host = address ? address->text : "127.0.0.1";
+        endpoint.text = (is_ipv6(host) ? "[" + host + "]" : host) + ":" + (port ? port->text : "29500");
         requested_.set(Flag::kRdzvEndpoint, std::move(endpoint));
         requested_.unset(Flag::kMasterAddr);
         requested_.unset(Flag::kMasterPort);

@@ -81,6 +81,7 @@ TEST(FtLauncher, NodesMeetByC10dAtTheMastersAddress) {
         EXPECT_EQ(plan.rendezvous.endpoint.host, "h0");
         EXPECT_EQ(plan.rendezvous.endpoint.port, 29500);
     }
+    EXPECT_EQ(ft_plan("--nnodes=2 --master-addr=fd00::1").rendezvous.endpoint.host, "fd00::1");
     EXPECT_EQ(ft_plan("--nnodes=2 --master-addr=h0 --rdzv-backend=static").rendezvous.kind, plan::Rendezvous::kStatic);
 }
 
