@@ -81,6 +81,12 @@ def test_all_ranks_train_on_if_one_lacks_a_name(launch, tmp_path):
     assert first == second and first.startswith("3 ") and not (tmp_path / "snapshots").exists()
 
 
+def test_a_programs_own_module_is_not_taken_for_a_framework(run, trainer_python, tmp_path):
+    (tmp_path / "datasets.py").write_text("class IterableDataset:\n    pass\n")
+    code = "import datasets; from ddlaunch.pytorch.needed_names import *; print(find_missing(LOADERS))"
+    assert run([trainer_python, "-c", code], env={"PYTHONPATH": python_package()}).expect(0).out == "None\n"
+
+
 @release
 @pytest.mark.parametrize("call", ["Training", "resumable"])
 def test_an_unfinished_training_starts_anew_only_on_request(launch, call):

@@ -55,7 +55,7 @@ def forget_code():
 
 def faults_of_row(path, names, trainer):
     owner, package = needed_names.owner_at(path), path.partition(".")[0]
-    if owner is None or needed_names._is_earlier(package):
+    if owner is None or not needed_names._is_checked(package):
         yield f"{path} is not checked"
     elif missing := needed_names.find_missing({path: names}, trainer=trainer):
         yield f"snapshots do not support {missing}"

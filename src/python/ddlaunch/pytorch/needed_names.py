@@ -83,7 +83,7 @@ def find_missing(*tables: dict[str, str], trainer: Any = None) -> str | None:
     for table in tables:
         for path, names in table.items():
             owner = owner_at(path)
-            if owner is None or _is_earlier(path.partition(".")[0]):
+            if owner is None or not _is_checked(path.partition(".")[0]):
                 continue
             is_of_trainer = isinstance(owner, type) and isinstance(trainer, owner)
             if missing := first_missing(trainer if is_of_trainer else owner, names.split()):
@@ -97,6 +97,7 @@ def owner_at(path: str) -> Any:
     return sys.modules.get(path) or getattr(sys.modules.get(module), "__dict__", {}).get(name)
 
 
-def _is_earlier(package: str) -> bool:
+def _is_checked(package: str) -> bool:
+    """A module without a version is the program's own, such as its datasets.py."""
     numbers = re.findall(r"\d+", str(getattr(sys.modules.get(package), "__version__", "")))
-    return bool(numbers) and tuple(map(int, numbers[:2])) < _COMPLETE_IN[package]
+    return bool(numbers) and tuple(map(int, numbers[:2])) >= _COMPLETE_IN[package]
