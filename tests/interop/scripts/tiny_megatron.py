@@ -61,4 +61,7 @@ def train(steps):
     settings = argument_utils.pretrain_cfg_container_from_args(parsed, model)
     if hasattr(global_vars, "set_run_config"):
         global_vars.set_run_config(settings)
-    pretrain(settings, datasets, ModelType.encoder_or_decoder, forward, model_provider=build_model)
+    if megatron.core.__version__.startswith("0.20"):
+        global_vars.initialize_runtime_services(parsed, training=True)
+    pretrain(settings, datasets, model_type=ModelType.encoder_or_decoder, forward_step_func=forward,
+             model_provider=build_model)
