@@ -38,10 +38,10 @@ class Run:
     def __init__(self, module: Any) -> None:
         self._module, self._until_end = module, contextlib.ExitStack()
         self._training: TrainerSession | None = None
-        self._random_state: dict[str, Any] | None = None  # as the snapshot's load has left it
+        self._random_state: dict[str, Any] | None = None  # the generators' state right after a snapshot's load
         self._has_moments = False  # all ranks' optimizers have made an update, so a snapshot would load
         self._saved_step = 0  # the step of the last checkpoint that Megatron has begun to write
-        self._described_config = None
+        self._described_config = None  # the cached result of the run config's to_dict()
 
     def pretrain(self, plain: Callable[[], Any]) -> Any:
         with self._until_end:
@@ -117,7 +117,7 @@ class Run:
     def _after_step(self, training: TrainerSession, plain: Function, *args: Any, **named: Any) -> bool:
         """Returns whether Megatron is to exit, as for --exit-interval. It has then saved a checkpoint."""
         _chunks, _optimizer, _scheduler, step, *_ = args
-        with overridden(non_persistent_save_interval=None):  # its steps get snapshots below
+        with overridden(non_persistent_save_interval=None):  # the steps of that interval get forced snapshots below
             exits = bool(plain(*args, **named))
         if exits or _is_multiple(step, setting("save_interval")):
             self._saved_step = step
@@ -135,7 +135,8 @@ class Run:
         with contextlib.ExitStack() as stack:
             stack.enter_context(overridden(**_SNAPSHOT_SETTINGS))
             stack.enter_context(replaced(tensor_aware_state_dict, "MCoreTensorAwareStateDict", Manager))
-            if wandb_utils := sys.modules.get("megatron.training.wandb_utils"):  # it would look for files to upload
+            # Megatron's hook for Weights & Biases would upload a checkpoint's files, which a snapshot does not have.
+            if wandb_utils := sys.modules.get("megatron.training.wandb_utils"):
                 stack.enter_context(replaced(wandb_utils, "on_save_checkpoint_success", lambda *_, **__: None))
             if config := run_config():
                 stack.enter_context(wrapped(config, "to_dict", self._describe_config))

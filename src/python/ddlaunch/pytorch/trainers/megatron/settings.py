@@ -13,7 +13,7 @@ _SECTIONS = ("checkpoint", "train", "validation", "fault_tolerance", "rng", "mod
 
 
 def setting(name: str) -> Any:
-    """Returns None for an unknown one. `name` is the argument's; the run config has `load_rng` for `no_load_rng`."""
+    """Returns the value of the argument `name`, or None. The run config has `load_rng` in place of `no_load_rng`."""
     for owner in _owners():
         if vars(owner).get(name) is not None:
             return vars(owner)[name]
