@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from harness.fixtures import PYTHON, python_package
 from harness.launching import agent
-from harness.repeats import in_release, mostly_in_release
+from harness.repeats import in_release
 
 SCRIPTS = Path(__file__).resolve().parent / "scripts"
 RELEASE = pytest.mark.tier("release")
@@ -24,7 +24,8 @@ def training(resumed, python, kind):
     return resumed(python, [SCRIPTS / "resumable_train.py", kind])
 
 
-@pytest.mark.parametrize("kind", mostly_in_release(KINDS, in_full=["fsdp"]))
+@RELEASE
+@pytest.mark.parametrize("kind", KINDS)
 def test_the_same_bits_after_faults(training):
     training.survives_faults(3)
 

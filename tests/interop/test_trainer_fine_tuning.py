@@ -8,7 +8,7 @@ SCRIPT = Path(__file__).parent / "scripts" / "fine_tuning_scenarios.py"
 LIMIT_S = 600
 ENV = {"HF_HUB_OFFLINE": "1", "GLOO_SOCKET_IFNAME": "lo", "OMP_NUM_THREADS": "1", "TRAINING_STEPS": "10"}
 
-release = pytest.mark.tier("release")
+pytestmark = pytest.mark.tier("release")
 
 
 @pytest.fixture
@@ -26,7 +26,6 @@ def test_common_recipes_resume_with_the_same_bits(launch):
     launch("extending_subclass", "other_uses_of_the_same_names", "added_tokens", "grpo", "following_reference:zero3")
 
 
-@release
 @pytest.mark.parametrize("versions", ["finetuning", "older", "earliest"])
 def test_subclasses_callbacks_and_loaders(versions, launch):
     err = launch("extending_subclass:train", "replacing_subclass", "start_hook:weights", "start_hook:optimizer",
@@ -35,19 +34,16 @@ def test_subclasses_callbacks_and_loaders(versions, launch):
     assert "Replacing._load_from_checkpoint()" in err and "Replacing._load_optimizer_and_scheduler()" in err
 
 
-@release
 def test_sharded_trainings_with_evaluation_and_a_best_model(launch):
     launch("following_reference", "sharded:fsdp1:bf16", "sharded:fsdp2", "sharded:zero1", "sharded:zero2:fp16:lora",
            "sharded:zero3:bf16:lora", "grpo:zero3")
 
 
-@release
 def test_half_written_sharded_checkpoints_are_passed_over(launch):
     launch("half_written:fsdp2:*.distcp", "half_written:fsdp2:optimizer.bin:FULL_STATE_DICT",
            "half_written:zero1:*optim_states.pt")
 
 
-@release
 def test_fsdp2_resumes_at_another_world_size(launch):
     launch("resized", ranks=2)
     launch("resized", ranks=3)

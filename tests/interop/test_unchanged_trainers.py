@@ -36,7 +36,7 @@ def launches(request, cluster, ddlaunch, tmp_path):
 
 @pytest.mark.parametrize(("venv", "case"), [
     ("trainer", "trainer ddp"),
-    ("trainer", "lightning ddp"),
+    in_release("trainer", "lightning ddp"),
     in_release("finetuning", "trainer zero3 lora"),
     in_release("older", "trainer zero2"),
     in_release("older", "lightning fsdp2 pytorch_lightning"),
@@ -66,7 +66,7 @@ def test_the_same_bits_after_a_kill(launches, venv, case):
     ("trainer", "trainer fsdp2"),
     ("finetuning", "trainer zero2 bf16"),
     ("finetuning", "trainer zero3"),
-    ("trainer", "lightning ddp"),
+    in_release("trainer", "lightning ddp"),
     ("trainer", "lightning fsdp2"),
 ])
 def test_the_same_bits_after_five_faults(request, resumed, venv, case):
