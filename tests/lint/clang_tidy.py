@@ -4,7 +4,7 @@
 
 Every file is read by itself, so this also finds an include that a neighbour in its unity batch makes up for, and an
 unused using-declaration. tests/run --full leaves those two to --release and reads whole batches, because most of the
-time goes into the libraries' headers.
+time goes into the libraries' headers. It also reuses the findings for batches that have not changed.
 """
 
 import json
@@ -18,6 +18,7 @@ from pathlib import Path
 
 import changes
 import tree
+from tidy_cache import Cache, Diagnostic
 
 VERSION = 22
 IN_BATCHES = os.environ.get("DDLAUNCH_TEST_TIER") == "full"
@@ -31,15 +32,18 @@ def output_of(*command: str | Path) -> str:
     return done.stdout
 
 
-def prepare(top: Path) -> Path:
-    """A build folder with a command for each file or batch, and precompiled headers that this clang can read."""
+def configure(top: Path) -> Path:
+    """Returns a build folder with a command for each file or batch."""
     build = top / "build-lint"
     output_of("cmake", "-S", top, "-B", build, "-G", "Ninja", "-DCMAKE_BUILD_TYPE=Debug",
               "-DCMAKE_EXPORT_COMPILE_COMMANDS=ON", f"-DCMAKE_CXX_COMPILER=clang++-{VERSION}",
               "-DCMAKE_CXX_COMPILER_LAUNCHER=", f"-DDDLAUNCH_UNITY={IN_BATCHES}")
+    return build
+
+
+def precompile_headers(build: Path) -> None:
     if headers := re.findall(r"^(\S+\.pch):", output_of("ninja", "-C", build, "-t", "targets", "all"), re.MULTILINE):
         output_of("ninja", "-C", build, *headers)
-    return build
 
 
 def without_included(top: Path, names: list[Path]) -> list[Path]:
@@ -58,19 +62,33 @@ def units_of(top: Path, build: Path, names: list[Path]) -> list[Path]:
     return sorted({batch_of.get((top / name).resolve(), name) for name in names})
 
 
-def check(top: Path, build: Path, name: Path, changed: dict[Path, set[int]]) -> set[str]:
+def analyse(top: Path, build: Path, name: Path) -> list[Diagnostic]:
     # A header borrows the command of any file with a similar name, which may lack our folders.
     folders = [f"--extra-arg=-I{top / folder}" for folder in ("include", "src", "tests") if name.suffix == ".hpp"]
     done = subprocess.run([f"clang-tidy-{VERSION}", "--quiet", *folders, "-p", build, top / name], capture_output=True,
                           text=True, check=False)
-    findings = set()
-    for path, line, kind, text in DIAGNOSTIC.findall(done.stdout):
-        where = Path(os.path.relpath(build / path, top))
-        if kind == "error" or int(line) in changed.get(where, ()):
-            findings.add(f"{where}:{line}: {text}")
-    if done.returncode != 0 and not findings:
-        findings.add(f"{name}:1: clang-tidy failed: {(done.stdout + done.stderr)[-500:]}")
-    return findings
+    found = [Diagnostic(os.path.relpath(build / path, top), int(line), kind, text)
+             for path, line, kind, text in DIAGNOSTIC.findall(done.stdout)]
+    if done.returncode != 0 and not has_error(found):
+        found.append(Diagnostic(str(name), 1, "error", f"clang-tidy failed: {(done.stdout + done.stderr)[-500:]}"))
+    return found
+
+
+def has_error(diagnostics: list[Diagnostic]) -> bool:
+    return any(one.kind == "error" for one in diagnostics)
+
+
+def diagnostics_of(top: Path, build: Path, units: list[Path]) -> list[Diagnostic]:
+    cache = Cache(top, build, output_of(f"clang-tidy-{VERSION}", "--version"))
+    by_unit = {unit: found for unit in units if IN_BATCHES and (found := cache.load(unit)) is not None}
+    if unread := [unit for unit in units if unit not in by_unit]:
+        precompile_headers(build)
+    with ThreadPoolExecutor(max_workers=len(os.sched_getaffinity(0))) as pool:
+        for unit, found in zip(unread, pool.map(lambda unit: analyse(top, build, unit), unread), strict=True):
+            by_unit[unit] = found
+            if IN_BATCHES and not has_error(found):  # an error may be the machine's
+                cache.store(unit, found)
+    return [one for found in by_unit.values() for one in found]
 
 
 def main() -> None:
@@ -85,11 +103,10 @@ def main() -> None:
              and not name.is_relative_to("tests/data")]  # no build has a command for a release's frozen programs
     print(f"{len(names)} changed files", flush=True)
     os.environ["GLIBC_TUNABLES"] = "glibc.malloc.hugetlb=1"  # huge pages save a fifth of the time
-    build = prepare(top)
+    build = configure(top)
     units = units_of(top, build, without_included(top, names))
-    with ThreadPoolExecutor(max_workers=len(os.sched_getaffinity(0))) as pool:
-        found = pool.map(lambda name: check(top, build, name, changed), units)
-        tree.finish(sorted(set().union(*found)))
+    tree.finish(sorted({f"{one.path}:{one.line}: {one.text}" for one in diagnostics_of(top, build, units)
+                        if one.kind == "error" or one.line in changed.get(Path(one.path), ())}))
 
 
 if __name__ == "__main__":

@@ -7,6 +7,7 @@ import sys
 import tempfile
 import unittest
 from pathlib import Path
+from unittest import mock
 
 HERE = Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE))
@@ -236,6 +237,14 @@ class ClangTidy(unittest.TestCase):
     FAULTY = "bool same(int a) { return a == a; }\n"
     OLD = FAULTY + "".join(f"int number{index}();\n" for index in range(9))
 
+    def setUp(self):
+        folder = tempfile.TemporaryDirectory()
+        self.addCleanup(folder.cleanup)
+        self.cache = Path(folder.name)
+        variables = mock.patch.dict(os.environ, DDLAUNCH_LINT_CACHE=folder.name)
+        variables.start()
+        self.addCleanup(variables.stop)
+
     def after(self, files: dict[str, str]) -> tuple[int, str]:
         return run("clang_tidy", self.PROJECT | files, self.PROJECT | {"src/old.cpp": self.OLD})
 
@@ -256,6 +265,17 @@ class ClangTidy(unittest.TestCase):
                              "src/new.cpp": "int first = number0();\n", "src/a.cpp": "int number0();\n",
                              "src/other.cpp": self.FAULTY.replace("same", "too")})
         self.assertEqual(places(result), ["src/other.cpp:1"])
+
+    @mock.patch.dict(os.environ, DDLAUNCH_TEST_TIER="full")
+    def test_findings_are_kept_until_an_included_file_changes(self):
+        files = {"src/new.cpp": '#include "b.hpp"\n' + self.FAULTY, "src/b.hpp": '#include "c.hpp"\n', "src/c.hpp": ""}
+        self.assertEqual(places(self.after(files)), ["src/new.cpp:2"])
+        (entry,) = self.cache.iterdir()
+        written = entry.stat().st_mtime_ns
+        self.assertEqual(places(self.after(files)), ["src/new.cpp:2"])
+        self.assertEqual(entry.stat().st_mtime_ns, written)
+        files["src/c.hpp"] = "int defined_in_a_header = 1;\n"
+        self.assertEqual(places(self.after(files)), ["src/c.hpp:1", "src/new.cpp:2"])
 
     def test_an_error_counts_in_any_line(self):
         self.assertEqual(places(self.after({"src/old.cpp": "int same;\n" + self.OLD})), ["src/old.cpp:2"])
