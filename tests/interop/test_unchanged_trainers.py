@@ -66,7 +66,7 @@ def test_the_same_bits_after_a_kill(launches, venv, case):
     ("trainer", "trainer fsdp2"),
     ("finetuning", "trainer zero2 bf16"),
     ("finetuning", "trainer zero3"),
-    in_release("trainer", "lightning ddp"),
+    ("trainer", "lightning ddp"),
     ("trainer", "lightning fsdp2"),
 ])
 def test_the_same_bits_after_five_faults(request, resumed, venv, case):
