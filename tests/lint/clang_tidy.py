@@ -86,7 +86,7 @@ def diagnostics_of(top: Path, build: Path, units: list[Path]) -> list[Diagnostic
     with ThreadPoolExecutor(max_workers=len(os.sched_getaffinity(0))) as pool:
         for unit, found in zip(unread, pool.map(lambda unit: analyse(top, build, unit), unread), strict=True):
             by_unit[unit] = found
-            if IN_BATCHES and not has_error(found):  # an error may be the machine's
+            if IN_BATCHES and not has_error(found):  # an error may come from a crash or a missing package
                 cache.store(unit, found)
     return [one for found in by_unit.values() for one in found]
 

@@ -35,7 +35,8 @@ class Cache:
         self._commands = {Path(entry["file"]): entry["command"] for entry in entries}
         home = pwd.getpwuid(os.geteuid()).pw_dir  # under sudo, $HOME may be another user's
         self._folder = Path(os.environ.get("DDLAUNCH_LINT_CACHE") or f"{home}/.cache/ddlaunch-tests/clang-tidy")
-        self._key = functools.cache(self._compute_key)  # an edit while clang-tidy runs must not change a key
+        # store() reuses the key that load() computed, so a file that is edited meanwhile is read again next time.
+        self._key = functools.cache(self._compute_key)
 
     def load(self, unit: Path) -> list[Diagnostic] | None:
         key = self._key(unit)

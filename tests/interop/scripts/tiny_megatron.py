@@ -63,6 +63,6 @@ def train(steps):
         global_vars.set_run_config(settings)
     if megatron.core.__version__.startswith("0.20"):
         global_vars.initialize_runtime_services(parsed, training=True)
-        model.vocab_size = VOCABULARY  # that release builds the model from its configuration
+        model.vocab_size = VOCABULARY  # Megatron 0.20 builds the model from its configuration
     pretrain(settings, datasets, model_type=ModelType.encoder_or_decoder, forward_step_func=forward,
              model_provider=build_model)

@@ -117,7 +117,8 @@ class Run:
     def _after_step(self, training: TrainerSession, plain: Function, *args: Any, **named: Any) -> bool:
         """Returns whether Megatron is to exit, as for --exit-interval. It has then saved a checkpoint."""
         _chunks, _optimizer, _scheduler, step, *_ = args
-        with overridden(non_persistent_save_interval=None):  # the steps of that interval get forced snapshots below
+        # Megatron must not save at --non-persistent-save-interval itself. offer() below takes a snapshot instead.
+        with overridden(non_persistent_save_interval=None):
             exits = bool(plain(*args, **named))
         if exits or _is_multiple(step, setting("save_interval")):
             self._saved_step = step
