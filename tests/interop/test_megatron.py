@@ -22,6 +22,7 @@ VARIABLES = {"CUDA_HOME": "", "CUDA_PATH": "", "CUDA_DEVICE_MAX_CONNECTIONS": "1
 # The arguments for Megatron's own and its local checkpoints, in the folders "out" and "snapshots".
 CHECKPOINTS = named_block("docs/reference/megatron.md", "line").text.partition("\n")[2].replace("\\", "")
 SHARDED = "--bf16 --use-distributed-optimizer"
+TOKENS_PER_SAMPLE = 16
 
 release = pytest.mark.tier("release")
 
@@ -75,6 +76,7 @@ def expect_exact_resume(training, before, expected):
     in_release("megatron", 2, f"{SHARDED} --num-experts 2 --expert-model-parallel-size 2 --disable-bias-linear "
                               "--moe-token-dispatcher-type allgather"),
     in_release("megatron", 2, "--bf16 --tensor-model-parallel-size 2"),
+    in_release("megatron", 2, "--fp16 --use-distributed-optimizer --loss-scale-window 8"),
     in_release("megatron", 2, ""),
     in_release("megatron_older", 2, f"{SHARDED} --pipeline-model-parallel-size 2 --no-save-optim --no-save-rng"),
 ])
@@ -128,6 +130,22 @@ def test_the_newer_of_snapshot_and_checkpoint_wins(launches):
 
     said = training.start("--snapshots", ranks=1).expect(0, LIMIT_S).err
     assert training.first_step() == 21 and "snapshot of step 20" in said, said
+
+
+@release
+def test_a_resume_still_saves_and_exits_where_the_batch_size_changes(launches):
+    """That is after step 10. Without its tracker, the first launch's checkpoint looks like one that a fault has cut."""
+    schedule = f"--step-batch-size-schedule 0:2,{10 * 2 * TOKENS_PER_SAMPLE}:4"
+    training = launches().use(SHARDED, CHECKPOINTS, schedule, "--non-persistent-save-interval 1")
+    training.start("--snapshots", ranks=1).expect(0, LIMIT_S)
+    assert training.checkpoint_step() == 10
+    (training.folder / "out" / "latest_checkpointed_iteration.txt").unlink()
+
+    said = training.start("--snapshots", ranks=1).expect(0, LIMIT_S).err
+    assert training.checkpoint_step() == 10 and "snapshot of step 9" in said, said
+
+    said = training.start("--snapshots", ranks=1).expect(0, LIMIT_S).err
+    assert training.first_step() == 11 and training.checkpoint_step() == STEPS, said
 
 
 @release

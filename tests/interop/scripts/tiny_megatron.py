@@ -13,7 +13,7 @@ from megatron.training import argument_utils, arguments, get_args, global_vars, 
 
 LENGTH, WORDS, VOCABULARY = 16, 32, 256
 SETTINGS = f"""--num-layers 2 --hidden-size 32 --num-attention-heads 4 --seq-length {LENGTH} --swiglu
-    --max-position-embeddings {LENGTH} --micro-batch-size 2 --global-batch-size 4
+    --max-position-embeddings {LENGTH} --micro-batch-size 2
     --lr 0.01 --lr-decay-style cosine --tokenizer-type NullTokenizer --vocab-size {VOCABULARY} --num-workers 0
     --eval-iters 1 --eval-interval 10 --transformer-impl local --distributed-backend gloo --no-masked-softmax-fusion
     --no-persist-layer-norm --no-gradient-accumulation-fusion --no-rope-fusion --no-one-logger --log-interval 100
@@ -52,7 +52,8 @@ def train(steps):
     dataset_utils.compile_helpers = lambda: None
     torch.storage._load_from_bytes = cpu_as_gpu.load_from_bytes
     datasets.is_distributed = True
-    sys.argv[1:1] = [*SETTINGS.split(), "--train-iters", str(steps)]
+    batch_size = [] if "--step-batch-size-schedule" in sys.argv else ["--global-batch-size", "4"]
+    sys.argv[1:1] = [*SETTINGS.split(), *batch_size, "--train-iters", str(steps)]
     if megatron.core.__version__.startswith("0.17"):
         pretrain(datasets, build_model, ModelType.encoder_or_decoder, forward)
         return
