@@ -81,10 +81,10 @@ def has_error(diagnostics: list[Diagnostic]) -> bool:
 def diagnostics_of(top: Path, build: Path, units: list[Path]) -> list[Diagnostic]:
     cache = Cache(top, build, output_of(f"clang-tidy-{VERSION}", "--version"))
     by_unit = {unit: found for unit in units if IN_BATCHES and (found := cache.load(unit)) is not None}
-    if unread := [unit for unit in units if unit not in by_unit]:
+    if uncached := [unit for unit in units if unit not in by_unit]:
         precompile_headers(build)
     with ThreadPoolExecutor(max_workers=len(os.sched_getaffinity(0))) as pool:
-        for unit, found in zip(unread, pool.map(lambda unit: analyse(top, build, unit), unread), strict=True):
+        for unit, found in zip(uncached, pool.map(lambda unit: analyse(top, build, unit), uncached), strict=True):
             by_unit[unit] = found
             if IN_BATCHES and not has_error(found):  # an error may come from a crash or a missing package
                 cache.store(unit, found)
