@@ -1,25 +1,21 @@
 """Looks one step ahead in Megatron's schedule of batch sizes."""
 from __future__ import annotations
 
-from collections.abc import Callable
-from typing import Any
+import copy
 
-from megatron.core import num_microbatches_calculator as calculator
+from megatron.core import num_microbatches_calculator
+from megatron.training import global_vars
 
 
-class BatchSchedule:
-    def __init__(self) -> None:
-        self._samples = 0  # consumed before the current step; each release keeps this count in another place
+def is_about_to_change() -> bool:
+    """Asks a copy of Megatron's calculator, which Megatron itself updates only when the next step begins."""
+    calculator = copy.copy(num_microbatches_calculator._GLOBAL_NUM_MICROBATCHES_CALCULATOR)
+    size = calculator.get_current_global_batch_size()
+    calculator.update(_consumed_samples(), consistency_check=False)
+    return bool(calculator.get_current_global_batch_size() != size)
 
-    def follow(self, plain: Callable[..., None], consumed_samples: int, *args: Any, **named: Any) -> None:
-        """Wraps update_num_microbatches(), which Megatron calls before each step."""
-        self._samples = consumed_samples
-        plain(consumed_samples, *args, **named)
 
-    def changes_after_this_step(self) -> bool:
-        size = calculator.get_current_global_batch_size()
-        samples_after = self._samples + calculator.get_current_running_global_batch_size()
-        calculator.update_num_microbatches(samples_after, consistency_check=False)
-        next_size = calculator.get_current_global_batch_size()
-        calculator.update_num_microbatches(self._samples, consistency_check=False)
-        return bool(next_size != size)
+def _consumed_samples() -> int:
+    """The count has moved from the arguments to the train state. If a release has both, one may lag behind."""
+    state = global_vars.get_train_state() if hasattr(global_vars, "get_train_state") else None
+    return max(getattr(owner, "consumed_train_samples", 0) for owner in (global_vars.get_args(), state))

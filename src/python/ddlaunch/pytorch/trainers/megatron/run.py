@@ -1,8 +1,8 @@
 """One call of Megatron's pretrain() with snapshots.
 
 A snapshot is one of Megatron's local checkpoints, which its own code makes and loads through manager.py. This module
-chooses their steps. It offers each step after Megatron's evaluation and its own save, except the last one of each
-batch size: after a resume from there, Megatron would not write the checkpoint that follows that step.
+chooses their steps. It offers each step after Megatron's evaluation and its own save, except the last one, and one
+after which the batch size changes. Megatron writes a checkpoint after those, and would skip it in a resume from there.
 """
 from __future__ import annotations
 
@@ -22,8 +22,7 @@ from ...state.holder import Unsupported
 from ..dispatch import find_absent_ranks
 from ..start import ARRIVAL_SECONDS
 from ..training import TrainerSession, agreed, decline, replaced, wrapped
-from . import checkpoints, setups
-from .batch_size import BatchSchedule
+from . import batch_size, checkpoints, setups
 from .manager import Manager, ShardedState
 from .settings import overridden, run_config, setting
 
@@ -43,7 +42,6 @@ class Run:
         self._has_moments = False  # all ranks' optimizers have made an update, so a snapshot would load
         self._saved_step = 0  # the step of the last checkpoint that Megatron has begun to write
         self._described_config = None  # the cached result of the run config's to_dict()
-        self._schedule = BatchSchedule()
 
     def pretrain(self, plain: Callable[[], Any]) -> Any:
         with self._until_end:
@@ -111,8 +109,7 @@ class Run:
             random_state.restore(self._random_state, self._device)
         self._training.between_steps()
         after_step = functools.partial(self._after_step, self._training)
-        with wrapped(self._module, "checkpoint_and_decide_exit", after_step), \
-                wrapped(self._module, "update_num_microbatches", self._schedule.follow):
+        with wrapped(self._module, "checkpoint_and_decide_exit", after_step):
             result = plain(*args, **named)
         self._training.check.conclude()
         return result
@@ -123,9 +120,10 @@ class Run:
         # Megatron must not save at --non-persistent-save-interval itself. offer() below takes a snapshot instead.
         with overridden(non_persistent_save_interval=None):
             exits = bool(plain(*args, **named))
-        if exits or _is_multiple(step, setting("save_interval")):
+        saves_later = step >= setting("train_iters") or batch_size.is_about_to_change()
+        if exits or saves_later or _is_multiple(step, setting("save_interval")):
             self._saved_step = step
-        if step >= setting("train_iters") or self._schedule.changes_after_this_step() or not self._all_have_moments():
+        if saves_later or not self._all_have_moments():
             training.between_steps()
             return exits
         is_forced = step == self._saved_step or _is_multiple(step, self._interval)

@@ -31,8 +31,8 @@ def check_release(module: Any) -> None:
     if missing := needed_names.find_missing(needed_names.STATE):
         raise Unsupported(missing)
     require(module, "setup_model_and_optimizer", "load_checkpoint", "train", "checkpoint_and_decide_exit",
-            "save_checkpoint_and_time", "update_num_microbatches")
-    require(num_microbatches_calculator, "get_current_global_batch_size", "get_current_running_global_batch_size")
+            "save_checkpoint_and_time")
+    require(num_microbatches_calculator, "_GLOBAL_NUM_MICROBATCHES_CALCULATOR")
     require(tensor_aware_state_dict, "MCoreTensorAwareStateDict.from_state_dict")
     require(distrib_optimizer, "HAVE_APEX_OR_TE")
 
