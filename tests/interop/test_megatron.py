@@ -134,7 +134,7 @@ def test_the_newer_of_snapshot_and_checkpoint_wins(launches):
 
 @release
 def test_a_resume_still_saves_and_exits_where_the_batch_size_changes(launches):
-    """That is after step 10. Without its tracker, the first launch's checkpoint looks like one that a fault has cut."""
+    """The batch size changes after step 10. Removing the tracker file imitates a fault during that checkpoint."""
     schedule = f"--step-batch-size-schedule 0:2,{10 * 2 * TOKENS_PER_SAMPLE}:4"
     training = launches().use(SHARDED, CHECKPOINTS, schedule, "--non-persistent-save-interval 1")
     training.start("--snapshots", ranks=1).expect(0, LIMIT_S)

@@ -8,7 +8,7 @@ from megatron.training import global_vars
 
 
 def is_about_to_change() -> bool:
-    """Asks a copy of Megatron's calculator, which Megatron itself updates only when the next step begins."""
+    """Returns whether the next step has another global batch size. Megatron's own calculator is left unchanged."""
     calculator = copy.copy(num_microbatches_calculator._GLOBAL_NUM_MICROBATCHES_CALCULATOR)
     size = calculator.get_current_global_batch_size()
     calculator.update(_consumed_samples(), consistency_check=False)
@@ -16,6 +16,6 @@ def is_about_to_change() -> bool:
 
 
 def _consumed_samples() -> int:
-    """The count has moved from the arguments to the train state. If a release has both, one may lag behind."""
+    """Megatron 0.17 counts samples in its arguments, and 0.21 in its train state. A stale count is the smaller one."""
     state = global_vars.get_train_state() if hasattr(global_vars, "get_train_state") else None
     return max(getattr(owner, "consumed_train_samples", 0) for owner in (global_vars.get_args(), state))

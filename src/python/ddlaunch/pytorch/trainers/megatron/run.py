@@ -1,8 +1,8 @@
 """One call of Megatron's pretrain() with snapshots.
 
 A snapshot is one of Megatron's local checkpoints, which its own code makes and loads through manager.py. This module
-chooses their steps. It offers each step after Megatron's evaluation and its own save, except the last one, and one
-after which the batch size changes. Megatron writes a checkpoint after those, and would skip it in a resume from there.
+chooses their steps. It offers each step after Megatron's evaluation and its own save. It leaves out the final step, and
+any step after which the batch size changes: Megatron writes a checkpoint next, and a resume from there would skip that.
 """
 from __future__ import annotations
 
