@@ -655,9 +655,9 @@ def test_the_saved_time_makes_no_crash_loop(project, window, code, rounds):
     assert project.forks(rounds) == [1] * rounds
 
 
-def test_a_fork_reports_its_uncaught_exception(project, ddlaunch):
+def test_a_fork_reports_its_uncaught_exception(project):
     project.install("torch/__init__", SLOW)
-    project.variables["PYTHONPATH"] += f":{os.path.dirname(ddlaunch)}/python"
+    project.variables["PYTHONPATH"] += f":{python_package()}"
     project.write("train.py", "import torch, ddlaunch, threading" + FAILS_ONCE +
                   "\nthreading.Timer(600, print).start()\nraise ValueError")
     project.restarted("--restart-grace=0").expect(1)

@@ -65,6 +65,7 @@ def test_another_node_quotes_the_reason_or_says_that_it_cannot(flags, expected, 
         assert expected in report_in(agent.expect(1).err), agent.describe()
 
 
+@pytest.mark.alone  # the launcher waits half a second for the search of a redirected log
 @pytest.mark.parametrize("flag", ["--tee=3", "--redirects=3"])
 @pytest.mark.parametrize("stream", ["stderr", "stdout"])
 def test_later_lines_do_not_push_an_error_out(stream, flag, run, ddlaunch, tmp_path):
