@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 
 #include <algorithm>
+#include <cerrno>
 #include <cstdio>
 #include <functional>
 #include <memory>
@@ -70,14 +71,13 @@ std::string store_job_record(const std::string& folder, const std::string& path,
     }
     const auto now_us = os::wall_now().time_since_epoch() / std::chrono::microseconds(1);
     const std::string fresh = concat({folder, "/", std::to_string(now_us), "-", os::random_hex(4), ".json"});
-    std::string own = path.empty() ? fresh : path;
+    // The new name comes first: under the old one, another launch may remove the record as the oldest at any time.
+    const bool has_fresh_name = path.empty() || std::rename(path.c_str(), fresh.c_str()) == 0 || errno == ENOENT;
+    std::string own = has_fresh_name ? fresh : path;
     // Overwriting needs no new block on a full disk. And ext4 flushes a file that was emptied or that replaces another.
     if (const os::Fd file(::open(own.c_str(), O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600));
         file && os::write_all(file.get(), text) == 0 && ::lseek(file.get(), 0, SEEK_END) > std::ssize(text)) {
         [[maybe_unused]] const int ignored = ::ftruncate(file.get(), std::ssize(text));
-    }
-    if (own != fresh && std::rename(own.c_str(), fresh.c_str()) == 0) {
-        own = fresh;
     }
     std::vector<std::string> others = record_paths(folder);
     std::erase(others, own);  // it stays even if this machine's clock is behind
