@@ -12,8 +12,9 @@ TAKEN_OVER = "is the new coordinator"
 
 
 def successor_of(running, among):
-    return wait_until(lambda: next((i for i in among if TAKEN_OVER in running.agents[i].err), None),
-                      "another node coordinates", 15)
+    successors = wait_until(lambda: [i for i in among if TAKEN_OVER in running.agents[i].err],
+                            lambda: f"another node coordinates\n{running.said()}", 15)
+    return successors[0]
 
 
 def test_all_come_back_after_the_successor_was_left_alone(job):
