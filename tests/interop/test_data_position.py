@@ -13,5 +13,6 @@ SCRIPTS = Path(__file__).resolve().parent / "scripts"
 def test_loaders_of_many_kinds_continue_where_they_were(run, request, python):
     env = {"PYTHONPATH": python_package(), "OMP_NUM_THREADS": "1"}
     cases = run([request.getfixturevalue(python), SCRIPTS / "data_cases.py"], env=env)
-    outcomes = json.loads(cases.expect(0, 240).out.splitlines()[-1])
+    cases.expect(0, 600)  # they compute for a minute, and may get a tenth of a core
+    outcomes = json.loads(cases.out.splitlines()[-1])
     assert outcomes and not any(outcomes.values()), {name: text for name, text in outcomes.items() if text}
