@@ -93,10 +93,14 @@ struct detail::StateAdapter<SaveAndLoad> {
 
 namespace detail {
 
+// This is a function because g++ 11 does not deduce the type in the alias below.
+template <class Function>
+auto as_std_function(Function& function) -> decltype(std::function(function));
+
 // A variadic call operator, such as that of libtorch's modules, is not tried, because its body may not compile.
 template <class Function>
-using IfReturnsView =
-    std::enable_if_t<std::is_same_v<decltype(std::function(std::declval<Function&>())), std::function<View()>>>;
+using IfReturnsView = std::enable_if_t<
+    std::is_same_v<decltype(detail::as_std_function(std::declval<Function&>())), std::function<View()>>>;
 
 template <class Function>
 struct StateAdapter<Function, IfReturnsView<Function>> {
