@@ -309,13 +309,14 @@ def test_a_cpp_worker_links_the_tarball_on_this_system_and_on_the_oldest(tarball
         assert checked(*command).count("timeout=1 uncaught=0") == 2
 
 
-def test_the_tarball_upgrades_under_a_running_job_and_leaves_no_file_when_removed(node, with_python, run):
+def test_the_tarball_upgrades_under_a_running_job_and_leaves_only_records_when_removed(node, with_python, run):
     root = node(with_python, "tarball-python")
     job = run(root.script(install_page("tarball") + TRAIN_AFTER_UPGRADE))
     job.wait_for_text("waiting", stream="out", seconds=60)
     root.shell(install_page("tarball") + "touch upgraded\n" + IMPORT)
     assert_trained(job.expect(0).out)
-    assert root.shell(install_page("remove-tarball") + "find ~/.local ! -type d") == ""
+    left = root.shell(install_page("remove-tarball") + "find ~/.local ! -type d").splitlines()
+    assert {os.path.dirname(file) for file in left} == {"/root/.local/state/ddlaunch/jobs"}
 
 
 def test_wheel_and_tarball_train_together(wheel, tarball, cluster):
