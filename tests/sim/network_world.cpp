@@ -277,8 +277,11 @@ const World::Round& World::running_round() const {
     }
     const auto most = std::max_element(nodes.rbegin(), nodes.rend(),
                                        [](const auto& a, const auto& b) { return a.second < b.second; });
-    const auto found = rounds_.find(most->first);
-    return found == rounds_.end() ? kNone : found->second;
+    if (const auto found = rounds_.find(most->first); found != rounds_.end()) {
+        return found->second;
+    }
+    const auto earlier = earlier_rounds_.find(most->first);
+    return earlier == earlier_rounds_.end() ? kNone : earlier->second;
 }
 
 bool World::have_quorum(const std::vector<int>& among) const {
