@@ -315,8 +315,8 @@ def test_the_tarball_upgrades_under_a_running_job_and_leaves_only_records_when_r
     job.wait_for_text("waiting", stream="out", seconds=60)
     root.shell(install_page("tarball") + "touch upgraded\n" + IMPORT)
     assert_trained(job.expect(0).out)
-    left = root.shell(install_page("remove-tarball") + "find ~/.local ! -type d").splitlines()
-    assert {os.path.dirname(file) for file in left} == {"/root/.local/state/ddlaunch/jobs"}
+    left = root.shell(install_page("remove-tarball") + "cd; find .local ! -type d").splitlines()
+    assert {os.path.dirname(file) for file in left} == {".local/state/ddlaunch/jobs"}
 
 
 def test_wheel_and_tarball_train_together(wheel, tarball, cluster):
