@@ -93,7 +93,7 @@ struct detail::StateAdapter<SaveAndLoad> {
 
 namespace detail {
 
-// This is a function because g++ 11 does not deduce the type in the alias below.
+// Deduces a callable's std::function type for IfReturnsView. g++ 11 cannot deduce it inside an alias template.
 template <class Function>
 auto as_std_function(Function& function) -> decltype(std::function(function));
 

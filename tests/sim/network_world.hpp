@@ -242,7 +242,8 @@ private:
         std::vector<std::string> voters;  // incarnations; the coordinator first
     };
     std::map<Generation, Round> rounds_;
-    std::map<Generation, Round> earlier_rounds_;        // from before a job began anew; their workers may still run
+    // The rounds from before the job last began anew. Their workers may still run, so running_round() looks here too.
+    std::map<Generation, Round> earlier_rounds_;
     [[nodiscard]] const Round& running_round() const;   // by most nodes
     std::map<std::string, wire::RoundConfig> revised_;  // the last revision of each coordinator
     int life_ = 0;

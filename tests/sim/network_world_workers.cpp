@@ -107,7 +107,7 @@ void World::check_round(int slot, const wire::Assignment& assignment) {
         known == rounds_.end() && !rounds_.empty() && (from_nothing || assignment.generation < rounds_.rbegin()->first);
     const bool new_life = another || (begins_anew && goes_back);
     if (new_life) {
-        rounds_.merge(earlier_rounds_);
+        rounds_.merge(earlier_rounds_);  // of two rounds with the same generation, the later one is kept
         earlier_rounds_ = std::exchange(rounds_, {});
         ++life_;
         if (begins_anew || other_job) {
