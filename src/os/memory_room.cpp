@@ -4,6 +4,7 @@
 #include <cstdlib>
 #include <filesystem>
 #include <optional>
+#include <span>
 #include <utility>
 
 #include "base/text.hpp"
@@ -15,15 +16,22 @@ namespace {
 
 constexpr std::int64_t kUnlimitedMemory = std::int64_t{1} << 62U;  // version 1 shows no limit as a number above this
 
-struct MemoryFiles {
-    const char* limit;
-    const char* usage;
-    std::string_view stat_prefix;
-    bool kills = true;
+struct LimitFile {
+    const char* name;
+    bool kills;  // false: a program above this limit only gets slower
 };
 
-constexpr MemoryFiles kVersion1Memory{"memory.limit_in_bytes", "memory.usage_in_bytes", "total_"};
-constexpr MemoryFiles kVersion2Memory{"memory.max", "memory.current", ""};
+constexpr LimitFile kVersion1Limit{"memory.limit_in_bytes", true};
+constexpr LimitFile kVersion2Limit{"memory.max", true};
+constexpr LimitFile kVersion2ThrottlingLimit{"memory.high", false};
+
+struct UsageFiles {
+    const char* usage;
+    std::string_view stat_prefix;
+};
+
+constexpr UsageFiles kVersion1Usage{"memory.usage_in_bytes", "total_"};
+constexpr UsageFiles kVersion2Usage{"memory.current", ""};
 
 // The number behind a word.
 std::optional<std::int64_t> labelled_amount(std::string_view text, const std::string& label) {
@@ -45,7 +53,14 @@ std::optional<std::int64_t> amount_in(const std::string& group, const char* file
     return parse_integer(trim(read_whole(group + "/" + file).value_or("")));
 }
 
-MemoryLimit measure_group(const std::string& group, const MemoryFiles& files, std::int64_t total) {
+// The bytes that a group uses, with the groups below it. Each field is 0 if the group has no memory controller.
+struct GroupUse {
+    std::int64_t usage = 0;
+    std::int64_t cached_files = 0;
+    std::int64_t shared = 0;
+};
+
+GroupUse read_group_use(const std::string& group, const UsageFiles& files) {
     const std::int64_t usage_before = amount_in(group, files.usage).value_or(0);
     const std::string stat = read_whole(group + "/memory.stat").value_or("");
     // Snapshots or cached files that come or go between the readings must not look like a peak of the program.
@@ -53,18 +68,55 @@ MemoryLimit measure_group(const std::string& group, const MemoryFiles& files, st
     const auto amount_of = [&stat, &files](const char* name) {
         return labelled_amount(stat, std::string(files.stat_prefix) + name).value_or(0);
     };
-    const std::int64_t used = usage - amount_of("active_file") - amount_of("inactive_file");
-    return {group + "/" + files.limit, total, std::max<std::int64_t>(used, 0), amount_of("shmem"), files.kills};
+    return {usage, amount_of("active_file") + amount_of("inactive_file"), amount_of("shmem")};
 }
 
-void add_group_limits(const std::vector<std::string>& groups, const MemoryFiles& files,
-                      std::vector<MemoryLimit>& limits) {
-    for (const std::string& group : groups) {
-        if (const auto total = amount_in(group, files.limit); total && *total < kUnlimitedMemory) {
-            limits.push_back(measure_group(group, files, *total));
+// A parent's memory.stat may be outdated, but its usage counter is current. Of each kind of memory, the parent has at
+// least what the child has, and at most that plus the parent's other usage. So large siblings weaken this correction.
+GroupUse corrected_by_child(const GroupUse& parent, const GroupUse& child) {
+    const std::int64_t other_usage = std::max<std::int64_t>(parent.usage - child.usage, 0);
+    return {parent.usage, std::clamp(parent.cached_files, child.cached_files, child.cached_files + other_usage),
+            std::clamp(parent.shared, child.shared, child.shared + other_usage)};
+}
+
+// One reading of a hierarchy's groups. Level 0 is this process's own group, level 1 its parent, and so on.
+//
+// Until a group's memory.stat is read, Linux may refresh that of its parents only every two seconds: see
+// memcg_rstat_updated() in mm/memcontrol.c. So this reads from level 0 upwards, including groups without a limit.
+class HierarchyReading {
+public:
+    HierarchyReading(std::span<const std::string> groups, const UsageFiles& files) : groups_(groups), files_(files) {
+    }
+
+    void add_limits(const LimitFile& file, std::vector<MemoryLimit>& limits) {
+        for (std::size_t level = 0; level < groups_.size(); ++level) {
+            if (const auto total = amount_in(groups_[level], file.name); total && *total < kUnlimitedMemory) {
+                limits.push_back(measure(level, groups_[level] + "/" + file.name, *total));
+                limits.back().kills = file.kills;
+            }
         }
     }
-}
+
+    // The hierarchy must not be empty.
+    MemoryLimit measure_top_group(std::string name, std::int64_t total) {
+        return measure(groups_.size() - 1, std::move(name), total);
+    }
+
+private:
+    MemoryLimit measure(std::size_t level, std::string name, std::int64_t total) {
+        while (uses_.size() <= level) {
+            const GroupUse use = read_group_use(groups_[uses_.size()], files_);
+            uses_.push_back(uses_.empty() ? use : corrected_by_child(use, uses_.back()));
+        }
+        const GroupUse& use = uses_[level];
+        const std::int64_t used = std::max<std::int64_t>(use.usage - use.cached_files, 0);
+        return {std::move(name), total, used, std::min(use.shared, used)};
+    }
+
+    std::span<const std::string> groups_;
+    UsageFiles files_;
+    std::vector<GroupUse> uses_;  // by level, as far as they have been read
+};
 
 // The variables are in MiB, and 0 stands for all of the node's memory.
 std::optional<std::int64_t> memory_granted_by_slurm() {
@@ -89,10 +141,10 @@ std::optional<std::int64_t> hidden_memory_limit(const std::vector<std::string>& 
     if (!version1.empty()) {
         const std::string stat = read_whole(version1.back() + "/memory.stat").value_or("");
         const auto inherited = labelled_amount(stat, "hierarchical_memory_limit");
-        return inherited < amount_in(version1.back(), kVersion1Memory.limit) ? inherited : std::nullopt;
+        return inherited < amount_in(version1.back(), kVersion1Limit.name) ? inherited : std::nullopt;
     }
     std::vector<MemoryLimit> visible;
-    add_group_limits(version2, kVersion2Memory, visible);
+    HierarchyReading(version2, kVersion2Usage).add_limits(kVersion2Limit, visible);
     const bool is_root_hidden = !version2.empty() && read_whole(version2.back() + "/memory.max").has_value();
     return is_root_hidden && visible.empty() ? memory_granted_by_slurm() : std::nullopt;
 }
@@ -155,14 +207,14 @@ std::vector<MemoryLimit> MemoryMeter::read() {
     if (MemoryLimit nodes = limit_of_nodes(cpu_nodes_); nodes.total > 0) {
         limits.push_back(std::move(nodes));
     }
-    add_group_limits(version2_groups_, kVersion2Memory, limits);
-    add_group_limits(version2_groups_, {"memory.high", "memory.current", "", false}, limits);
-    add_group_limits(version1_groups_, kVersion1Memory, limits);
+    HierarchyReading version2(version2_groups_, kVersion2Usage);
+    version2.add_limits(kVersion2Limit, limits);
+    version2.add_limits(kVersion2ThrottlingLimit, limits);
+    HierarchyReading version1(version1_groups_, kVersion1Usage);
+    version1.add_limits(kVersion1Limit, limits);
     if (hidden_limit_) {
-        MemoryLimit top = version1_groups_.empty()
-                              ? measure_group(version2_groups_.back(), kVersion2Memory, *hidden_limit_)
-                              : measure_group(version1_groups_.back(), kVersion1Memory, *hidden_limit_);
-        top.name = "a group outside the container";
+        HierarchyReading& hierarchy = version1_groups_.empty() ? version2 : version1;
+        MemoryLimit top = hierarchy.measure_top_group("a group outside the container", *hidden_limit_);
         if (top.used - top.total > top.total / 100) {  // nothing enforces a limit that the use clearly exceeds
             hidden_limit_.reset();
         } else {

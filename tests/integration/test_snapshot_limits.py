@@ -59,6 +59,27 @@ else:
     assert "memory ran out" not in launcher.err and probes.lines_with("snapshot", "little memory")
 
 
+def test_cached_files_fill_the_parent_group_that_has_the_limit(probes, small, tmp_path):
+    """The group's usage stays at its limit while a snapshot displaces the cache, so only memory.stat shows the danger.
+
+    Linux refreshes a parent's memory.stat late, but not always. So the test takes six snapshots."""
+    dataset = tmp_path / "dataset"
+    dataset.touch()
+    os.truncate(dataset, 200 << 20)
+    probes.launch(f"""
+probe = Probe()
+state = bytearray([1]) * {130 << 20}
+probe.snapshots.resume()
+for step in range(1, 7):
+    with open({str(dataset)!r}, "rb") as file:
+        while file.read(1 << 20):
+            pass
+    probe.snapshots.take(step, state)
+    assert probe.snapshots.wait()
+""", "--max-restarts=0", ranks=1, start=small, container_sees=".").expect(0, 90)
+    assert probes.lines_with("snapshot", "little memory")
+
+
 def test_a_limit_on_the_size_of_files(probes, run):
     """It also holds for memory files, and SIGXFSZ kills a program that does not ignore it as Python does."""
     script = "import signal\nsignal.signal(signal.SIGXFSZ, signal.SIG_DFL)\n" + survives("own=3_000_000")

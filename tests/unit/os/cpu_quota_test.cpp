@@ -80,6 +80,36 @@ TEST_F(Hierarchy, MemoryIsLimitedByEachGroup) {
     EXPECT_THAT(MemoryMeter(mount, "4:memory:/job\n", "", "").read(), ::testing::ElementsAre(is_limit(2000, 800, 5)));
 }
 
+TEST_F(Hierarchy, AParentsOutdatedStatisticsAreCorrectedByTheGroupsBelowIt) {
+    const auto set_use = [this](const std::string& name, const std::string& usage, const std::string& stat) {
+        group("v2", name, "memory.current", usage);
+        group("v2", name, "memory.stat", stat);
+    };
+    const auto read = [this] {
+        return MemoryMeter(mounts(), "0::/job/step/task\n", "", "").read();
+    };
+    group("v2", "/job", "memory.max", "1000\n");
+    set_use("/job/step/task", "990", "shmem 500\ninactive_file 90\n");
+    set_use("/job/step", "990", "shmem 0\ninactive_file 590\n");
+    set_use("/job", "1000", "shmem 0\ninactive_file 600\n");
+    EXPECT_THAT(read(), ::testing::ElementsAre(is_limit(1000, 900, 500))) << "snapshots have displaced cached files";
+
+    set_use("/job/step/task", "990", "shmem 0\ninactive_file 590\n");
+    set_use("/job", "1000", "shmem 500\ninactive_file 100\n");
+    EXPECT_THAT(read(), ::testing::ElementsAre(is_limit(1000, 410, 10))) << "cached files have replaced snapshots";
+
+    set_use("/job/step/task", "500", "shmem 100\ninactive_file 50\n");
+    set_use("/job/step", "500", "shmem 100\ninactive_file 50\n");
+    set_use("/job", "1000", "shmem 300\ninactive_file 250\n");
+    EXPECT_THAT(read(), ::testing::ElementsAre(is_limit(1000, 750, 300))) << "another step's memory counts";
+
+    set_use("/job/step", "1000", "shmem 400\ninactive_file 250\n");
+    EXPECT_THAT(read(), ::testing::ElementsAre(is_limit(1000, 750, 400))) << "another task's memory counts";
+
+    set_use("/job", "300", "shmem 0\ninactive_file 250\n");
+    EXPECT_THAT(read(), ::testing::ElementsAre(is_limit(1000, 50, 50))) << "memory was freed during the reading";
+}
+
 TEST_F(Hierarchy, TheOwnGroupIsFoundInAMountAboveTheNamespace) {
     group("v2", "", "memory.max", "3000\n");
     group("v2", "/step_0", "memory.max", "1000\n");
