@@ -23,6 +23,7 @@ struct GpuHealth {
     std::int64_t used_bytes = 0;
     std::map<int, std::int64_t> process_bytes{};  // by pid; negative: unknown
     int busy_percent = -1;                        // of the time in which any kernel ran; negative: unknown
+    int memory_percent = -1;                      // of the time in which its memory was read or written; likewise
 };
 
 struct PortHealth {

@@ -27,7 +27,7 @@ struct ValueText {
     }
     std::string operator()(Duration JobSettings::*time) const {
         if (time == &JobSettings::hang_timeout && job.auto_hang_timeout) {
-            return "auto";
+            return job.*time > Duration::zero() ? "auto," + exact_seconds(job.*time) : "auto";
         }
         // The default window allows more rounds than a typed one of the same length.
         const bool is_window = time == &JobSettings::crash_loop_window && job.*time > Duration::zero();

@@ -37,7 +37,7 @@ struct JobSettings {
     Duration interruption{};          // how much longer an intact round waits for it
     bool takeover = false;            // a majority of the last round's voters may replace a lost coordinator
     bool auto_backoff = false;        // instead of restart_backoff: only when the same error returns soon
-    bool auto_hang_timeout = false;   // instead of hang_timeout: see core/rounds/round_standstill.hpp
+    bool auto_hang_timeout = false;   // beside hang_timeout: see core/rounds/hang_alarm.hpp
     int node_multiple = 1;            // see core/rounds/job_sizes.hpp
     bool snapshots = false;           // the workers' trainers take snapshots; see run/snapshots/trainer_hook.hpp
     bool auto_failure_limit = false;  // node_failure_limit was not typed, so an equal spare steps in sooner

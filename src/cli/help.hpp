@@ -39,7 +39,7 @@ Common flags
   --hostfile FILE               Start the job on these hosts, by ssh
   --max-restarts N[/DURATION]   Restart the job after failures
   --snapshots                   Snapshots for Trainer, Lightning and Megatron
-  --hang-timeout DURATION       Fail if no worker prints for this long [0: off]
+  --hang-timeout auto|DURATION  Fail if no worker works, or prints for this long
   --tee 3 --log-dir DIR         Also write each worker's output to files
   --dry-run                     Print the plan, and start nothing
 

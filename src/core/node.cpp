@@ -117,7 +117,7 @@ void Node::route(const NodeEvent& event) {
         [this, is_probe](const CallSaid& e) { is_probe(e) ? on_probe_answer(e.message) : to_election(e); },
         [this, is_probe](const CallDown& e) { is_probe(e) && probe_->answer_by ? give_up_port() : to_election(e); },
         [this](const MayLeadUntil& e) { to_coordinator(e); },
-        [this](const StuckRanksFound& e) { to_coordinator(e); },
+        [this](const JobExamined& e) { to_coordinator(e); },
         [this](const RestartRequested& e) { to_coordinator(e); },
         [this](const Resized& e) {
             resized_to_ = e.nodes;

@@ -68,7 +68,7 @@ struct NodeTime {};
 struct NodeEvent
     : OneOf<AgentEvent, OwnsEndpoint, PortOpened, EndpointElsewhere, PortTaken, PortArrived, PortSaid, PortGone, LinkUp,
             LinkSaid, LinkDown, LinkInterrupted, CallUp, CallSaid, CallDown, WonElection, FollowLeader, MayLeadUntil,
-            LeadLost, RoundWritten, Resized, RestartRequested, SnapshotNeeds, StuckRanksFound, NodeTime> {
+            LeadLost, RoundWritten, Resized, RestartRequested, SnapshotNeeds, JobExamined, NodeTime> {
     using OneOf::OneOf;
     NodeEvent() = default;
     NodeEvent(const NodeEvent&);
@@ -98,7 +98,7 @@ struct MayLeave {};  // no other agent needs this process any more
 struct NodeEffect : OneOf<PrepareStore, CheckHardware, CloseStore, StartWorkers, BreakRound, TakeTraces, OrderSteps,
                           SignalWorkers, PauseWorkers, LookAtWorker, LookForSaves, LookAtStore, WriteSnapshots,
                           SweepFamilies, Say, Report, Finish, ToPort, DropAtPort, ToLink, Dial, StopDialling, Call,
-                          HangUp, SayTo, CommitRound, StandDown, LeaderGone, FindStuckRanks, MayLeave> {
+                          HangUp, SayTo, CommitRound, StandDown, LeaderGone, ExamineJob, MayLeave> {
     using OneOf::OneOf;
     NodeEffect() = default;
     NodeEffect(const NodeEffect&);

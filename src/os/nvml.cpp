@@ -209,6 +209,7 @@ private:
         }
         if (Utilization use{}; utilization_ != nullptr && utilization_(device, &use) == kOk) {
             health.busy_percent = static_cast<int>(use.gpu);
+            health.memory_percent = static_cast<int>(use.memory);
         }
         std::int64_t listed_bytes = 0;
         for (const ProcessInfo& info : processes_of(device)) {

@@ -207,6 +207,10 @@ std::vector<pid_t> threads_of(pid_t pid) {
     return numeric_entries(path_of(pid, "task"));
 }
 
+std::vector<int> descriptors_of(pid_t pid) {
+    return numeric_entries(path_of(pid, "fd"));
+}
+
 std::optional<std::uint64_t> read_library_kib(pid_t pid) {
     return number_in<std::uint64_t>(status_field(read_whole(path_of(pid, "status")).value_or(""), "\nVmLib:"));
 }
@@ -308,17 +312,6 @@ bool has_unix_socket(pid_t pid, std::string_view name) {
         std::error_code error;
         return links.contains(std::filesystem::read_symlink(path_of(pid, "fd/" + std::to_string(fd)), error));
     });
-}
-
-std::int64_t read_written_bytes(pid_t pid) {
-    constexpr std::string_view kKey = "wchar: ";
-    const std::string counters = read_whole(path_of(pid, "io")).value_or("");
-    for (const std::string_view line : split(counters, '\n')) {
-        if (line.starts_with(kKey)) {
-            return parse_integer(line.substr(kKey.size())).value_or(0);
-        }
-    }
-    return 0;
 }
 
 std::optional<pid_t> uninterruptible_thread(pid_t pid) {

@@ -54,6 +54,7 @@ struct ThreadActivity {
     pid_t tracer = 0;
 };
 [[nodiscard]] std::vector<pid_t> threads_of(pid_t pid);
+[[nodiscard]] std::vector<int> descriptors_of(pid_t pid);
 // Of a thread, or of a process's main thread.
 [[nodiscard]] std::optional<ThreadActivity> read_activity(pid_t pid);
 // The size of the code of its shared libraries.
@@ -77,8 +78,6 @@ using ChildrenOf = std::function<std::vector<pid_t>(pid_t)>;
 [[nodiscard]] std::optional<pid_t> uninterruptible_thread(pid_t pid);
 // Whether it has a Unix socket open whose address contains `name`.
 [[nodiscard]] bool has_unix_socket(pid_t pid, std::string_view name);
-// By write(2) and its relatives, to anything; 0 when that may not be read.
-[[nodiscard]] std::int64_t read_written_bytes(pid_t pid);
 // What a thread waits for in the kernel; empty when it waits for nothing, or when that is not for us to see.
 [[nodiscard]] std::string read_wait_channel(pid_t thread);
 

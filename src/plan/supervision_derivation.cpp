@@ -49,14 +49,29 @@ Result<T> parse_setting(std::string_view text, const SettingInfo& info) {
     }
 }
 
+// The value is "auto", a duration, or both with a comma between them.
+void plan_hang_timeout(Asked& asked, const SettingInfo& info, JobSettings& job) {
+    const auto parse = [&info, &job](std::string_view text) -> Result<Duration> {
+        std::vector<std::string_view> parts = split(text, ',');
+        job.auto_hang_timeout = std::erase_if(parts, [](std::string_view part) { return trim(part) == "auto"; }) > 0;
+        if (parts.empty()) {
+            return Duration::zero();
+        }
+        return parse_duration(job.auto_hang_timeout && parts.size() == 1 ? trim(parts.front()) : text, info.min,
+                              info.max);
+    };
+    job.hang_timeout = asked.value(flag_named(info.name), Duration::zero(), parse);
+}
+
 // The keys of --rdzv-conf are derived with the rendezvous.
 void plan_job_settings(Asked& asked, const RendezvousPlan& rendezvous, JobSettings& job) {
-    job.auto_hang_timeout = asked.text(flag_named("--hang-timeout")) == "auto";
     for_each_setting([&]<class T>(T JobSettings::*member, const SettingInfo& info) {
         const auto parse = [&info](std::string_view text) {
             return parse_setting<T>(text, info);
         };
-        if (!info.default_text.empty() && !(job.auto_hang_timeout && info.name == "--hang-timeout")) {
+        if (info.key == "hang_timeout_ns") {
+            plan_hang_timeout(asked, info, job);
+        } else if (!info.default_text.empty()) {
             job.*member = asked.value(flag_named(info.name), *parse(info.default_text), parse);
         }
     });

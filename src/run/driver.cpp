@@ -66,6 +66,7 @@ Driver::Driver(const plan::LaunchPlan& plan, Children& children, DriverParts par
                    progress_.pass_on(std::move(event));
                }),
       store_wait_(loop_, store_, workers_, warner()),
+      work_watch_(loop_, {channel_, pump_, hardware_}, stacks_, workers_),
       tracer_(children, channel_, stacks_, Tracer::Scope::kWorkersAndNccl,
               [this](core::AgentEvent event) { happened(std::move(event)); }),
       rendezvous_(loop_, plan, parts_.cleanup.nonce, parts_.credentials,
@@ -233,6 +234,7 @@ LiveParts Driver::live_parts() {
             stacks_,
             neighbours_,
             progress_,
+            work_watch_,
             static_cast<bool>(parts_.lifeline),
             parts_.credentials != nullptr,
             [this](core::NodeEvent event) { happened(std::move(event)); },
@@ -283,14 +285,12 @@ void Driver::warn_of_state(const core::SnapshotKeeper::Warning& warning) {
     }
 }
 
-core::ProgramSigns Driver::program_signs(const std::optional<wire::JobAccount>& account) const {
+core::ProgramSigns Driver::program_signs() const {
     const bool uses_snapshots = uses_snapshots_ || live_.has_note(wire::kSizeNotePrefix);
     const bool asks_for_checkpoints = uses_snapshots || saved_work().last_step;
-    return {
-        .has_trainer = uses_snapshots || live_.has_note(core::kTrainerNote),
-        .uses_snapshots = uses_snapshots,
-        .reports_steps = asks_for_checkpoints || channel_.has_had_heartbeats() || (account && account->steps_reported),
-        .asks_for_checkpoints = asks_for_checkpoints};
+    return {.has_trainer = uses_snapshots || live_.has_note(core::kTrainerNote),
+            .uses_snapshots = uses_snapshots,
+            .asks_for_checkpoints = asks_for_checkpoints};
 }
 
 // A line that takes a warning back enters the history too.
@@ -362,8 +362,7 @@ void Driver::alarm() {
         pump_.tick(now);
     }
     if (due(flag_wait_.next_deadline())) {
-        const core::Overview view = node_.overview(now).value_or(core::Overview());
-        say_of_flags(flag_wait_.on_deadline(program_signs(view.status.account), node_.coordinates(), now));
+        say_of_flags(flag_wait_.on_deadline(program_signs(), now));
     }
     rendezvous_.tick(now);
     work();
@@ -486,6 +485,7 @@ void Driver::perform(const core::CloseStore& /*effect*/) {
         snapshots_.await_round();
     }
     progress_.end_round();
+    work_watch_.end_round();
     pump_.close_round(workers_.living_ranks());
 }
 
@@ -528,6 +528,7 @@ void Driver::perform(const core::StartWorkers& effect) {
     earlier_step_ = saved_work().last_step;
     flag_wait_.begin_round(round.base_rank == 0, os::now());
     progress_.begin_round(round);
+    work_watch_.begin_round(round);
     if (live_line_) {
         live_line_->workers_start();
     }
@@ -566,6 +567,7 @@ void Driver::perform(const core::SignalWorkers& effect) {
 void Driver::perform(const core::PauseWorkers& effect) {
     workers_.pause(effect.paused);
     progress_.set_paused(effect.paused);
+    work_watch_.set_paused(effect.paused);
 }
 
 void Driver::perform(const core::LookAtWorker& effect) {
@@ -595,7 +597,7 @@ void Driver::perform(const core::Say& effect) {
 core::Report Driver::judge_flags(core::Report report) {
     wire::JobOver& over = report.over;
     if (!has_worker_failed(over)) {
-        say_of_flags(flag_wait_.on_job_end(program_signs(over.account), node_.coordinates(), over.exit_code != 0));
+        say_of_flags(flag_wait_.on_job_end(program_signs(), over.exit_code != 0));
     }
     if (std::string error = flag_wait_.strict_error(); over.exit_code == 0 && !error.empty()) {
         over.exit_code = core::kExitUsage;
@@ -677,8 +679,8 @@ void Driver::perform(const core::Finish& effect) {
     rendezvous_.close_when_sent();
 }
 
-void Driver::perform(const core::FindStuckRanks& /*effect*/) {
-    live_.find_stuck_ranks();
+void Driver::perform(const core::ExamineJob& effect) {
+    live_.examine_job(effect.inspects);
 }
 
 void Driver::perform(const core::MayLeave& /*effect*/) {

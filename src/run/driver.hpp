@@ -25,6 +25,7 @@
 #include "run/children/guard.hpp"
 #include "run/children/hooks.hpp"
 #include "run/ended/job_recorder.hpp"
+#include "run/hangs/work_watch.hpp"
 #include "run/live/hardware_watch.hpp"
 #include "run/live/live_job.hpp"
 #include "run/neighbours.hpp"
@@ -84,7 +85,7 @@ private:
     [[nodiscard]] std::function<void(const std::string&)> warner();
     [[nodiscard]] bool speaks_for_job() const;
     void warn_of_state(const core::SnapshotKeeper::Warning& warning);
-    [[nodiscard]] core::ProgramSigns program_signs(const std::optional<wire::JobAccount>& account) const;
+    [[nodiscard]] core::ProgramSigns program_signs() const;
     void say_of_flags(const std::vector<core::Say>& lines);
     [[nodiscard]] core::Report judge_flags(core::Report report);
     [[nodiscard]] core::SavedWork saved_work() const;
@@ -118,7 +119,7 @@ private:
     void perform(const core::Say& effect);
     void perform(const core::Report& effect);
     void perform(const core::Finish& effect);
-    void perform(const core::FindStuckRanks& effect);
+    void perform(const core::ExamineJob& effect);
     void perform(const core::MayLeave& effect);
     template <class OfRendezvous>
     void perform(const OfRendezvous& effect) {
@@ -150,6 +151,7 @@ private:
     StackReader stacks_;
     Workers workers_;
     StoreWaitWatch store_wait_;
+    WorkWatch work_watch_;
     Tracer tracer_;
     SaveWatch saves_;
     Rendezvous rendezvous_;

@@ -1,12 +1,10 @@
 #include "stacks/native_process.hpp"
 
 #include <fcntl.h>
-#include <sys/socket.h>
 #include <sys/syscall.h>
 
 #include <algorithm>
 #include <cerrno>
-#include <cstdlib>
 #include <cstring>
 #include <functional>
 
@@ -16,54 +14,10 @@
 #include "core/stacks/waits.hpp"
 #include "os/clock.hpp"
 #include "stacks/process_files.hpp"
+#include "stacks/system_call.hpp"
 
 namespace ddl::stacks {
 namespace {
-
-// proc(5): "running", or "-1 SP PC", or the call's number, six arguments, SP and PC.
-class SystemCall {
-public:
-    explicit SystemCall(std::string_view text) {
-        for (const std::string_view word : split(trim(text), ' ')) {
-            words_.push_back(std::strtoull(std::string(word).c_str(), nullptr, 0));
-        }
-    }
-    [[nodiscard]] bool is_blocked() const {
-        return words_.size() > 2;
-    }
-    [[nodiscard]] bool is(long number) const {
-        constexpr std::size_t kWords = 9;
-        return words_.size() == kWords && static_cast<long>(words_[0]) == number;
-    }
-    [[nodiscard]] std::uint64_t argument(std::size_t index) const {
-        return words_.at(index + 1);
-    }
-    [[nodiscard]] bool transfers_all() const {
-        return is(SYS_write) || is(SYS_writev) || is(SYS_sendto) || is(SYS_sendmsg) ||
-               (is(SYS_recvfrom) && !resumes_unchanged());
-    }
-    [[nodiscard]] Registers registers() const {
-        Registers known{.pc = words_.back(), .is_complete = false};
-        known.values[Registers::kStackPointer] = words_.at(words_.size() - 2);
-        return known;
-    }
-    // After any other call a stop may show, as a short count or a timeout that begins anew.
-    [[nodiscard]] bool resumes_unchanged() const {
-        constexpr auto kResumed = std::to_array<long>({
-#if defined(__x86_64__)
-            SYS_pause, SYS_poll, SYS_select,
-#endif
-                SYS_futex, SYS_nanosleep, SYS_clock_nanosleep, SYS_restart_syscall, SYS_ppoll, SYS_pselect6,
-                SYS_rt_sigsuspend, SYS_wait4, SYS_waitid, SYS_openat, SYS_flock, SYS_fcntl, SYS_read, SYS_readv,
-                SYS_accept, SYS_accept4, SYS_connect
-        });
-        return words_.size() <= 3 || std::ranges::any_of(kResumed, [this](long number) { return is(number); }) ||
-               (is(SYS_recvfrom) && (argument(3) & MSG_WAITALL) == 0);
-    }
-
-private:
-    std::vector<std::uint64_t> words_;
-};
 
 // The C library's function that sleeps in a futex has no name, or one of many.
 void mark_futex(wire::Frames& frames) {
@@ -87,16 +41,12 @@ NativeProcess::NativeProcess(const UnwindTable& module, TracedThreads& traced, p
     : traced_(traced), pid_(pid), unwinder_(module, pid, reader_of(memory_)) {
 }
 
-std::string NativeProcess::system_call(pid_t id) const {
-    return os::read_whole("/proc/" + std::to_string(pid_) + "/task/" + std::to_string(id) + "/syscall").value_or("");
-}
-
 std::vector<pid_t> NativeProcess::threads_by_interest() {
     std::vector<pid_t> ids = os::threads_of(pid_);
     std::ranges::sort(ids);
     std::erase_if(threads_, [&ids](const auto& entry) { return !std::ranges::binary_search(ids, entry.first); });
     std::erase_if(ids, [this](pid_t id) { return threads_[id].is_of_library; });
-    const SystemCall of_main(system_call(pid_));  // a join waits for the thread's id to be cleared
+    const SystemCall of_main(read_system_call(pid_, pid_));  // a join waits for the thread's id to be cleared
     std::map<pid_t, std::int64_t> interest;
     for (const pid_t id : ids) {
         const bool is_joined = of_main.is(SYS_futex) && of_main.argument(2) == static_cast<std::uint64_t>(id);
@@ -108,9 +58,24 @@ std::vector<pid_t> NativeProcess::threads_by_interest() {
     return ids;
 }
 
-int NativeProcess::update(pid_t id, Thread& thread, bool is_hung) {
+// Between two sleeps of one transfer, /proc says only that the thread runs. So it matters where it was seen before.
+bool NativeProcess::Thread::may_stop(StackRequest::Kind kind, const SystemCall& now, bool has_woken) {
+    transfer_until = now.transfers_all() ? os::now() + std::chrono::milliseconds(200) : transfer_until;
+    const Sighting before = std::exchange(sighting, !now.is_blocked()  ? Sighting::kRunning
+                                                    : now.only_waits() ? Sighting::kWaiting
+                                                                       : Sighting::kOther);
+    if (kind == StackRequest::Kind::kWatched) {
+        const bool is_harmless = sighting == Sighting::kWaiting || (sighting == Sighting::kRunning && !has_woken);
+        return before != Sighting::kOther && is_harmless;
+    }
+    return kind == StackRequest::Kind::kHung ||
+           (now.is_blocked() ? now.resumes_unchanged() : os::now() >= transfer_until);
+}
+
+int NativeProcess::update(pid_t id, Thread& thread, StackRequest::Kind kind) {
+    const bool is_hung = kind == StackRequest::Kind::kHung;
     const os::ThreadActivity activity = os::read_activity(id).value_or(os::ThreadActivity());
-    const std::string text = system_call(id);
+    const std::string text = read_system_call(pid_, id);
     const SystemCall call(text);
     const bool has_woken = activity.sleeps > thread.sleeps;
     thread.sleeps = std::max(thread.sleeps, activity.sleeps);
@@ -124,10 +89,7 @@ int NativeProcess::update(pid_t id, Thread& thread, bool is_hung) {
         addresses = unwinder_.unwind(registers);
         thread.sleeps = os::read_activity(id).value_or(activity).sleeps + (call.is_blocked() ? 1 : 0);
     };
-    // Between two sleeps of one transfer, /proc says only that the thread runs.
-    thread.transfer_until = call.transfers_all() ? os::now() + std::chrono::milliseconds(200) : thread.transfer_until;
-    const bool is_harmless = call.is_blocked() ? call.resumes_unchanged() : os::now() >= thread.transfer_until;
-    const bool stops = activity.state != 'D' && activity.state != 'Z' && (is_hung || is_harmless);
+    const bool stops = thread.may_stop(kind, call, has_woken) && activity.state != 'D' && activity.state != 'Z';
     const int error = stops ? traced_.while_stopped(id, std::chrono::milliseconds(is_hung ? 1000 : 250), unwind) : 0;
     if (error != 0 && error != ESRCH && error != ETIMEDOUT && activity.tracer == 0) {
         if (const auto facts = os::read_thread(pid_, id); facts && !facts->exiting) {
@@ -139,7 +101,7 @@ int NativeProcess::update(pid_t id, Thread& thread, bool is_hung) {
     }
     wire::Stack& stack = thread.last.stack;
     stack = unwinder_.stack_of(addresses);
-    thread.call = text;
+    thread.call = stops || kind != StackRequest::Kind::kWatched ? text : "";  // The next request may get more frames.
     if (id == pid_) {
         stack.thread.clear();
     } else if (stack.thread.empty()) {  // only a runtime's frames: a pool's idle thread
@@ -162,14 +124,13 @@ StackAnswer NativeProcess::answer(const StackRequest& request) {
         return {{{unwinder_.stack_of(addresses)}}};
     }
     memory_.reset(::open(("/proc/" + std::to_string(pid_) + "/mem").c_str(), O_RDONLY | O_CLOEXEC));  // an exec ends it
-    const bool is_hung = request.kind == StackRequest::Kind::kHung;
     constexpr std::size_t kMaxThreads = 128;
     std::vector<pid_t> ids = request.thread == 0 ? threads_by_interest() : std::vector{request.thread};
     ids.resize(std::min(ids.size(), kMaxThreads));
     StackAnswer answer;
     for (const Instant deadline = os::now() + std::chrono::seconds(2); const pid_t id : ids) {
         Thread& thread = threads_[id];
-        if (const int error = update(id, thread, is_hung); error != 0) {
+        if (const int error = update(id, thread, request.kind); error != 0) {
             return {.error = ptrace_refusal(error)};
         }
         const bool is_known = std::ranges::count(answer.threads, thread.last.stack, &ThreadStack::stack) > 0;

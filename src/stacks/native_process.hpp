@@ -10,6 +10,7 @@
 #include "os/fd.hpp"
 #include "os/procfs.hpp"
 #include "stacks/stack_request.hpp"
+#include "stacks/system_call.hpp"
 #include "stacks/traced_threads.hpp"
 #include "stacks/unwinder.hpp"
 
@@ -25,17 +26,21 @@ public:
     [[nodiscard]] StackAnswer answer(const StackRequest& request);
 
 private:
+    enum class Sighting : std::uint8_t { kOther, kRunning, kWaiting };
+
     struct Thread {
         ThreadStack last;
         std::string call;          // /proc/PID/task/TID/syscall, when `last` was read
         std::uint64_t sleeps = 0;  // as the kernel will count them if it does not wake up
         Instant transfer_until{};  // it may still be in a call that a stop would cut short
         bool is_of_library = false;
+        Sighting sighting{};  // at the last request
+
+        [[nodiscard]] bool may_stop(StackRequest::Kind kind, const SystemCall& now, bool has_woken);
     };
 
     [[nodiscard]] std::vector<pid_t> threads_by_interest();
-    [[nodiscard]] std::string system_call(pid_t id) const;
-    [[nodiscard]] int update(pid_t id, Thread& thread, bool is_hung);  // an errno if ptrace is forbidden
+    [[nodiscard]] int update(pid_t id, Thread& thread, StackRequest::Kind kind);  // an errno if ptrace is forbidden
 
     TracedThreads& traced_;
     pid_t pid_;

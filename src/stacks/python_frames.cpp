@@ -29,6 +29,7 @@ enum Member : std::uint8_t {
     kFirstLine,
     kCopies,     // of its instructions: without the global lock a thread has its own
     kCopyIndex,  // of a frame
+    kHandle,     // of a thread: its pthread_t
     kMembers
 };
 
@@ -39,18 +40,18 @@ struct Layout {
 };
 
 constexpr std::array<Layout, 5> kLayouts = {{
-    {8, {32, 8, 8, 24, 24, 32, 104, 0, 0, 120, 112, 104, 40}},
-    {9, {32, 8, 8, 24, 24, 32, 104, 0, 0, 120, 112, 104, 40}},
-    {10, {32, 8, 8, 24, 24, 32, 96, 0, 0, 120, 112, 104, 40}},
-    {11, {40, 16, 8, 8, 48, 32, 56, 69, 184, 136, 128, 112, 72}},
-    {12, {40, 72, 8, 0, 8, 0, 56, 70, 192, 136, 128, 112, 68}},
+    {8, {32, 8, 8, 24, 24, 32, 104, 0, 0, 120, 112, 104, 40, 0, 0, 176}},
+    {9, {32, 8, 8, 24, 24, 32, 104, 0, 0, 120, 112, 104, 40, 0, 0, 176}},
+    {10, {32, 8, 8, 24, 24, 32, 96, 0, 0, 120, 112, 104, 40, 0, 0, 176}},
+    {11, {40, 16, 8, 8, 48, 32, 56, 69, 184, 136, 128, 112, 72, 0, 0, 152}},
+    {12, {40, 72, 8, 0, 8, 0, 56, 70, 192, 136, 128, 112, 68, 0, 0, 136}},
 }};
 
 // Since 3.13 an interpreter says where its members are, in a table at the start of _PyRuntime: the places in there.
 constexpr std::array<Layout, 3> kTables = {{
-    {13, {40, 72, 168, 184, 232, 240, 248, 264, 344, 304, 296, 280, 312}},
-    {14, {40, 72, 192, 208, 256, 264, 272, 288, 384, 344, 336, 320, 352, 392, 304}},
-    {15, {40, 72, 192, 208, 320, 328, 336, 352, 448, 408, 400, 384, 416, 456, 368}},
+    {13, {40, 72, 168, 184, 232, 240, 248, 264, 344, 304, 296, 280, 312, 0, 0, 192}},
+    {14, {40, 72, 192, 208, 256, 264, 272, 288, 384, 344, 336, 320, 352, 392, 304, 216}},
+    {15, {40, 72, 192, 208, 320, 328, 336, 352, 448, 408, 400, 384, 416, 456, 368, 240}},
 }};
 
 std::uint64_t number_at(const ReadAt& memory, std::uint64_t address, std::size_t size) {
@@ -121,6 +122,10 @@ public:
             frame = pointer(frame + at(kPrevious));
         }
         return names;
+    }
+
+    [[nodiscard]] std::uint64_t handle(std::uint64_t thread) const {
+        return number(thread + at(kHandle), 8);
     }
 
 private:
@@ -302,14 +307,14 @@ std::optional<wire::Frames> python_frames(const ReadAt& memory, std::uint64_t ru
                            : interpreter.frames(threads.front(), max_frames, cache != nullptr ? *cache : own);
 }
 
-std::vector<wire::Frames> python_threads(const ReadAt& memory, std::uint64_t runtime, int minor,
+std::vector<PythonThread> python_threads(const ReadAt& memory, std::uint64_t runtime, int minor,
                                          std::size_t max_frames) {
-    std::vector<wire::Frames> stacks;
+    std::vector<PythonThread> stacks;
     if (const std::optional<Layout> layout = layout_of(memory, runtime, minor)) {
         const Interpreter interpreter(memory, *layout);
         FrameCache cache;
         for (const std::uint64_t thread : interpreter.threads(runtime)) {
-            stacks.push_back(interpreter.frames(thread, max_frames, cache));
+            stacks.push_back({interpreter.frames(thread, max_frames, cache), interpreter.handle(thread)});
         }
     }
     return stacks;

@@ -33,8 +33,13 @@ using FrameCache = std::map<std::pair<std::uint64_t, std::uint64_t>, wire::Frame
 [[nodiscard]] std::optional<wire::Frames> python_frames(const ReadAt& memory, std::uint64_t runtime, int minor,
                                                         std::size_t max_frames = kMostFrames,
                                                         FrameCache* cache = nullptr);
+
+struct PythonThread {
+    wire::Frames frames{};
+    std::uint64_t handle = 0;  // its pthread_t
+};
 // The same of all its threads, the main thread first; empty instead of nullopt.
-[[nodiscard]] std::vector<wire::Frames> python_threads(const ReadAt& memory, std::uint64_t runtime, int minor,
+[[nodiscard]] std::vector<PythonThread> python_threads(const ReadAt& memory, std::uint64_t runtime, int minor,
                                                        std::size_t max_frames = kMostFrames);
 
 }  // namespace ddl::stacks

@@ -4,6 +4,7 @@
 
 #include <filesystem>
 
+#include "core/stacks/threads.hpp"
 #include "os/procfs.hpp"
 #include "stacks/process_files.hpp"
 
@@ -47,12 +48,17 @@ std::optional<wire::Frames> PythonProcess::stack(std::size_t max_frames) {
     return python_frames(read_by_blocks, runtime_, minor_, max_frames, &frames_);
 }
 
+std::vector<PythonThread> PythonProcess::threads(std::size_t max_frames) const {
+    return python_threads(reader_of(memory_), runtime_, minor_, max_frames);
+}
+
 std::vector<wire::Frames> PythonProcess::all_stacks(std::size_t max_frames) const {
-    std::vector<wire::Frames> stacks = python_threads(reader_of(memory_), runtime_, minor_, max_frames);
-    std::erase_if(stacks, [](const wire::Frames& frames) {
-        return !frames.empty() && frames.back().function == "serve_quietly" &&
-               !frames.back().is_python();  // recorder.py
-    });
+    std::vector<wire::Frames> stacks;
+    for (PythonThread& thread : threads(max_frames)) {
+        if (!core::is_recorder_thread(thread.frames)) {
+            stacks.push_back(std::move(thread.frames));
+        }
+    }
     return stacks;
 }
 

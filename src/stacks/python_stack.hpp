@@ -20,7 +20,8 @@ namespace ddl::stacks {
 class PythonProcess {
 public:
     [[nodiscard]] static std::optional<PythonProcess> open(pid_t pid);
-    [[nodiscard]] std::optional<wire::Frames> stack(std::size_t max_frames);  // as python_stack()
+    [[nodiscard]] std::optional<wire::Frames> stack(std::size_t max_frames);        // as python_stack()
+    [[nodiscard]] std::vector<PythonThread> threads(std::size_t max_frames) const;  // as python_threads()
     // As python_threads(), but only the program's own.
     [[nodiscard]] std::vector<wire::Frames> all_stacks(std::size_t max_frames = kMostFrames) const;
 

@@ -22,6 +22,7 @@ struct StackRequest {
     enum class Kind : std::uint8_t {
         kHung,       // the threads of a process that is about to be ended
         kRunning,    // the same, without stopping a thread whose system call would show it
+        kWatched,    // as kRunning, but nobody has asked: a stop needs two sightings outside any transfer
         kAddresses,  // names for the return addresses that a worker has reported
         kCrash
     };

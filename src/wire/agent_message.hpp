@@ -304,7 +304,7 @@ struct StoreClients {
     friend bool operator==(const StoreClients&, const StoreClients&) = default;
 };
 
-// The workers of this node are silent for longer than usual; or write again.
+// Agents up to 0.5.0 send this when their workers are silent for longer than usual, or write again. It is ignored.
 struct Quiet {
     Generation generation;
     bool over = false;

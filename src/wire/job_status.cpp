@@ -115,13 +115,17 @@ std::string standstill_text(const Standstill& standstill) {
     const auto text = [](Duration time) {
         return std::to_string(std::max<std::int64_t>(time / std::chrono::seconds(1), 1)) + " s";
     };
-    const std::string ranks = cpu_list_text(standstill.ranks);
-    return "no step for " + text(standstill.lasted) + " (the longest earlier pause was " +
-           text(standstill.longest_pause) + ")" +
-           (standstill.ranks.empty() ? ""
-            : standstill.ranks.size() == 1
-                ? ": rank " + ranks + (standstill.have_exited ? " has exited" : " is stuck")
-                : ": ranks " + ranks + (standstill.have_exited ? " have exited" : " are stuck"));
+    std::string pause = "no step for " + text(standstill.lasted) + " (the longest earlier pause was " +
+                        text(standstill.longest_pause) + ")";
+    if (standstill.ranks.empty()) {
+        return pause;
+    }
+    const bool is_one = standstill.ranks.size() == 1;
+    pause += (is_one ? ": rank " : ": ranks ") + cpu_list_text(standstill.ranks);
+    if (standstill.have_exited) {
+        return pause + (is_one ? " has exited" : " have exited");
+    }
+    return pause + (is_one ? " is " : " are ") + (standstill.are_working ? "working" : "stuck");
 }
 
 std::string status_json(const JobStatus& status) {

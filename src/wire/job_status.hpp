@@ -51,7 +51,8 @@ struct Standstill {
     Duration lasted{};
     Duration longest_pause{};  // before it
     std::vector<int> ranks{};  // that the others wait for, ascending; empty: not known
-    bool have_exited = false;  // false: those ranks are stuck
+    bool have_exited = false;  // false: those ranks are stuck, unless they are working
+    bool are_working = false;  // as in an evaluation or a save
 };
 
 struct SnapshotStatus {

@@ -70,6 +70,7 @@ void members(Archive& archive, Standstill& v) {
     archive("longest_pause_s", v.longest_pause);
     archive("ranks", v.ranks);
     archive("have_exited", v.have_exited);
+    archive("are_working", v.are_working);
 }
 
 template <class Archive>

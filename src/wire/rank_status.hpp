@@ -57,6 +57,50 @@ struct Profile {
     }
 };
 
+// What a rank or a thread waits for. kRendezvous: the other ranks, to connect to them. kLock: a lock without a timeout,
+// or another thread or process of the same worker. kFile: a file system or a driver.
+enum class WaitKind : std::uint8_t {
+    kUnknown,
+    kRanks,
+    kRendezvous,
+    kGpu,
+    kLock,
+    kSocket,
+    kTimer,
+    kConsole,
+    kFile,
+    kSignal,
+    kSnapshots,
+    kDebugger
+};
+inline constexpr auto kWaitKindNames =
+    std::to_array<std::string_view>({"", "ranks", "rendezvous", "gpu", "lock", "socket", "timer", "console", "file",
+                                     "signal", "snapshots", "debugger"});
+constexpr std::span<const std::string_view> names_in_status(WaitKind /*tag*/) {
+    return kWaitKindNames;
+}
+
+// What NCCL's RAS service says of the whole job. kCrossed: two ranks have launched different collectives, so neither is
+// merely ahead. kShared: a process outside the job belongs to a communicator.
+enum class Collectives : std::uint8_t { kUnknown, kInOrder, kCrossed, kShared };
+inline constexpr auto kCollectivesNames = std::to_array<std::string_view>({"", "in_order", "crossed", "shared"});
+constexpr std::span<const std::string_view> names_in_status(Collectives /*tag*/) {
+    return kCollectivesNames;
+}
+
+// Whether a rank works, and what it was waiting for when its agent last inspected it. core/hangs/ judges the job by it.
+struct Activity {
+    Duration since_work{};  // since the last certain sign of work
+    Duration idle_for{};    // the same, but CPU time counts too unless it is known to be spent in a wait
+    WaitKind wait{};
+    bool only_ranks_can_end = false;  // only another rank could end the wait
+    bool spins = false;               // it uses a CPU in that wait, as a transfer through shared memory does too
+    bool is_gpu_read = false;         // the driver tells whether its GPU works
+    Collectives collectives{};        // known on the node of rank 0
+    Duration section_limit{};         // that the program has given its innermost open section
+    Stack place{};                    // the call that waits and the program's own; only for those who may read stacks
+};
+
 struct RankStatus {
     int rank = 0;
     int local_rank = 0;
@@ -75,6 +119,7 @@ struct RankStatus {
     std::optional<Profile> profile{};
     std::optional<std::int64_t> heartbeats{};  // outside sections
     std::optional<Duration> snapshot_stall{};  // that this process has spent on taking snapshots
+    std::optional<Activity> activity{};        // unset: another rank of its node works, or its agent is of 0.5.0
 
     [[nodiscard]] bool is_alive() const {
         return state == RankState::kRunning || state == RankState::kStopped;
@@ -135,6 +180,19 @@ void members(Archive& archive, Profile& v) {
 }
 
 template <class Archive>
+void members(Archive& archive, Activity& v) {
+    archive("since_work_s", v.since_work);
+    archive("idle_for_s", v.idle_for);
+    by_name(archive, "wait", v.wait);
+    archive("only_ranks_can_end", v.only_ranks_can_end);
+    archive("spins", v.spins);
+    archive("is_gpu_read", v.is_gpu_read);
+    by_name(archive, "collectives", v.collectives);
+    archive("section_limit_s", v.section_limit);
+    archive("place", v.place);
+}
+
+template <class Archive>
 void members(Archive& archive, RankStatus& v) {
     archive("rank", v.rank);
     archive("local_rank", v.local_rank);
@@ -153,6 +211,7 @@ void members(Archive& archive, RankStatus& v) {
     archive("profile", v.profile);
     archive("heartbeats", v.heartbeats);
     archive("snapshot_stall_s", v.snapshot_stall);
+    archive("activity", v.activity);
 }
 
 template <class Archive>

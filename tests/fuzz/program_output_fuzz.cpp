@@ -9,6 +9,7 @@
 #include "base/text.hpp"
 #include "commands/hosts/job_end.hpp"
 #include "core/agent/last_words.hpp"
+#include "core/hangs/collective_counts.hpp"
 #include "core/stacks/ras_report.hpp"
 #include "fuzz_target.hpp"
 #include "os/fd.hpp"
@@ -80,6 +81,8 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     static_cast<void>(core::finds_nobody_behind(text));
     static_cast<void>(core::parse_ras_address(text));
     fuzz::promise(core::lagging_processes(core::lines_of_ras_answer(text)).size() <= size, "no process is made up");
+    fuzz::promise(!core::CollectiveCounts().on_answer(core::lines_of_ras_answer(text), {7}, 2),
+                  "one answer shows no work");
     static_cast<void>(stacks::frames_of_py_spy(text));
     fuzz::promise(join(core::lines_of_ras_answer(text), "\n").size() <= size, "nothing is added to NCCL's status");
     fuzz::promise(is_plain(wire::describe_stranger(text) + wire::describe_no_store(text)), "a stranger is quoted");

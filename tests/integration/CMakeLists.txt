@@ -117,6 +117,11 @@ target_link_libraries(hang_probe PRIVATE ddlaunch::worker_static)
 ddl_test_code(hang_probe)
 set_property(TEST integration/hangs APPEND PROPERTY ENVIRONMENT "HANG_PROBE_BIN=$<TARGET_FILE:hang_probe>")
 
+add_executable(strict_calls_probe workers/strict_calls_probe.cpp)
+target_link_libraries(strict_calls_probe PRIVATE Threads::Threads ddl_options)
+set_property(TEST integration/hang_watch APPEND PROPERTY
+  ENVIRONMENT "STRICT_CALLS_PROBE_BIN=$<TARGET_FILE:strict_calls_probe>")
+
 add_executable(nccl_members workers/nccl_members.cpp)
 target_include_directories(nccl_members PRIVATE ${PROJECT_SOURCE_DIR})
 target_link_libraries(nccl_members PRIVATE ddlaunch::worker Threads::Threads)
@@ -174,8 +179,8 @@ foreach(target ${targets})
   endif()
 endforeach()
 
-set_property(TEST integration/binding integration/rank_figures integration/sick_nodes APPEND PROPERTY
-  ENVIRONMENT "STAND_IN_NVML_DIR=$<TARGET_FILE_DIR:stand_in_nvml>")
+set_property(TEST integration/binding integration/hang_watch integration/rank_figures integration/sick_nodes
+  APPEND PROPERTY ENVIRONMENT "STAND_IN_NVML_DIR=$<TARGET_FILE_DIR:stand_in_nvml>")
 
 # What the ThreadSanitizer run is for: workers with threads, and the launcher's look-up of names. The rest of the
 # launcher has one thread.

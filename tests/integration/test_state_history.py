@@ -75,12 +75,11 @@ def test_a_pipe_gets_one_result(probes, tmp_path):
         assert json.load(pipe)["exit_code"] == 0
 
 
-@pytest.mark.parametrize("flag, script", [("--resume=latest", "Probe().resume()"),
-                                          ("--hang-timeout=auto", "for _ in range(9): ddlaunch.heartbeat()")])
-def test_a_flag_that_the_program_does_not_use(probes, tmp_path, flag, script):
+def test_a_flag_that_the_program_does_not_use(probes, tmp_path):
+    flag = "--resume=latest"
     assert flag in probes.launch("", flag, "--strict", RESULT, ranks=1).expect(0).err
     assert hosts_with("warning", result_in(tmp_path))
-    assert flag not in probes.launch(script, flag, "--strict", ranks=1).expect(0).err
+    assert flag not in probes.launch("Probe().resume()", flag, "--strict", ranks=1).expect(0).err
 
 
 def test_strict_fails_a_job_that_has_not_gone_back(probes):

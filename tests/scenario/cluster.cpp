@@ -258,16 +258,6 @@ void Cluster::use_store(const std::string& name) {
     store_users_.push_back(address_of(at(name).index));
 }
 
-void Cluster::fall_silent(const std::string& name, Duration lasted, Duration usual) {
-    put(at(name), core::WorkersQuiet{false, lasted, usual});
-    settle();
-}
-
-void Cluster::write_again(const std::string& name) {
-    put(at(name), core::WorkersQuiet{true, {}, {}});
-    settle();
-}
-
 void Cluster::cannot_launch(const std::string& name, int exit_code, const std::string& why) {
     const auto peer = static_cast<PeerId>(next_peer_++);
     put(core::PeerArrived{peer, address_of(number_in(name))});

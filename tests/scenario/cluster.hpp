@@ -59,8 +59,6 @@ public:
     void leave_families(const std::string& node, std::deque<int> remaining);  // answers of the next sweeps
     void fail_start(const std::string& node, int local_rank, int error);
     void use_store(const std::string& node);  // its workers connect to their store
-    void fall_silent(const std::string& node, Duration lasted, Duration usual);
-    void write_again(const std::string& node);
     void cannot_launch(const std::string& node, int exit_code, const std::string& why);  // and never was an agent
 
     std::vector<Entry>& entries() {

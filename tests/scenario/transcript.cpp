@@ -187,14 +187,6 @@ std::string Transcript::act_on_node(const Words& words) {
          [&] {
              cluster_->use_store(node);
          }},
-        {"silent",
-         [&] {
-             cluster_->fall_silent(node, duration(words.at(2)), duration(words.at(3)));
-         }},
-        {"writes",
-         [&] {
-             cluster_->write_again(node);
-         }},
     };
     if (const auto found = simple.find(words[0]); found != simple.end()) {
         found->second();

@@ -12,7 +12,7 @@
 //   hold n1 | release n1                                       what n1 sends stays in the network
 //   stay n1                                                    its workers leave a broken round and wait for the next
 //   ignore n1 | stuck n1 | families n1 2 1 0 0                 workers ignore TERM; KILL too; what sweeps will find
-//   visit n1 | silent n1 75s 4s | writes n1                    its workers use their store; their output pauses
+//   visit n1                                                   its workers use their store
 //   unable n2 2 no such file                                   a launcher ends before it is an agent, with that code
 //   expect n0: start ranks 0-1 of 4 generation 1 restarts 0 master h0:40001
 //   expect n1: signal 2,3 TERM | expect n1: sweep KILL | expect n1: finish 137 | expect nothing

@@ -190,7 +190,7 @@ private:
     void perform(int slot, const core::Call& effect);
     void perform(int slot, const core::HangUp& effect);
     void perform(int slot, const core::SayTo& effect);
-    static void perform(int /*slot*/, const core::FindStuckRanks& /*effect*/) {  // no simulated worker reports steps
+    static void perform(int /*slot*/, const core::ExamineJob& /*effect*/) {  // no simulated worker reports steps
     }
     void perform(int slot, const core::MayLeave& effect);
     template <class OfEtcd>  // and CloseStore

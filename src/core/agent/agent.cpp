@@ -67,9 +67,6 @@ std::vector<AgentEffect> Agent::step(const AgentEvent& event, Instant now) {
         [this](const WorkersSilent& e) {
             round_.send_if_running(context_, wire::Silent{round_.generation(), e.lasted});
         },
-        [this](const WorkersQuiet& e) {
-            round_.send_if_running(context_, wire::Quiet{round_.generation(), e.over, e.lasted, e.usual});
-        },
         [this](const WorkerSeen& e) { on_worker_seen(e); },
         [this](const SavesSeen& e) { on_saves_seen(e); },
         [this](const Swept& e) { on_swept(e); },

@@ -108,11 +108,6 @@ struct WorkersHung {  // they have missed limits of their own; none has: this an
 struct WorkersSilent {  // all of them, for the hang timeout or longer
     Duration lasted{};
 };
-struct WorkersQuiet {  // for longer than usual; over: they write again
-    bool over = false;
-    Duration lasted{};
-    Duration usual{};
-};
 struct StoreUsed {  // answers LookAtStore
     std::vector<std::string> addresses;
 };
@@ -158,8 +153,8 @@ struct AgentTime {};
 struct AgentEvent
     : OneOf<SessionUp, SessionDown, RoundAwaited, SessionRetry, JoinForbidden, FromCoordinator, StorePrepared,
             WorkerStarted, StartFailed, WorkerEnded, WorkerRegistered, WorkerReleased, WorkerWroteCheckpoint,
-            WorkerPassedStep, StepsHeard, WorkerJudged, WorkersHung, WorkersSilent, WorkersQuiet, StoreUsed, WorkerSeen,
-            SavesSeen, Swept, SystemFailed, SignalCame, ProgressSeen, NodeCheckFailed, HardwareChecked, AgentTime> {
+            WorkerPassedStep, StepsHeard, WorkerJudged, WorkersHung, WorkersSilent, StoreUsed, WorkerSeen, SavesSeen,
+            Swept, SystemFailed, SignalCame, ProgressSeen, NodeCheckFailed, HardwareChecked, AgentTime> {
     using OneOf::OneOf;
     AgentEvent() = default;
     AgentEvent(const AgentEvent&);

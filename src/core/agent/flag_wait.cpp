@@ -39,10 +39,6 @@ FlagWait::FlagWait(const plan::LaunchPlan& plan) {
         flags_.back().warns_after_stop = parse_integer(choice).has_value();
         flags_.back().is_required = parse_integer(choice) && given_value(plan, "--strict") == "on";
     }
-    if (plan.job.auto_hang_timeout) {
-        flags_.push_back({"--hang-timeout=auto", &ProgramSigns::reports_steps,
-                          "the program has reported no steps. Call ddlaunch.heartbeat() in each, or give a duration"});
-    }
     const plan::Supervision& supervision = plan.supervision;
     if (supervision.ends_at && supervision.end_notice > Duration::zero() &&
         !given_value(plan, "--end-notice").empty()) {
@@ -59,17 +55,17 @@ void FlagWait::begin_round(bool has_rank_0, Instant now) {
     }
 }
 
-std::vector<Say> FlagWait::on_deadline(const ProgramSigns& signs, bool coordinates, Instant now) {
+std::vector<Say> FlagWait::on_deadline(const ProgramSigns& signs, Instant now) {
     look_at_ = now + kFlagLookInterval;
-    return look(signs, coordinates, now - began_);
+    return look(signs, now - began_);
 }
 
-std::vector<Say> FlagWait::on_job_end(const ProgramSigns& signs, bool coordinates, bool was_cut_short) {
+std::vector<Say> FlagWait::on_job_end(const ProgramSigns& signs, bool was_cut_short) {
     std::erase_if(flags_, [was_cut_short](const WaitingFlag& flag) { return was_cut_short && !flag.warns_after_stop; });
     if (!std::exchange(look_at_, std::nullopt)) {  // no worker has run here
         flags_.clear();
     }
-    return look(signs, coordinates, std::nullopt);
+    return look(signs, std::nullopt);
 }
 
 std::string FlagWait::strict_error() const {
@@ -77,15 +73,13 @@ std::string FlagWait::strict_error() const {
     return unused != flags_.end() ? "--strict: the program has not used " + unused->name : "";
 }
 
-std::vector<Say> FlagWait::look(const ProgramSigns& signs, bool coordinates, std::optional<Duration> elapsed) {
+std::vector<Say> FlagWait::look(const ProgramSigns& signs, std::optional<Duration> elapsed) {
     std::vector<Say> lines;
     for (WaitingFlag& flag : flags_) {
-        // The steps of any rank count, and only the coordinator hears of them all.
-        const bool speaks = flag.sign == &ProgramSigns::reports_steps ? coordinates : has_rank_0_;
         const bool is_due = !elapsed || *elapsed >= kFlagTimeout;
         if (signs.*flag.sign && flag.has_warned) {
             lines.push_back({LogLevel::kInfo, flag.name + ": the program has begun to use it"});
-        } else if (!(signs.*flag.sign) && speaks && is_due && !std::exchange(flag.has_warned, true)) {
+        } else if (!(signs.*flag.sign) && has_rank_0_ && is_due && !std::exchange(flag.has_warned, true)) {
             const std::string finding =
                 elapsed ? concat({" has had no effect yet after ", std::to_string(kFlagTimeout.count()), " min: "})
                         : " had no effect: ";

@@ -2,7 +2,7 @@
 //
 // Owned by run::Driver. Pure. The agent decides this, because the library may not have reached the program. A program
 // that prepares its data looks like one that will never help, so a line during the job only says "yet", and a later
-// line takes it back. Only one node speaks about each flag.
+// line takes it back. Only the node of rank 0 speaks.
 #pragma once
 
 #include <optional>
@@ -22,7 +22,6 @@ inline constexpr std::string_view kTrainerNote = "trainer";
 struct ProgramSigns {
     bool has_trainer = false;  // a program that takes its own snapshots counts too
     bool uses_snapshots = false;
-    bool reports_steps = false;
     bool asks_for_checkpoints = false;
 };
 
@@ -34,9 +33,9 @@ public:
     [[nodiscard]] std::optional<Instant> next_deadline() const {
         return flags_.empty() ? std::nullopt : look_at_;
     }
-    [[nodiscard]] std::vector<Say> on_deadline(const ProgramSigns& signs, bool coordinates, Instant now);
+    [[nodiscard]] std::vector<Say> on_deadline(const ProgramSigns& signs, Instant now);
     // The caller skips this if a worker has failed, because the program may not have got as far as its training.
-    [[nodiscard]] std::vector<Say> on_job_end(const ProgramSigns& signs, bool coordinates, bool was_cut_short = false);
+    [[nodiscard]] std::vector<Say> on_job_end(const ProgramSigns& signs, bool was_cut_short = false);
     // After on_job_end(), returns why --strict fails the job, or "" if it does not. Only an unread --resume=STEP does,
     // because the job has then computed something else than it was asked to.
     [[nodiscard]] std::string strict_error() const;
@@ -52,7 +51,7 @@ private:
     };
 
     // `elapsed` is the time since the first round began. It is empty for the last look, at the end of the job.
-    [[nodiscard]] std::vector<Say> look(const ProgramSigns& signs, bool coordinates, std::optional<Duration> elapsed);
+    [[nodiscard]] std::vector<Say> look(const ProgramSigns& signs, std::optional<Duration> elapsed);
 
     std::vector<WaitingFlag> flags_;
     bool has_rank_0_ = false;

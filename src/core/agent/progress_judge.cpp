@@ -12,8 +12,6 @@ namespace {
 
 using std::chrono::milliseconds;
 
-constexpr Duration kShortestSilence = std::chrono::seconds(60);
-
 Duration learned_limit(Duration usual_pause, Duration shortest) {
     return std::max(shortest, 3 * usual_pause);
 }
@@ -52,7 +50,7 @@ void ProgressJudge::Pauses::end(Instant now, bool is_usual) {
 }
 
 void ProgressJudge::begin_round(const StepCounts& kept, Instant now) {
-    round_ = {.steps = {now, round_.steps.remembered}, .output = {now}};
+    round_ = {.steps = {now, round_.steps.remembered}, .output_at = now};
     round_.began = round_.limits_from = round_.looked_at = round_.next_look = round_.dense_from = now;
     static_cast<void>(look({}, now));  // Sets next_look. Passing `kept` would count old steps as new ones.
     round_.at_start = round_.seen = kept;
@@ -70,11 +68,8 @@ void ProgressJudge::set_paused(bool paused, Instant now) {
     restart_limits(now);
 }
 
-bool ProgressJudge::on_output(Instant at) {
-    if (at > round_.output.since) {
-        round_.output.end(at, true);
-    }
-    return round_.quiet_since && at > *round_.quiet_since;
+void ProgressJudge::on_output(Instant at) {
+    round_.output_at = std::max(round_.output_at, at);
 }
 
 ProgressNews ProgressJudge::look(const NodeProgress& node, Instant now) {
@@ -85,11 +80,10 @@ ProgressNews ProgressJudge::look(const NodeProgress& node, Instant now) {
     if (was_suspended || std::ranges::any_of(node.counts, [](const auto& one) { return one.second.is_told_to_save; })) {
         round_.steps.since += now - round_.looked_at;
     }
-    round_.next_look = Instant::max();
+    round_.next_look = now + std::chrono::minutes(1);
     ProgressNews news;
     news.pace = judge_steps(node, now);
     news.silent = judge_timeout(now);
-    news.quiet = judge_silence(now);
     if (!is_paused_) {
         for (const PageSections& page : node.pages) {
             judge_sections(node, page, now, news);
@@ -191,7 +185,7 @@ std::optional<WorkersSilent> ProgressJudge::judge_timeout(Instant now) {
     if (hang_timeout_ <= Duration::zero()) {
         return std::nullopt;
     }
-    const Instant since = std::max(round_.output.since, round_.limits_from);
+    const Instant since = std::max(round_.output_at, round_.limits_from);
     round_.timeout_at = std::max(round_.timeout_at, since + hang_timeout_);
     const bool is_due = now >= round_.timeout_at;
     if (is_due) {
@@ -199,28 +193,6 @@ std::optional<WorkersSilent> ProgressJudge::judge_timeout(Instant now) {
     }
     look_by(round_.timeout_at);
     return is_due ? std::optional(WorkersSilent{now - since}) : std::nullopt;
-}
-
-std::optional<WorkersQuiet> ProgressJudge::judge_silence(Instant now) {
-    // Output at a program's start says nothing about later: its pauses count once they are many and cover some limits.
-    constexpr std::uint64_t kEnoughPauses = 10;
-    constexpr int kEnoughLimits = 3;
-    const Pauses& output = round_.output;
-    const Duration limit = learned_limit(output.longest(), kShortestSilence);
-    const bool has_learned_limit =
-        output.signs > kEnoughPauses && output.since - output.first_sign >= kEnoughLimits * limit;
-    const bool are_steps_due = round_.pace.is_reporting || (expects_steps_ && !has_steps());
-    const Instant due = std::max({output.since, round_.steps.since, round_.limits_from}) + limit;
-    look_by(has_learned_limit && due > now ? due : now + kShortestSilence);
-    if (round_.quiet_since && output.since > *round_.quiet_since) {
-        round_.quiet_since.reset();
-        return WorkersQuiet{.over = true, .lasted = output.longest()};
-    }
-    if (round_.quiet_since || !has_learned_limit || are_steps_due || now < due) {
-        return std::nullopt;
-    }
-    round_.quiet_since = output.since;
-    return WorkersQuiet{.lasted = now - output.since, .usual = output.longest()};
 }
 
 bool ProgressJudge::is_past_first_steps() const {

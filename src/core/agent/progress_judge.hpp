@@ -7,7 +7,6 @@
 //   section   the program's    10 s or more; the 99th percentile, from 20 times on   The worker has hung
 //   step                       5 s or more; the job's longest pause                  wire::StepPace
 //   output    --hang-timeout                                                         WorkersSilent
-//   output                     60 s or more; the round's longest pause               WorkersQuiet, if no steps are due
 #pragma once
 
 #include <algorithm>
@@ -43,7 +42,6 @@ struct ProgressNews {
     std::map<int, std::int32_t> hung_threads;  // by pid; 0: not known
     std::optional<wire::StepPace> pace;
     std::optional<WorkersSilent> silent;
-    std::optional<WorkersQuiet> quiet;
 };
 
 class ProgressJudge {
@@ -54,7 +52,7 @@ public:
     void begin_round(const StepCounts& kept, Instant now);  // `kept`: the workers that run already
     void restart_limits(Instant now);                       // Sections and silence count from now.
     void set_paused(bool paused, Instant now);              // The agent has stopped or continued the workers.
-    bool on_output(Instant at);                             // True: a reported silence is over, so look now.
+    void on_output(Instant at);
     // Call this at next_look(), and when a worker shares its memory or sets a limit. Further looks do no harm.
     [[nodiscard]] ProgressNews look(const NodeProgress& node, Instant now);
     [[nodiscard]] Instant next_look() const {
@@ -94,7 +92,7 @@ private:
         Instant dense_from{};  // Looks for steps become rarer from here on.
         Instant timeout_at{};  // Silence is next compared with --hang-timeout then.
         Pauses steps{};
-        Pauses output{};
+        Instant output_at{};
         StepCounts at_start{};
         StepCounts seen{};
         std::uint64_t step_count = 0;
@@ -103,7 +101,6 @@ private:
         std::uint64_t usual_steps = 0;
         // What has been reported:
         wire::StepPace pace{};
-        std::optional<Instant> quiet_since{};
         std::set<int> hung_ranks{};
     };
 
@@ -112,7 +109,6 @@ private:
     [[nodiscard]] std::optional<wire::StepPace> judge_steps(const NodeProgress& node, Instant now);
     void judge_sections(const NodeProgress& node, const PageSections& page, Instant now, ProgressNews& news);
     [[nodiscard]] std::optional<WorkersSilent> judge_timeout(Instant now);
-    [[nodiscard]] std::optional<WorkersQuiet> judge_silence(Instant now);
     [[nodiscard]] bool has_steps() const;
     [[nodiscard]] Duration step_time() const;
     [[nodiscard]] Duration interval(Instant now) const;

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "core/deadline.hpp"
+#include "core/hangs/hang_judge.hpp"
 #include "core/stacks/diagnosis.hpp"
 
 namespace ddl::core {
@@ -15,6 +16,16 @@ wire::SnapshotStatus snapshot_of_both(const wire::SnapshotStatus& one, const wir
     newer.disk_step = std::min(one.disk_step, other.disk_step);
     newer.write_time = std::max(one.write_time, other.write_time);
     return newer;
+}
+
+// The coordinator's last examination may be minutes old.
+void update_standstill(wire::Standstill& standstill, const HangVerdict& verdict) {
+    const bool are_working = verdict.state == JobWork::kWorking;
+    if (standstill.ranks.empty() || standstill.are_working != are_working) {
+        standstill.ranks = verdict.ranks;
+        standstill.have_exited = verdict.have_exited;
+        standstill.are_working = are_working;
+    }
 }
 
 }  // namespace
@@ -49,16 +60,30 @@ Envelopes Inquiries::begin(Party asker, std::uint64_t id, const control::Request
         const int stack_bytes = std::min(kStackBytes, kAllStacksBytes / std::max(view.status.world_size, 1));
         const control::ReportRanks report{open.window,
                                           static_cast<std::uint32_t>(wanted->stacks && !pass_on ? stack_bytes : 0)};
-        open.answer.message.body = std::move(view.status);
-        for (std::size_t i = 0; i < view.peers.size(); ++i) {
-            const Party node{Party::Way::kPort, view.peers[i]};
-            open.awaited[node] = i;
-            envelopes.push_back({node, {report, last_id_}});
-        }
+        envelopes = ask_nodes(open, std::move(view), report);
     }
     if (pass_on) {
         open.awaited[kRemoteCoordinator] = 0;
         envelopes.push_back({kRemoteCoordinator, {control::Request{request.command, request.by}, last_id_}});
+    }
+    return envelopes;
+}
+
+Envelopes Inquiries::begin_examination(Party asker, Overview view, bool inspects, Instant now) {
+    Open& open = open_[++last_id_];
+    open.answer.to = asker;
+    open.until = now + std::chrono::seconds(inspects ? 10 : 4);
+    open.stacks = true;
+    return ask_nodes(open, std::move(view), {.inspects = inspects});
+}
+
+Envelopes Inquiries::ask_nodes(Open& open, Overview view, const control::ReportRanks& report) const {
+    open.answer.message.body = std::move(view.status);
+    Envelopes envelopes;
+    for (std::size_t i = 0; i < view.peers.size(); ++i) {
+        const Party node{Party::Way::kPort, view.peers[i]};
+        open.awaited[node] = i;
+        envelopes.push_back({node, {report, last_id_}});
     }
     return envelopes;
 }
@@ -110,10 +135,8 @@ Envelope Inquiries::conclude(Open open) {
     }
     if (open.window) {
         status.diagnosis = diagnose(status, *open.window);
-        if (status.standstill && status.standstill->ranks.empty()) {
-            const Awaited awaited = stuck_ranks(status);
-            status.standstill->ranks = awaited.ranks;
-            status.standstill->have_exited = awaited.have_exited;
+        if (status.standstill) {
+            update_standstill(*status.standstill, judge_hang(status, kRecentWork));
         }
     }
     for (wire::NodeStatus& node : status.nodes) {
@@ -123,6 +146,9 @@ Envelope Inquiries::conclude(Open open) {
             }
             if (rank.profile && !open.stacks) {
                 rank.profile->places.clear();
+            }
+            if (rank.activity && !open.stacks) {
+                rank.activity->place = {};
             }
         }
     }

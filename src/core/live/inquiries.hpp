@@ -25,6 +25,8 @@ public:
     // `view`: what this node knows. `pass_on`: it has a coordinator elsewhere.
     [[nodiscard]] Envelopes begin(Party asker, std::uint64_t id, const control::Request& request, Overview view,
                                   bool pass_on, Instant now);
+    // For the coordinator's own question whether the job works. The status that answers it has the ranks' places.
+    [[nodiscard]] Envelopes begin_examination(Party asker, Overview view, bool inspects, Instant now);
     [[nodiscard]] Envelopes on_answer(Party from, control::Message answer);
     [[nodiscard]] Envelopes on_time(Instant now);
     [[nodiscard]] std::optional<Instant> next_deadline() const;
@@ -39,6 +41,7 @@ private:
         std::map<std::int64_t, int> ranks_on_disk;  // for a snapshot's step: how many ranks' nodes have written it
     };
 
+    [[nodiscard]] Envelopes ask_nodes(Open& open, Overview view, const control::ReportRanks& report) const;
     [[nodiscard]] static Envelope conclude(Open open);
 
     std::map<std::uint64_t, Open> open_;

@@ -51,7 +51,6 @@ DDL_FIELDS(StepsHeard, report)
 DDL_FIELDS(WorkerJudged, local_rank, verdict)
 DDL_FIELDS(WorkersHung, workers, traces)
 DDL_FIELDS(WorkersSilent, lasted)
-DDL_FIELDS(WorkersQuiet, over, lasted, usual)
 DDL_FIELDS(StoreUsed, addresses)
 DDL_FIELDS(WorkerSeen, local_rank, doing, dumps_core, is_exiting)
 DDL_FIELDS(SavesSeen, may_save, waiting)
@@ -82,7 +81,9 @@ DDL_FIELDS(LeadLost, why, lapsed)
 DDL_FIELDS(Resized, nodes)
 DDL_FIELDS(RestartRequested, why)
 DDL_FIELDS(SnapshotNeeds, takes_snapshots, world_size, nodes, cause, has_own_checkpoint)
-DDL_FIELDS(StuckRanksFound, ranks, have_exited)
+DDL_FIELDS(HangVerdict, state, idle_for, ranks, have_exited, summary, outlook, places, digest, silent_for,
+           section_limit, lacks_answers)
+DDL_FIELDS(JobExamined, generation, was_inspected, verdict)
 DDL_FIELDS(RoundWritten, generation, written)
 
 // ---- effects --------------------------------------------------------------------------------------------------------
@@ -108,5 +109,6 @@ DDL_FIELDS(SayTo, incarnation, message)
 DDL_FIELDS(CommitRound, record)
 DDL_FIELDS(StandDown, leaving, job_over)
 DDL_FIELDS(LeaderGone, members)
+DDL_FIELDS(ExamineJob, inspects)
 
 }  // namespace ddl::core

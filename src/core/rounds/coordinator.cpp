@@ -74,10 +74,8 @@ std::vector<CoordinatorEffect> Coordinator::step(const CoordinatorEvent& event, 
         }
     } else if (const auto* needs = std::get_if<SnapshotNeeds>(&event)) {
         on_snapshot_needs(*needs);
-    } else if (const auto* stuck = std::get_if<StuckRanksFound>(&event)) {
-        if (auto* round = in<Running>()) {
-            round->standstill.on_stuck_ranks(job_, stuck->ranks, stuck->have_exited);
-        }
+    } else if (const auto* examined = std::get_if<JobExamined>(&event)) {
+        on_examined(*examined);
     } else if (std::holds_alternative<TimePassed>(event)) {
         on_time();
     } else {
@@ -265,8 +263,8 @@ bool Coordinator::on_round_report(PeerId id, const wire::Message& message) {
         round->stragglers.on_answer(job_, id, *running);
     } else if (const auto* clients = std::get_if<wire::StoreClients>(&message); counts(clients)) {
         name_those_not_at_the_store(job_, id, *clients);
-    } else if (const auto* quiet = std::get_if<wire::Quiet>(&message); counts(quiet)) {
-        round->standstill.on_quiet(job_, id, *quiet);
+    } else if (std::holds_alternative<wire::Quiet>(message)) {
+        is_report = true;  // Only agents up to 0.5.0 send it.
     } else if (const auto* silent = std::get_if<wire::Silent>(&message); counts(silent)) {
         if (const std::optional<wire::Death> hang = round->standstill.on_silent(job_, id, silent->lasted)) {
             ledger_.note_stall(job_.settings.terms.hang_timeout, job_.now);
@@ -706,9 +704,8 @@ void Coordinator::on_time() {
     }
     if (auto* round = in<Running>()) {
         round->stragglers.on_time(job_);
-        if (const std::optional<wire::Death> hang = round->standstill.on_time(job_, ledger_)) {
-            stop_for_hang(*hang);
-        } else if (round->growth.on_time(job_, round->checkpoint)) {
+        round->standstill.on_time(job_);
+        if (round->growth.on_time(job_, round->checkpoint)) {
             stop_round(StopReason::kMembership,
                        (round->growth.shrinks(job_) ? "the job shrinks: " : "the job grows: ") + roster_text());
         }
@@ -949,6 +946,17 @@ void Coordinator::stop_round(StopReason reason, const std::string& why, bool tra
 
 void Coordinator::stop_for_failure(bool trace) {
     stop_round(StopReason::kFailure, describe(settlement_.deaths(job_.now).front()), trace);
+}
+
+void Coordinator::on_examined(const JobExamined& examined) {
+    auto* const round = in<Running>();
+    if (round == nullptr || examined.generation != job_.generation.number()) {
+        return;
+    }
+    if (const std::optional<wire::Death> hang = round->standstill.on_examined(job_, ledger_, examined)) {
+        stop_for_hang(*hang);
+        advance();
+    }
 }
 
 void Coordinator::stop_for_hang(const wire::Death& hang) {

@@ -136,6 +136,7 @@ private:
     void tell_spare(PeerId id);
     void stop_round(wire::StopReason reason, const std::string& why, bool trace = false, int signal = 0);
     void stop_for_failure(bool trace);
+    void on_examined(const JobExamined& examined);
     void stop_for_hang(const wire::Death& hang);
     void stop_without_mandate();
     void settle();

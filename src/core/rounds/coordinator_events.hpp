@@ -8,6 +8,7 @@
 #include "base/one_of.hpp"
 #include "base/time.hpp"
 #include "core/election/office_events.hpp"
+#include "core/hangs/hang_judge.hpp"
 #include "core/rounds/job_sizes.hpp"
 #include "core/rounds/restart_policy.hpp"
 #include "core/say.hpp"
@@ -51,13 +52,14 @@ struct Resized {  // by `ddlaunch resize`: rounds have so many nodes at most, be
 struct RestartRequested {  // by `ddlaunch restart`
     std::string why;
 };
-struct StuckRanksFound {  // answers FindStuckRanks
-    std::vector<int> ranks;
-    bool have_exited = false;
+struct JobExamined {  // answers ExamineJob, or a witness's word that the work has stopped
+    std::uint64_t generation = 0;
+    bool was_inspected = false;
+    HangVerdict verdict{};
 };
 struct TimePassed {};
 struct CoordinatorEvent : OneOf<PeerArrived, PeerSaid, PeerGone, MayLeadUntil, RoundWritten, VoterEnded, Resized,
-                                RestartRequested, SnapshotNeeds, StuckRanksFound, TimePassed> {
+                                RestartRequested, SnapshotNeeds, JobExamined, TimePassed> {
     using OneOf::OneOf;
 };
 
@@ -70,9 +72,11 @@ struct DropPeer {
 };
 // The job is over and every remote agent has left or was given up: the process may end.
 struct CoordinationEnded {};
-struct FindStuckRanks {};  // of a standstill, from samples of the stacks
+struct ExamineJob {         // Every node is to report whether its ranks work.
+    bool inspects = false;  // The nodes first find out what their ranks wait for.
+};
 struct CoordinatorEffect
-    : OneOf<SendTo, DropPeer, Say, FindStuckRanks, CoordinationEnded, CommitRound, TermLost, HandedOver> {
+    : OneOf<SendTo, DropPeer, Say, ExamineJob, CoordinationEnded, CommitRound, TermLost, HandedOver> {
     using OneOf::OneOf;
 };
 

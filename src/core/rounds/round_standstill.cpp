@@ -5,14 +5,11 @@
 #include <utility>
 
 #include "base/text.hpp"
-#include "core/deadline.hpp"
 
 namespace ddl::core {
 namespace {
 
 using std::chrono::minutes;
-
-constexpr Duration kWarnAfter = std::chrono::seconds(20);
 
 // The first evaluation or save has no precedent, but seldom takes longer than the training before it. If the last
 // limit has ended one all the same, the job pauses at that step again.
@@ -81,36 +78,6 @@ RoundStandstill::Span RoundStandstill::common_span(const Job& job) {
     return ends_.empty() ? Span{} : Span{beginnings_.rbegin()->first, ends_.begin()->first};
 }
 
-// Where all nodes write they fall silent together, and one line names them.
-void RoundStandstill::on_quiet(Job& job, PeerId id, const wire::Quiet& quiet) {
-    constexpr Duration kOthersFallSilent = std::chrono::seconds(2);
-    if (!quiet.over) {
-        if (quiet_.empty()) {
-            quiet_since_ = job.now - quiet.lasted;
-            usual_pause_ = std::max<Duration>(quiet.usual, std::chrono::seconds(1));
-            warn_of_silence_at_ = job.now + (job.roster.members().size() > 1 ? kOthersFallSilent : Duration::zero());
-        }
-        quiet_.insert(id);
-    } else if (quiet_.erase(id) > 0 && quiet_.empty()) {
-        const bool was_said = !std::exchange(warn_of_silence_at_, std::nullopt);
-        if (was_said) {
-            job.notify_all("worker output resumed after " + whole_seconds(job.now - quiet_since_));
-        }
-    }
-}
-
-// Steps outrank output: either they advance, or their standstill gets a warning of its own.
-void RoundStandstill::warn_of_silence(Job& job) {
-    const bool has_steps = !stepping_.empty() || !paused_.empty();
-    std::erase_if(quiet_, [&job, has_steps](PeerId id) { return has_steps || !job.roster.contains(id); });
-    if (!quiet_.empty()) {
-        job.notify_all("no output from " + job.names_of({quiet_.begin(), quiet_.end()}) + " for " +
-                           whole_seconds(job.now - quiet_since_) + "; the longest earlier pause was " +
-                           whole_seconds(usual_pause_),
-                       true);
-    }
-}
-
 void RoundStandstill::on_pace(Job& job, Ledger& ledger, PeerId id, const wire::StepPace& pace) {
     const bool was_known = stepping_.erase(id) + paused_.erase(id) > 0;
     if (!was_known && !pace.is_reporting) {
@@ -123,85 +90,38 @@ void RoundStandstill::on_pace(Job& job, Ledger& ledger, PeerId id, const wire::S
         (pace.is_paused ? paused_ : stepping_).insert(id);
         allowed_ = pace.is_paused ? std::max(allowed_, plausible(pace.allowed)) : allowed_;
     }
-    if (current_ && (!stepping_.empty() || paused_.empty())) {
-        end(job, ledger);
+    if (status(job.now) && (!stepping_.empty() || paused_.empty())) {
+        ledger.end_standstill(job.now);
+        alarm_.end_standstill(job, !stepping_.empty());
     }
-    if (!current_) {
-        stepped_at_ = std::max(stepped_at_, job.now - plausible(pace.since_step));
-        longest_pause_ = std::max(longest_pause_, plausible(pace.longest_pause));
-        step_ = std::max(step_, pace.step);
-        ledger.note_steps();
-        if (stepping_.empty() && !paused_.empty()) {
-            begin(job, ledger);
-        }
-    }
-}
-
-void RoundStandstill::begin(const Job& job, Ledger& ledger) {
-    ledger.begin_standstill(job.now - stepped_at_, job.now);
-    current_ = Current{.look_at = std::max(stepped_at_ + kWarnAfter, job.now)};
-    if (job.settings.terms.auto_hang_timeout) {
-        const Duration limit = std::max(allowed_, automatic_limit(ledger.record(job.now), longest_pause_, step_));
-        current_->end_at = std::max(stepped_at_ + limit, job.now);
-    }
-}
-
-void RoundStandstill::end(Job& job, Ledger& ledger) {
-    ledger.end_standstill(job.now);
-    if (current_ && current_->was_said && !stepping_.empty()) {
-        job.news.push_back({wire::EventKind::kStandstillOver,
-                            "the job makes steps again after " + whole_seconds(job.now - stepped_at_)});
-        job.notify_all(job.news.back().text);
-    }
-    current_.reset();
-}
-
-void RoundStandstill::on_stuck_ranks(Job& job, const std::vector<int>& ranks, bool have_exited) {
-    if (!current_ || !std::exchange(current_->awaits_ranks, false)) {
+    if (status(job.now)) {
         return;
     }
-    current_->was_said = true;
-    current_->ranks = ranks;
-    current_->have_exited = have_exited;
-    const std::string advice =
-        current_->end_at ? "--hang-timeout=auto ends the round in " + whole_seconds(*current_->end_at - job.now)
-                         : "see `ddlaunch status --stacks`";
-    job.news.push_back({wire::EventKind::kStandstill,
-                        wire::standstill_text({job.now - stepped_at_, longest_pause_, ranks, have_exited}), "",
-                        ranks.empty() ? std::nullopt : std::optional(ranks.front())});
-    job.notify_all(job.news.back().text + "; " + advice, true);
+    stepped_at_ = std::max(stepped_at_, job.now - plausible(pace.since_step));
+    longest_pause_ = std::max(longest_pause_, plausible(pace.longest_pause));
+    step_ = std::max(step_, pace.step);
+    ledger.note_steps();
+    if (stepping_.empty() && !paused_.empty()) {
+        ledger.begin_standstill(job.now - stepped_at_, job.now);
+        const Duration limit = std::max(allowed_, automatic_limit(ledger.record(job.now), longest_pause_, step_));
+        alarm_.begin_standstill({stepped_at_, longest_pause_, limit}, job.now);
+    }
 }
 
-std::optional<wire::Death> RoundStandstill::on_time(Job& job, Ledger& ledger) {
-    if (take_if_due(warn_of_silence_at_, job.now)) {
-        warn_of_silence(job);
-    }
-    if (!current_) {
+std::optional<wire::Death> RoundStandstill::on_examined(Job& job, Ledger& ledger, const JobExamined& examined) {
+    const bool has_steps = !stepping_.empty() || !paused_.empty();
+    const std::optional<HangAlarm::Ending> ending =
+        alarm_.on_verdict(job, examined, {has_steps, ledger.record(job.now).ended_pause});
+    if (!ending) {
         return std::nullopt;
     }
-    if (take_if_due(current_->look_at, job.now)) {
-        current_->awaits_ranks = true;
-        job.emit(FindStuckRanks{});
+    if (!ending->is_proven) {
+        ledger.note_ended_pause(ending->lasted, step_);
     }
-    if (job.now - current_->end_at.value_or(job.now) > kSuspension) {  // the workers need time to go on
-        current_->end_at = job.now + kWarnAfter;
+    if (!status(job.now)) {  // A standstill is booked already.
+        ledger.note_stall(ending->lasted, job.now);
     }
-    if (!take_if_due(current_->end_at, job.now)) {
-        return std::nullopt;
-    }
-    const wire::Standstill still{job.now - stepped_at_, longest_pause_, current_->ranks, current_->have_exited};
-    ledger.note_ended_pause(still.lasted, step_);
-    return hang_of_the_job("--hang-timeout=auto: " + wire::standstill_text(still), still.lasted);
-}
-
-std::optional<Instant> RoundStandstill::next_deadline() const {
-    return current_ ? earliest({warn_of_silence_at_, current_->look_at, current_->end_at}) : warn_of_silence_at_;
-}
-
-std::optional<wire::Standstill> RoundStandstill::status(Instant now) const {
-    return current_ ? std::optional(
-                          wire::Standstill{now - stepped_at_, longest_pause_, current_->ranks, current_->have_exited})
-                    : std::nullopt;
+    return hang_of_the_job("--hang-timeout=auto: " + ending->why, ending->lasted);
 }
 
 }  // namespace ddl::core

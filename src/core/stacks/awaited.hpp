@@ -1,6 +1,6 @@
 // Names the ranks that the other ranks of a hung job wait for.
 //
-// The failure report (deadlock.hpp), the standstill warning and `status --sample` (diagnosis.hpp) all ask here. Pure.
+// The failure report (deadlock.hpp) and the judge of hangs (through stuck_ranks.hpp) both ask here. Pure.
 // The first row that applies gives the answer:
 //
 //   the ranks that                                   certain, unless

@@ -10,12 +10,12 @@
 
 #include "base/cpu_list.hpp"
 #include "base/text.hpp"
-#include "core/stacks/waits.hpp"
+#include "core/hangs/hang_judge.hpp"
+#include "core/stacks/stuck_ranks.hpp"
 
 namespace ddl::core {
 namespace {
 
-using RankList = std::vector<const wire::RankStatus*>;
 using Finding = std::optional<wire::Diagnosis>;
 
 constexpr int kMinSamples = 10;
@@ -91,22 +91,6 @@ private:
     std::map<std::string_view, double> sums_;
 };
 
-bool mostly_waits(const wire::RankStatus& rank) {
-    return work_share(&rank) < 0.5;
-}
-
-// CUDA spins while it waits. That shows a wait in loss.item() also where native frames cannot be read.
-bool spins_for_its_gpu(const wire::RankStatus& rank) {
-    return rank.usage && rank.usage->gpu_percent > 0 && sample_share(rank, rank.profile->running) > 0.5;
-}
-
-// The main thread may only be waiting for another thread or process that does the training.
-bool works_elsewhere(const wire::RankStatus& rank, Duration limit) {
-    constexpr int kIdleCpuPercent = 5;
-    return (rank.usage && rank.usage->cpu_percent > kIdleCpuPercent) || rank.silent_for.value_or(limit) < limit ||
-           rank.steps_per_second.value_or(0) * seconds(limit) > 2;
-}
-
 // The place in which each of the ranks spends most of its time; null if there is none.
 const wire::SampledPlace* common_place(const RankList& ranks) {
     const wire::SampledPlace* common = nullptr;
@@ -122,10 +106,9 @@ const wire::SampledPlace* common_place(const RankList& ranks) {
 }
 
 // Ranks that poll, as for a lock file, wake up all the time. That is no hang for certain, but neither is it even work.
-Finding find_common_sleep(const RankList& ranks, Duration limit) {
-    const auto sleeps = [limit](const wire::RankStatus* rank) {
-        return sample_share(*rank, rank->profile->running) < 0.1 && !mostly_waits(*rank) &&
-               !works_elsewhere(*rank, limit);
+Finding find_common_sleep(const RankList& ranks) {
+    const auto sleeps = [](const wire::RankStatus* rank) {
+        return sample_share(*rank, rank->profile->running) < 0.1 && !mostly_waits(*rank);
     };
     if (common_place(ranks) == nullptr || !std::ranges::all_of(ranks, sleeps)) {
         return std::nullopt;
@@ -136,11 +119,7 @@ Finding find_common_sleep(const RankList& ranks, Duration limit) {
 // The rank with a slow GPU waits for that, the others for its collectives, and both in the same call.
 Finding find_gpu_waits(const RankList& ranks) {
     const auto waits_on_gpu = [](const wire::RankStatus* rank) {
-        const bool has_gpu = (rank->usage && rank->usage->gpu_memory_bytes) ||
-                             std::ranges::any_of(rank->profile->places, [](const wire::SampledPlace& place) {
-                                 return waits_for_device(place.stack.frames);
-                             });
-        return has_gpu && (mostly_waits(*rank) || spins_for_its_gpu(*rank));
+        return samples_wait_for_gpu(*rank);
     };
     if (ranks.size() < 2 || !std::ranges::all_of(ranks, waits_on_gpu)) {
         return std::nullopt;
@@ -149,109 +128,19 @@ Finding find_gpu_waits(const RankList& ranks) {
                                "every rank mostly waits for its GPU, so stacks cannot tell whether one GPU is slower"};
 }
 
-RankList living_ranks(const wire::JobStatus& status) {
-    RankList living;
-    for (const wire::NodeStatus& node : status.nodes) {
-        for (const wire::RankStatus& rank : node.ranks) {
-            if (rank.is_alive()) {
-                living.push_back(&rank);
-            }
-        }
+// `span`: for how long the job must have been idle. Without samples that is as long as for the warning.
+Finding find_hang(const HangVerdict& verdict, Duration span) {
+    if (verdict.state == JobWork::kInDebugger) {
+        return wire::Diagnosis{.text = verdict.summary};
     }
-    return living;
-}
-
-// Returns the ranks with the lowest counter. Steps are compared first, then heartbeats, then the counts of sections.
-// A rank is left out of the comparison of a counter that it does not report.
-RankList ranks_behind(const RankList& ranks) {
-    std::map<std::pair<int, std::string_view>, std::map<std::int64_t, RankList>> by_number;
-    for (const wire::RankStatus* rank : ranks) {
-        if (rank->step) {
-            by_number[{0, ""}][*rank->step].push_back(rank);
-        }
-        if (rank->heartbeats) {
-            by_number[{1, ""}][*rank->heartbeats].push_back(rank);
-        }
-        for (const wire::SectionTime& section : rank->sections) {
-            by_number[{2, section.name}][section.count].push_back(rank);
-        }
-    }
-    for (const auto& [kind, positions] : by_number) {
-        // A rank may have heartbeats and sections of its own, as in an evaluation. Then its count is far ahead.
-        if (positions.size() > 1 &&
-            (kind.first == 0 || std::next(positions.begin())->first - 1 == positions.begin()->first)) {
-            return positions.begin()->second;
-        }
-    }
-    return {};
-}
-
-RankActivity activity_of(const wire::RankStatus& rank) {
-    if (rank.state == wire::RankState::kStopped) {
-        return RankActivity::kSuspended;
-    }
-    if (rank.state == wire::RankState::kFinished) {
-        return RankActivity::kExited;
-    }
-    if (!rank.profile || !rank.profile->has_stacks()) {
-        return RankActivity::kUnknown;
-    }
-    const bool is_still = rank.profile->still_for >= rank.profile->sampled_for * 3 / 4;
-    return mostly_waits(rank) || (is_still && spins_for_its_gpu(rank)) ? RankActivity::kWaits
-                                                                       : RankActivity::kElsewhere;
-}
-
-Awaited awaited_in_job(const wire::JobStatus& status) {
-    const std::vector<int> behind = naming(wire::Pace::kHung, ranks_behind(living_ranks(status))).ranks;
-    std::vector<RankEvidence> ranks;
-    for (const wire::NodeStatus& node : status.nodes) {
-        for (const wire::RankStatus& rank : node.ranks) {
-            const RankActivity activity = activity_of(rank);
-            const bool has_place = rank.profile && !rank.profile->places.empty();
-            ranks.push_back({rank.rank, activity, has_place ? rank.profile->places.front().id : "",
-                             activity != RankActivity::kWaits && std::ranges::binary_search(behind, rank.rank)});
-        }
-    }
-    return awaited_ranks(ranks, false);
-}
-
-Finding find_hang(const wire::JobStatus& status, const RankList& ranks, Duration limit) {
-    RankList held;
-    bool all_idle = true;
-    const bool one_is_stuck = std::ranges::any_of(ranks, [limit](const wire::RankStatus* rank) {
-        return rank->profile->still_for >= limit && rank->profile->has_stacks() && !mostly_waits(*rank);
-    });
-    for (const wire::RankStatus* rank : ranks) {
-        const bool is_still = rank->profile->still_for >= limit;
-        const bool polls = one_is_stuck && rank->profile->waiting == rank->profile->samples;  // so it wakes up
-        if (polls || (is_still && (mostly_waits(*rank) || spins_for_its_gpu(*rank)))) {
-            held.push_back(rank);
-        } else if (mostly_waits(*rank)) {
-            return std::nullopt;  // its collectives complete
-        } else {
-            all_idle = all_idle && is_still && !works_elsewhere(*rank, limit);
-        }
-    }
-    // A rank that only drives its GPU is in the same wait in every sample, step after step.
-    const bool some_print = std::ranges::any_of(
-        held, [limit](const wire::RankStatus* rank) { return rank->silent_for.value_or(limit) < limit; });
-    if (ranks.empty() || (ranks.size() > 2 * held.size() && !all_idle) || (held == ranks && some_print)) {
+    if (!verdict.is_idle() || verdict.idle_for < span) {
         return std::nullopt;
     }
-    Duration lasted = Duration::max();
-    for (const wire::RankStatus* rank : held.empty() ? ranks : held) {
-        const wire::Profile& profile = *rank->profile;
-        lasted = std::min(lasted, profile.still_for >= limit ? profile.still_for : profile.sampled_for);
-    }
-    const Awaited awaited = awaited_in_job(status);
-    wire::Diagnosis found{.pace = wire::Pace::kHung, .ranks = awaited.ranks};
-    found.text = "no progress for at least " + std::to_string(std::lround(seconds(lasted))) + " s: " +
-                 (awaited.have_exited  ? named_ranks(found) + (found.ranks.size() == 1 ? " has exited" : " have exited")
-                  : awaited.is_certain ? "the other ranks wait for " + named_ranks(found)
-                  : !found.ranks.empty() ? "the other ranks may be waiting for " + named_ranks(found)
-                  : held.empty()         ? "every rank is idle; --stacks shows where"
-                                         : "every sampled rank waits for another rank or a GPU");
-    return found;
+    const std::string lasted = std::to_string(verdict.idle_for / std::chrono::seconds(1));
+    return wire::Diagnosis{
+        .pace = wire::Pace::kHung,
+        .ranks = verdict.ranks,
+        .text = "no progress for at least " + lasted + " s: " + verdict.summary + "; " + verdict.outlook};
 }
 
 // Ranks in lockstep take equally long for a step, so the one that waits least sets the pace.
@@ -374,43 +263,31 @@ wire::Stack place_to_show(const wire::Diagnosis& found, const RankList& ranks) {
 
 }  // namespace
 
-// A node that does not answer may be what all others wait for.
-Awaited stuck_ranks(const wire::JobStatus& status) {
-    const bool all_answer = std::ranges::all_of(
-        status.nodes, [](const wire::NodeStatus& node) { return node.answered || node.group_rank < 0; });
-    Awaited awaited = all_answer ? awaited_in_job(status) : Awaited();
-    if (const RankList living = living_ranks(status); all_answer && awaited.ranks.empty() && living.size() == 1) {
-        awaited.ranks = {living.front()->rank};  // no other rank could make a step
-    }
-    return awaited;
-}
-
 wire::Diagnosis diagnose(const wire::JobStatus& status, Duration window) {
     if (status.state != wire::JobState::kRunning) {
         return {};
     }
     const RankList living = living_ranks(status);
-    RankList sampled;
     RankList with_stacks;
     for (const wire::NodeStatus& node : status.nodes) {
         for (const wire::RankStatus& rank : node.ranks) {
-            if (rank.profile && rank.profile->samples >= kMinSamples && rank.profile->sampled_for >= window * 3 / 4) {
-                sampled.push_back(&rank);
-                if (rank.profile->has_stacks()) {
-                    with_stacks.push_back(&rank);
-                }
+            if (rank.profile && rank.profile->samples >= kMinSamples && rank.profile->sampled_for >= window * 3 / 4 &&
+                rank.profile->has_stacks()) {
+                with_stacks.push_back(&rank);
             }
         }
     }
     const bool comparable = with_stacks.size() > 1;
-    Finding found = find_hang(status, sampled, window * 3 / 4);
+    const Duration span = window > Duration::zero() ? window * 2 / 3 : kHungAfter;
+    const HangVerdict verdict = judge_hang(status, span);
+    Finding found = find_hang(verdict, span);
     const Finding by_sections = find_slow_section(living);
     found = found || !comparable ? found : find_slow_ranks(with_stacks);
     if (by_sections && (!found || (found->pace == by_sections->pace && found->ranks == by_sections->ranks))) {
         found = by_sections;
     }
     found = found || !comparable ? found : find_odd_rank(with_stacks);
-    found = found ? found : find_common_sleep(with_stacks, window * 3 / 4);
+    found = found || verdict.state == JobWork::kWorking ? found : find_common_sleep(with_stacks);
     found = found ? found : find_gpu_waits(with_stacks);
     if (!found && comparable && !status.standstill) {
         found = {.pace = wire::Pace::kEven,

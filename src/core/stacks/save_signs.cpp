@@ -1,9 +1,9 @@
 #include "core/stacks/save_signs.hpp"
 
 #include <algorithm>
-#include <array>
 #include <utility>
 
+#include "core/stacks/threads.hpp"
 #include "core/stacks/waits.hpp"
 
 namespace ddl::core {
@@ -14,24 +14,6 @@ constexpr Duration kStillInCollective = std::chrono::milliseconds(900);
 constexpr Duration kStillAtGpu = std::chrono::seconds(5);
 constexpr std::int64_t kLogBytes = std::int64_t{64} * 1024;  // more than warnings and progress bars take
 constexpr std::int64_t kNoiseBytes = std::int64_t{1024} * 1024;
-
-// Threads and processes that libraries keep beside a training, and that write no checkpoint.
-bool is_of_a_helper(const wire::Frame& frame) {
-    static constexpr auto kPackages = std::to_array<std::string_view>(
-        {"torch.utils.data._utils.", "torch._inductor.compile_worker", "tqdm.", "tensorboard.", "wandb."});
-    return frame.file == "resource_tracker.py" || frame.file == "resource_sharer.py" ||
-           (frame.file == "queues.py" && bare_function(frame) == "_feed") ||
-           std::ranges::any_of(kPackages, [&frame](std::string_view name) { return frame.module.starts_with(name); });
-}
-
-// It has a helper's frame directly inside those that start a thread, or is a pool's thread without a task.
-bool is_harmless_thread(const wire::Frames& frames) {
-    const auto target = std::find_if(frames.rbegin(), frames.rend(),
-                                     [](const wire::Frame& frame) { return frame.file != "threading.py"; });
-    return frames.empty() || (target != frames.rend() && is_of_a_helper(*target)) ||
-           (frames.front().file == "thread.py" && frames.front().function == "_worker") ||
-           (wait_in(frames) == Wait::kForOthers && frames.back().module.starts_with("torch."));  // autograd's
-}
 
 bool is_helper_process(const wire::Frames& main) {
     return std::ranges::any_of(main, [](const wire::Frame& frame) {

@@ -1,6 +1,7 @@
 #include "core/stacks/threads.hpp"
 
 #include <algorithm>
+#include <array>
 #include <functional>
 #include <span>
 
@@ -85,6 +86,27 @@ void drop_background_threads(std::vector<wire::Trace>& traces) {
 }
 
 }  // namespace
+
+bool is_of_a_helper(const wire::Frame& frame) {
+    static constexpr auto kPackages = std::to_array<std::string_view>(
+        {"torch.utils.data._utils.", "torch._inductor.compile_worker", "tqdm.", "tensorboard.", "wandb."});
+    return frame.file == "resource_tracker.py" || frame.file == "resource_sharer.py" ||
+           (frame.file == "queues.py" && bare_function(frame) == "_feed") ||
+           std::ranges::any_of(kPackages, [&frame](std::string_view name) { return frame.module.starts_with(name); });
+}
+
+// It has a helper's frame directly inside those that start a thread, or is a pool's thread without a task.
+bool is_harmless_thread(const wire::Frames& frames) {
+    const auto target = std::find_if(frames.rbegin(), frames.rend(),
+                                     [](const wire::Frame& frame) { return frame.file != "threading.py"; });
+    return frames.empty() || (target != frames.rend() && is_of_a_helper(*target)) ||
+           (frames.front().file == "thread.py" && frames.front().function == "_worker") ||
+           (wait_in(frames) == Wait::kForOthers && frames.back().module.starts_with("torch."));  // autograd's
+}
+
+bool is_recorder_thread(const wire::Frames& frames) {
+    return !frames.empty() && frames.back().function == "serve_quietly" && !frames.back().is_python();
+}
 
 std::vector<wire::Stack> python_stacks(std::vector<wire::Frames> threads) {
     std::vector<wire::Stack> stacks;

@@ -20,6 +20,14 @@ inline constexpr std::string_view kFutexFrame = "futex";
 // Started by NCCL, CUDA, MPI, Gloo or the worker library for itself.
 [[nodiscard]] bool is_library_thread(const wire::Stack& stack);
 
+// Whether the frame belongs to the threads and processes that Python's libraries keep beside a training: loaders,
+// progress bars and trackers. They write no checkpoint.
+[[nodiscard]] bool is_of_a_helper(const wire::Frame& frame);
+// Whether a Python thread is such a helper, or has nothing to do.
+[[nodiscard]] bool is_harmless_thread(const wire::Frames& frames);
+// Whether a Python thread is ddlaunch's own, from src/python/preload/recorder.py.
+[[nodiscard]] bool is_recorder_thread(const wire::Frames& frames);
+
 // Names the threads of a Python process, whose main thread comes first. On a GPU, backward() runs the program's code in
 // a thread of autograd: its frames go on top of the caller's, where they are on a CPU.
 [[nodiscard]] std::vector<wire::Stack> python_stacks(std::vector<wire::Frames> threads);

@@ -150,9 +150,12 @@ bool waits_for_device(const wire::Frames& frames) {
 }
 
 bool drop_frames_inside_wait(wire::Frames& frames) {
-    // A library that has called back into Python, as for a hook of DDP, does not wait.
-    const auto interpreter = std::ranges::find_if(frames, is_in_interpreter);
-    const auto outermost = std::find_if(std::make_reverse_iterator(interpreter), frames.rend(), is_native_wait);
+    // A library does not wait if it has called back into Python, as for a hook of DDP, or if it compiles kernels.
+    const auto work = std::ranges::find_if(frames, [](const wire::Frame& frame) {
+        return is_in_interpreter(frame) ||
+               starts_with_any(frame.module, {"libnvidia-ptxjitcompiler", "libnvidia-nvvm", "libnvidia-gpucomp"});
+    });
+    const auto outermost = std::find_if(std::make_reverse_iterator(work), frames.rend(), is_native_wait);
     if (outermost == frames.rend()) {
         return false;
     }

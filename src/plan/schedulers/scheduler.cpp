@@ -42,8 +42,9 @@ Obstacle shared_node_of(const TaskGroup& group) {
         group.node_names.empty()
             ? "started " + std::to_string(group.tasks_per_node) + " copies of ddlaunch on this node"
             : counted_text(group.tasks, "task") + " on " + counted_text(group.nodes, "node");
-    return {group.name + " has " + tasks + ", but ddlaunch must run once per node",
-            group.one_per_node + ", and --nproc-per-node for the number of workers"};
+    return {
+        group.name + " has " + tasks + ", but ddlaunch must run once per node",
+        group.one_per_node + ", and --nproc-per-node for the number of workers, which must read RANK and LOCAL_RANK"};
 }
 
 std::optional<Obstacle> obstacle_of(const TaskGroup& group, const TypedJob& job) {

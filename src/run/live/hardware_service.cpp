@@ -18,14 +18,39 @@ DDL_FIELDS(GpuInventory, known, gpus, make, uncounted, lost)
 namespace ddl::run {
 namespace {
 
+constexpr std::size_t kMaxUses = 1024;
+
+// `ranks` has the local ranks of the workers and their descendants, by pid.
+std::vector<GpuActivity> gpu_activities(const std::vector<GpuHealth>& gpus, const std::map<int, int>& ranks) {
+    std::multimap<std::int64_t, GpuActivity, std::greater<>> by_bytes;
+    for (const GpuHealth& gpu : gpus) {
+        const std::size_t before = by_bytes.size();
+        for (const auto& [pid, bytes] : gpu.process_bytes) {
+            if (const auto rank = ranks.find(pid); rank != ranks.end()) {
+                by_bytes.insert({bytes, {rank->second, gpu.busy_percent, gpu.memory_percent}});
+            }
+        }
+        if (by_bytes.size() == before) {
+            by_bytes.insert({0, {-1, gpu.busy_percent, gpu.memory_percent}});
+        }
+    }
+    std::vector<GpuActivity> activities;
+    for (const auto& [bytes, activity] : by_bytes) {
+        activities.push_back(activity);
+    }
+    activities.resize(std::min(activities.size(), kMaxUses));
+    return activities;
+}
+
 HardwareAnswer judge_hardware(core::HardwareJudge& judge, std::vector<GpuHealth> gpus) {
-    constexpr std::size_t kMaxUses = 1024;
     HardwareReading reading{std::move(gpus)};
     std::vector<pid_t> workers;
+    std::map<int, int> ranks_by_pid;
     for (const auto& [local_rank, pid] : judge.workers()) {
         workers.push_back(pid);
+        ranks_by_pid[pid] = local_rank;
         for (const os::ProcessFacts& child : os::descendants_of(pid, {})) {
-            reading.children[child.pid] = local_rank;
+            reading.children[child.pid] = ranks_by_pid[child.pid] = local_rank;
         }
     }
     reading.ports = os::infiniband_ports(workers);
@@ -37,7 +62,7 @@ HardwareAnswer judge_hardware(core::HardwareJudge& judge, std::vector<GpuHealth>
     }
     uses.resize(std::min(uses.size(), kMaxUses));
     judge.on_reading(reading);
-    return {judge.finding(), judge.late_memory(), std::move(uses)};
+    return {judge.finding(), judge.late_memory(), std::move(uses), gpu_activities(reading.gpus, ranks_by_pid)};
 }
 
 }  // namespace

@@ -30,12 +30,21 @@ struct GpuUse {
 };
 DDL_FIELDS(GpuUse, pid, bytes, percent)
 
+// What a GPU has done in the driver's last sampling period, which lasts up to a second. Negative numbers are unknown.
+struct GpuActivity {
+    int local_rank = -1;      // of a worker that uses the GPU; negative if the driver lists none
+    int busy_percent = -1;    // of the time in which any kernel ran, even one that only waits for other ranks
+    int memory_percent = -1;  // of the time in which its memory was read or written
+};
+DDL_FIELDS(GpuActivity, local_rank, busy_percent, memory_percent)
+
 struct HardwareAnswer {
     core::HardwareFinding finding{};
     std::string late_memory{};
     std::vector<GpuUse> uses{};
+    std::vector<GpuActivity> activities{};  // A worker's first entry is for the GPU on which it has the most memory.
 };
-DDL_FIELDS(HardwareAnswer, finding, late_memory, uses)
+DDL_FIELDS(HardwareAnswer, finding, late_memory, uses, activities)
 
 void serve_hardware(const os::Fd& socket, const core::HardwareUse& use);
 

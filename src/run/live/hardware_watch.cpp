@@ -127,6 +127,23 @@ void HardwareWatch::measure(const std::vector<pid_t>& pids, wire::Usage& usage) 
     }
 }
 
+std::optional<GpuActivity> HardwareWatch::activity(int local_rank, bool has_gpu_open) const {
+    const std::vector<GpuActivity>& gpus = latest_.activities;
+    const bool lists_workers = std::ranges::any_of(gpus, [](const GpuActivity& gpu) { return gpu.local_rank >= 0; });
+    if (os::now() - read_at_ > 2 * kHardwareReadingInterval || !(lists_workers || has_gpu_open)) {
+        return std::nullopt;
+    }
+    std::optional<GpuActivity> found;
+    for (const GpuActivity& gpu : gpus) {
+        if (!lists_workers || gpu.local_rank == local_rank) {
+            found = found.value_or(gpu);
+            found->busy_percent = lists_workers ? found->busy_percent : std::max(found->busy_percent, gpu.busy_percent);
+            found->memory_percent = std::max(found->memory_percent, gpu.memory_percent);
+        }
+    }
+    return found;
+}
+
 void HardwareWatch::stop() {
     check_.reset();
     next_reading_.cancel();

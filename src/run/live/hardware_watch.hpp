@@ -35,6 +35,9 @@ public:
     void check(std::function<void()> ready);
     // Adds the latest reading for these processes, and asks for another if it is old.
     void measure(const std::vector<pid_t>& pids, wire::Usage& usage);
+    // Returns what the worker's GPUs do, by the latest reading. In a container, the driver may list no worker at all.
+    // All GPUs then count for a worker that `has_gpu_open`.
+    [[nodiscard]] std::optional<GpuActivity> activity(int local_rank, bool has_gpu_open) const;
     void stop();
 
 private:

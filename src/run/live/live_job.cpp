@@ -21,7 +21,8 @@ std::int64_t time_of_day_ms(Instant time) {
 
 LiveJob::LiveJob(LiveParts parts)
     : parts_(std::move(parts)),
-      reports_(parts_.children, parts_.pump, parts_.channel, parts_.stacks, parts_.progress, parts_.hardware),
+      reports_(parts_.children, parts_.pump, parts_.channel, parts_.stacks, parts_.progress, parts_.work,
+               parts_.hardware),
       marks_(
           parts_.loop, [this](core::Party to, control::Message message) { send(to, std::move(message)); },
           [this] { return follows(); }),
@@ -38,11 +39,13 @@ LiveJob::LiveJob(LiveParts parts)
       slurm_(parts_.children, parts_.plan.supervision.ends_at),
       slurm_timer_(parts_.loop),
       timer_(parts_.loop),
-      sample_timer_(parts_.loop),
       awaited_timer_(parts_.loop) {
     if (!slurm_.step().empty()) {  // the first status needs the limit too, but the workers' start goes first
         slurm_timer_.start(std::chrono::seconds(1), [this] { refresh_time_limit(); });
     }
+    parts_.work.when_work_stops([this](std::uint64_t generation) {
+        send(follows() ? core::kRemoteCoordinator : core::kThisNode, {control::WorkStopped{generation}});
+    });
     parts_.channel.when_marked([this](std::string_view request) { return marks_.on_request(request); });
     parts_.channel.when_noted([this](std::string_view request) { return notes_.on_request(request); });
     parts_.channel.when_asked([this](os::Fd fd, std::string_view bytes) { on_local_call(std::move(fd), bytes); });
@@ -139,15 +142,26 @@ void LiveJob::ask(std::function<void(const wire::JobStatus&)> done, std::optiona
     parts_.loop.post([this, caller, window] { on_request(caller, 0, {control::GetStatus{window}}); });
 }
 
-// The first question only starts the samples.
-void LiveJob::find_stuck_ranks() {
-    static constexpr Duration kWindow = std::chrono::seconds(1);
-    const auto tell = [this](const wire::JobStatus& status) {
-        const wire::Standstill standstill = status.standstill.value_or(wire::Standstill());
-        parts_.happened(core::StuckRanksFound{standstill.ranks, standstill.have_exited});
+void LiveJob::examine_job(bool inspects) {
+    const core::Party caller{Way::kLocal, PeerId{++last_local_}};
+    core::Overview view = overview();
+    own_questions_[caller.peer] = [this, peers = view.peers, inspects](const wire::JobStatus& status) {
+        on_examined(status, peers, inspects);
     };
-    ask([](const wire::JobStatus& /*status*/) {}, kWindow);
-    sample_timer_.start(kWindow, [this, tell] { ask(tell, kWindow); });
+    deliver(inquiries_.begin_examination(caller, std::move(view), inspects, os::now()));
+}
+
+void LiveJob::on_examined(const wire::JobStatus& status, const std::vector<PeerId>& peers, bool was_inspected) {
+    if (const std::optional<std::size_t> witness = core::choose_witness(status); witness && *witness < peers.size()) {
+        send({Way::kPort, peers[*witness]}, {control::WitnessWork{status.generation}});
+    }
+    parts_.happened(core::JobExamined{status.generation, was_inspected, core::judge_hang(status, core::kRecentWork)});
+}
+
+void LiveJob::on_work_stopped(core::Party from, const control::WorkStopped& word) {
+    if (from.way == Way::kPort && parts_.node.coordinates() && word.generation == overview().status.generation) {
+        examine_job(true);
+    }
 }
 
 void LiveJob::on_chunk(core::Party from, const wire::ControlChunk& chunk) {
@@ -182,6 +196,8 @@ void LiveJob::on_message(core::Party from, control::Message message) {
         [&](const control::ReportRanks& /*body*/) { obey(from, message); },
         [&](const control::Leave& /*body*/) { obey(from, message); },
         [&](const control::SetSize& /*body*/) { obey(from, message); },
+        [&](const control::WitnessWork& /*body*/) { obey(from, message); },
+        [&](const control::WorkStopped& body) { on_work_stopped(from, body); },
         [](const control::Unknown& /*body*/) {},
         [&](const auto& /*reply*/) { deliver(inquiries_.on_answer(from, std::move(message))); },
     };
@@ -266,6 +282,8 @@ void LiveJob::obey(core::Party from, const control::Message& order) {
                               report.ranks = std::move(ranks);
                               send(from, {std::move(report), id});
                           });
+    } else if (const auto* witness = std::get_if<control::WitnessWork>(&order.body)) {
+        parts_.work.become_witness(witness->generation);
     } else if (const auto* leave = std::get_if<control::Leave>(&order.body)) {
         explain(leave->reason);
         parts_.leave(leave->reason, leave->job_stops);

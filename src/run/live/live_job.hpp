@@ -44,6 +44,7 @@ struct LiveParts {
     StackReader& stacks;
     Neighbours& neighbours;
     ProgressWatch& progress;
+    WorkWatch& work;
     bool by_starter;        // then the token may be one that no person knows
     bool is_authenticated;  // whoever has a session at the port has proved that they may
     std::function<void(core::NodeEvent)> happened;
@@ -69,7 +70,7 @@ public:
     void record(wire::EventKind kind, const std::string& warning) {
         notes_.record(kind, warning);
     }
-    void find_stuck_ranks();  // answers with core::StuckRanksFound
+    void examine_job(bool inspects);  // answers with core::JobExamined
     void check_client(const net::SocketEnd& client, const net::SocketEnd& server, net::ClientVerdict done) {
         client_checks_.ask(client, server, std::move(done));
     }
@@ -94,6 +95,8 @@ public:
 
 private:
     void on_spares_called(const wire::JobNote& call);
+    void on_examined(const wire::JobStatus& status, const std::vector<PeerId>& peers, bool was_inspected);
+    void on_work_stopped(core::Party from, const control::WorkStopped& word);
     void on_port_said(core::PortSaid said);
     void on_local_call(os::Fd fd, std::string_view bytes);
     void on_chunk(core::Party from, const wire::ControlChunk& chunk);
@@ -123,7 +126,6 @@ private:
     SlurmFacts slurm_;
     net::Timer slurm_timer_;
     net::Timer timer_;
-    net::Timer sample_timer_;
     net::Timer awaited_timer_;
     bool is_awaited_ = false;
     std::optional<int> exit_code_;

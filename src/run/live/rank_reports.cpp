@@ -30,11 +30,19 @@ Duration time_since_write(int pid, int fd) {
 }  // namespace
 
 void RankReports::complete(Ranks ranks, const control::ReportRanks& order, std::function<void(Ranks)> done) {
-    const auto& [window, stack_bytes] = order;
+    const auto& [window, stack_bytes, inspects] = order;
+    if (inspects) {
+        work_.inspect([this, ranks = std::move(ranks), done = std::move(done)] { complete(ranks, {}, done); });
+        return;
+    }
+    if (window > Duration::zero()) {
+        work_.sample(*window);
+    }
     std::vector<TraceTarget> targets;
     for (wire::RankStatus& rank : ranks) {
         if (rank.state == wire::RankState::kRunning) {
             look_at(rank);
+            rank.activity = work_.activity(rank.local_rank, window > Duration::zero());
             if (window) {
                 measure(rank);
             }

@@ -8,6 +8,7 @@
 #include <memory>
 #include <vector>
 
+#include "run/hangs/work_watch.hpp"
 #include "run/live/usage_meter.hpp"
 #include "run/output/log_pump.hpp"
 #include "run/workers/progress_watch.hpp"
@@ -22,11 +23,17 @@ public:
     using Ranks = std::vector<wire::RankStatus>;
 
     RankReports(Children& children, const LogPump& pump, WorkerChannel& channel, StackReader& reader,
-                ProgressWatch& progress, HardwareWatch& hardware)
-        : children_(children), pump_(pump), channel_(channel), reader_(reader), progress_(progress), usage_(hardware) {
+                ProgressWatch& progress, WorkWatch& work, HardwareWatch& hardware)
+        : children_(children),
+          pump_(pump),
+          channel_(channel),
+          reader_(reader),
+          progress_(progress),
+          work_(work),
+          usage_(hardware) {
     }
 
-    // Completes what the chronicle knows. Unless stacks are to be taken now, `done` runs within this call.
+    // Completes what the chronicle knows. Unless stacks are to be taken or inspected now, `done` runs within this call.
     void complete(Ranks ranks, const control::ReportRanks& order, std::function<void(Ranks)> done);
 
 private:
@@ -46,6 +53,7 @@ private:
     WorkerChannel& channel_;
     StackReader& reader_;
     ProgressWatch& progress_;
+    WorkWatch& work_;
     UsageMeter usage_;
     stacks::StackSampler sampler_;
     std::unique_ptr<Tracer> tracer_;

@@ -255,6 +255,7 @@ std::string_view Channels::take(Channel& channel, std::size_t limit) {
     const std::string_view bytes(room.data(), piece.size);
     if (!bytes.empty()) {
         last_output_ = channel.read_at = os::now();
+        channel.read_bytes += std::ssize(bytes);
         channel.stream.record(bytes, piece.up_to_stderr, last_output_);
     }
     return bytes;
@@ -269,9 +270,6 @@ void Channels::show(Channel& channel, std::string_view bytes) {
     // As for `| head`. A lost terminal or reader of stderr alone must not end a worker that is saving its state.
     if (channel.has_stdout && channel.pipe && !channel.is_terminal && !channel.stream.is_shown()) {
         on_reader_lost(channel);
-    }
-    if (output_came_) {
-        output_came_(last_output_);
     }
     if (!armed && channel.stream.flush_at() && earlier_) {
         earlier_();

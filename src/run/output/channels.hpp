@@ -36,6 +36,7 @@ struct Channel {
     int id = -1;                          // of its writes in the notifier; negative: they are not reported
     std::unique_ptr<net::Watch> watch{};  // of the pipe, so it must go first
     Instant read_at{};
+    std::int64_t read_bytes = 0;
 };
 
 class Channels {
@@ -64,9 +65,6 @@ public:
 
     // As LogPump's functions of these names.
     [[nodiscard]] Instant last_output() const;
-    void when_output_comes(std::function<void(Instant)> came) {
-        output_came_ = std::move(came);
-    }
     [[nodiscard]] std::optional<Instant> next_deadline() const;
     void tick(Instant now);
     void when_deadline_is_earlier(std::function<void()> earlier) {
@@ -104,7 +102,6 @@ private:
     bool backlog_reported_ = false;
     std::unique_ptr<char[]> buffer_;  // not cleared: few workers ever fill it, and each page that is touched costs
     Instant last_output_{};
-    std::function<void(Instant)> output_came_;
 };
 
 }  // namespace ddl::run

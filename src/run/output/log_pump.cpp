@@ -436,13 +436,10 @@ SeenOutput LogPump::seen_output(int local_rank) const {
         if (channel != nullptr) {
             seen.has_stdout |= channel == logs.channels[0] || channel->has_stdout;
             seen.last = std::max(seen.last, channel->read_at);
+            seen.piped_bytes += channel->read_bytes;
         }
     }
     return seen;
-}
-
-void LogPump::when_output_comes(std::function<void(Instant)> came) {
-    impl_->channels.when_output_comes(std::move(came));
 }
 
 std::optional<Instant> LogPump::next_deadline() const {

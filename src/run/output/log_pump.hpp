@@ -43,6 +43,7 @@ struct SeenOutput {
     Instant last{};              // of what came through a pipe; else the worker's start
     std::vector<int> own_files;  // the worker's descriptors that lead straight into its log files
     bool has_stdout = false;     // in one way or the other
+    std::int64_t piped_bytes = 0;
 };
 
 class LogPump {
@@ -87,7 +88,6 @@ public:
     // When any worker wrote last, as far as it went through a pipe; now, while the console keeps one waiting.
     [[nodiscard]] Instant last_output() const;
     [[nodiscard]] SeenOutput seen_output(int local_rank) const;  // of a worker that was opened
-    void when_output_comes(std::function<void(Instant)> came);
 
     // When unfinished lines that have been quiet for 100 ms are to be put out by tick(). The caller re-arms its alarm
     // when `earlier` runs, which is when such a time has come up between two of its own turns.

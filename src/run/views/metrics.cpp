@@ -134,7 +134,8 @@ struct RankFigures {
         if (!rank.sections.empty() || found.pace != wire::Pace::kUnknown) {
             suspected[labels] = std::ranges::binary_search(found.ranks, rank.rank) ? 1 : 0;
         }
-        if (status.standstill && std::ranges::binary_search(status.standstill->ranks, rank.rank)) {
+        if (status.standstill && !status.standstill->are_working &&
+            std::ranges::binary_search(status.standstill->ranks, rank.rank)) {
             suspected[labels] = 1;
         }
     }

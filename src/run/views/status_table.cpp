@@ -454,8 +454,6 @@ void draw_diagnosis(Screen& screen, const wire::Diagnosis& found) {
     }
     screen.add_long_fact(found.pace == wire::Pace::kUnknown ? "unclear" : name_of(found.pace), found.text,
                          colour_of(found.pace));
-    screen.add_fact(
-        "", found.pace == wire::Pace::kHung ? "(or it is in one call that lasts longer than the sample)" : "", kDim);
     if (!found.stack.frames.empty()) {
         const wire::Stack shown =
             screen.style().height == 0 ? found.stack : wire::Stack{{without_wrappers(found.stack.frames).front()}};
@@ -484,7 +482,8 @@ void draw_summary(Screen& screen, const wire::JobStatus& status) {
     screen.add_fact("limit", status.time_left ? duration_text(*status.time_left) + " left" : "");
     screen.add_fact("waiting", status.waiting, kYellow);
     if (status.standstill) {
-        screen.add_long_fact("stalled", wire::standstill_text(*status.standstill), kRed);
+        screen.add_long_fact("stalled", wire::standstill_text(*status.standstill),
+                             status.standstill->are_working ? kYellow : kRed);
     }
     if (status.snapshot) {
         const auto& [step, age, disk_step, write_time] = *status.snapshot;

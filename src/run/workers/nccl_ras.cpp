@@ -3,8 +3,12 @@
 #include <string_view>
 #include <utility>
 
+#include "base/text.hpp"
 #include "net/address.hpp"
+#include "os/bounded_read.hpp"
 #include "os/host.hpp"
+#include "os/procfs.hpp"
+#include "plan/host_facts.hpp"
 
 namespace ddl::run {
 namespace {
@@ -15,7 +19,8 @@ constexpr std::string_view kQuestion = "timeout 1\nverbose status\n";
 constexpr auto kFirstByteLimit = std::chrono::seconds(2);
 // After its timeout, the service waits up to 5 s more for a peer that it has heard from lately.
 constexpr auto kAnswerLimit = std::chrono::milliseconds(6'500);
-constexpr std::size_t kLongestAnswer = 64 * 1024;
+constexpr std::size_t kLongestText = 64 * 1024;
+constexpr std::size_t kLongestJson = 1024 * 1024;  // It has room for about 1,500 ranks.
 
 // NCCL binds the first address that the name has, so it is one of this machine's. A look-up might block.
 std::vector<std::string> addresses_of(const std::string& host) {
@@ -32,8 +37,26 @@ std::vector<std::string> addresses_of(const std::string& host) {
 
 }  // namespace
 
-NcclRas::NcclRas(net::Loop& loop, const core::RasAddress& address, Done done)
-    : loop_(loop), done_(std::move(done)), untried_(addresses_of(address.host)), port_(address.port), timer_(loop) {
+// A communicator's proxy listens at such a socket.
+bool has_nccl_communicator(pid_t pid) {
+    return os::has_unix_socket(pid, "nccl-socket-");
+}
+
+core::RasAddress ras_address_of(pid_t pid) {
+    const std::string block = os::bounded_read(pid, os::settled_environment).value_or("");
+    const std::vector<std::string_view> variables = split(block, '\0');
+    const std::vector<std::string> environment =
+        block.empty() ? os::environment() : std::vector<std::string>(variables.begin(), variables.end());
+    return core::parse_ras_address(plan::lookup(environment, "NCCL_RAS_ADDR").value);
+}
+
+NcclRas::NcclRas(net::Loop& loop, const core::RasAddress& address, Format format, Done done)
+    : loop_(loop),
+      format_(format),
+      done_(std::move(done)),
+      untried_(addresses_of(address.host)),
+      port_(address.port),
+      timer_(loop) {
     timer_.start(kFirstByteLimit, [this] { finish(); });
     connect();
 }
@@ -53,14 +76,21 @@ void NcclRas::connect() {
 void NcclRas::connected(os::Fd fd) {
     stream_ = std::make_unique<net::Stream>(
         loop_, std::move(fd), [this](std::string_view bytes) { on_bytes(bytes); }, [this] { finish(); });
-    stream_->send(std::string(kQuestion));
+    stream_->send(std::string(format_ == Format::kJson ? "set format json\n" : kQuestion));
 }
 
 void NcclRas::on_bytes(std::string_view bytes) {
     if (answer_.empty()) {
         timer_.start(kAnswerLimit, [this] { finish(); });
+        if (format_ == Format::kJson) {
+            if (!bytes.starts_with("OK")) {
+                finish();
+                return;
+            }
+            stream_->send(std::string(kQuestion));
+        }
     }
-    if (answer_.append(bytes).size() > kLongestAnswer) {
+    if (answer_.append(bytes).size() > (format_ == Format::kJson ? kLongestJson : kLongestText)) {
         finish();
     }
 }

@@ -28,11 +28,6 @@ ProgressWatch::ProgressWatch(net::Loop& loop, const plan::LaunchPlan& plan, Work
       timer_(loop),
       judge_(plan.job.hang_timeout) {
     channel.when_page_or_limit_comes([this] { look_by(os::now()); });
-    pump.when_output_comes([this](Instant at) {
-        if (judge_.on_output(at)) {
-            look_by(at);
-        }
-    });
 }
 
 void ProgressWatch::begin_round(const wire::Assignment& round) {
@@ -141,9 +136,6 @@ void ProgressWatch::tell(core::ProgressNews news) {
         judge_.is_past_first_steps() ? !std::exchange(has_told_of_start_, true) : news.pace.has_value();
     if (is_report_due) {
         report(reported_.start_time, false);
-    }
-    if (news.quiet) {
-        sink_(*news.quiet);
     }
     if (!news.hung.empty()) {
         for (const SharedPage& shared : channel_.pages()) {

@@ -9,7 +9,9 @@
 #include "os/clock.hpp"
 #include "os/family.hpp"
 #include "os/process.hpp"
+#include "os/process_counters.hpp"
 #include "os/procfs.hpp"
+#include "run/workers/nccl_ras.hpp"
 #include "stacks/python_stack.hpp"
 
 namespace ddl::run {
@@ -26,9 +28,9 @@ core::ProcessSample sample_of(const os::ProcessFacts& facts, bool was_signalled)
                          return python ? python->all_stacks() : std::vector<wire::Frames>();
                      }).value_or(std::vector<wire::Frames>());
     if (!sample.threads.empty()) {
-        sample.has_nccl = os::has_unix_socket(facts.pid, "nccl-socket-");  // of a communicator's proxy
+        sample.has_nccl = has_nccl_communicator(facts.pid);
     }
-    sample.written_bytes = os::read_written_bytes(facts.pid);
+    sample.written_bytes = os::read_io_counters(facts.pid).written_bytes;
     sample.resident_bytes = facts.resident_pages * ::sysconf(_SC_PAGESIZE);
     sample.cpu_time = Duration(std::chrono::seconds(1)) / ::sysconf(_SC_CLK_TCK) * facts.cpu_ticks;
     sample.is_running = facts.state == 'R';

@@ -17,7 +17,6 @@
 #include "os/family.hpp"
 #include "os/host.hpp"
 #include "os/procfs.hpp"
-#include "plan/host_facts.hpp"
 #include "stacks/frame_names.hpp"
 #include "stacks/python_stack.hpp"
 
@@ -187,20 +186,15 @@ void Tracer::start_tools() {
     }
 }
 
-// The address may come from --env or from a script.
 void Tracer::ask_nccl(pid_t worker) {
-    const std::string block = os::bounded_read(worker, os::settled_environment).value_or("");
-    const std::vector<std::string_view> variables = split(block, '\0');
-    const std::vector<std::string> environment =
-        block.empty() ? os::environment() : std::vector<std::string>(variables.begin(), variables.end());
-    const core::RasAddress address = core::parse_ras_address(plan::lookup(environment, "NCCL_RAS_ADDR").value);
     ras_open_ = true;
-    ras_ = std::make_unique<NcclRas>(children_.loop(), address, [this](std::vector<std::string> lines) {
-        ras_open_ = false;
-        ras_lines_ = std::move(lines);
-        start_tools();
-        children_.loop().post([this] { conclude_if_all_told(); });  // not from within that object
-    });
+    ras_ = std::make_unique<NcclRas>(
+        children_.loop(), ras_address_of(worker), NcclRas::Format::kText, [this](std::vector<std::string> lines) {
+            ras_open_ = false;
+            ras_lines_ = std::move(lines);
+            start_tools();
+            children_.loop().post([this] { conclude_if_all_told(); });  // not from within that object
+        });
 }
 
 // A stopped process takes the signal as soon as it is continued, before that thread does anything else, and stops

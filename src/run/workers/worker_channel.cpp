@@ -279,12 +279,6 @@ StepSpan WorkerChannel::steps() const {
     return span;
 }
 
-bool WorkerChannel::has_had_heartbeats() const {
-    return had_heartbeats_ || std::ranges::any_of(pages(), [](const SharedPage& shared) {
-               return wire::read_step_count(*shared.page).begun > 0;
-           });
-}
-
 WorkerChannel::Snapshot WorkerChannel::newest_snapshot() const {
     std::optional<Snapshot> newest;
     for (const SharedPage& shared : pages()) {
@@ -395,7 +389,6 @@ void WorkerChannel::drop(int fd) {
     const int local_rank = found->second->stays ? found->second->local_rank : -1;
     if (found->second->memory) {
         steps_of_ended_ = steps();
-        had_heartbeats_ = has_had_heartbeats();
         snapshot_of_ended_ = newest_snapshot();
     }
     workers_.erase(found);

@@ -77,8 +77,7 @@ public:
     [[nodiscard]] wire::ProgressPage* page(int local_rank) const;
     // Of all; a worker's helpers may have their own.
     [[nodiscard]] std::vector<SharedPage> pages() const;
-    [[nodiscard]] StepSpan steps() const;           // that workers have asked about in this round, ended ones included
-    [[nodiscard]] bool has_had_heartbeats() const;  // sections count too, and so do earlier rounds
+    [[nodiscard]] StepSpan steps() const;  // that workers have asked about in this round, ended ones included
     // The newest that workers have told of. That of ended workers counts until their successors make steps without it.
     [[nodiscard]] std::optional<wire::SnapshotStatus> snapshot() const;
     void when_page_or_limit_comes(std::function<void()> came) {
@@ -142,7 +141,6 @@ private:
     std::function<void(int, const wire::PartRequest&, os::Fd)> asked_for_parts_;
     std::function<void()> page_or_limit_came_;
     StepSpan steps_of_ended_;
-    bool had_heartbeats_ = false;
     Snapshot snapshot_of_ended_;
     HeldStates held_states_;
     std::string path_;

@@ -14,7 +14,8 @@ constexpr auto kind_names(const Command& /*tag*/) {
 constexpr auto kind_names(const Body& /*tag*/) {
     return std::to_array<std::string_view>({"", "request", "status", "done", "refusal", "report_ranks", "report",
                                             "leave", "set_size", "event", "marks", "check_client", "client_checked",
-                                            "import_record_wanted", "import_record", "notes", "resumes"});
+                                            "import_record_wanted", "import_record", "notes", "resumes", "witness_work",
+                                            "work_stopped"});
 }
 
 DDL_FIELDS(GetStatus, window, stacks)
@@ -25,8 +26,10 @@ DDL_FIELDS(Request, command, by, user, job_id, token)
 DDL_FIELDS(Done, summary, generation)
 DDL_FIELDS(Resumes, notes, generation, takes_snapshots, exit_code)
 DDL_FIELDS(Refusal, reason)
-DDL_FIELDS(ReportRanks, window, stack_bytes)
+DDL_FIELDS(ReportRanks, window, stack_bytes, inspects)
 DDL_FIELDS(NodeReport, generation, store, pid, logs, ranks, snapshot, written_step, at_risk)
+DDL_FIELDS(WitnessWork, generation)
+DDL_FIELDS(WorkStopped, generation)
 DDL_FIELDS(Leave, reason, job_stops)
 DDL_FIELDS(SetSize, nodes, reason)
 DDL_FIELDS(EventLine, line)

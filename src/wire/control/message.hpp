@@ -75,6 +75,7 @@ struct Refusal {
 struct ReportRanks {
     std::optional<Duration> window{};  // as in GetStatus
     std::uint32_t stack_bytes = 0;     // for each rank
+    bool inspects = false;             // the agent first finds out what its workers wait for
 };
 struct NodeReport {
     std::uint64_t generation = 0;
@@ -85,6 +86,14 @@ struct NodeReport {
     std::optional<SnapshotStatus> snapshot{};
     std::optional<std::int64_t> written_step{};  // the node has written its share of this round's snapshot of that step
     std::optional<WorkAtRisk> at_risk{};
+};
+// One node at a time is the witness that the job works: at a round's start that of rank 0. It says nothing until its
+// workers have stopped working for a minute. The coordinator then examines all nodes, and may appoint another witness.
+struct WitnessWork {
+    std::uint64_t generation = 0;
+};
+struct WorkStopped {
+    std::uint64_t generation = 0;
 };
 struct Leave {
     std::string reason;
@@ -125,9 +134,9 @@ struct ClientChecked {
     std::string objection;  // empty: the client is admitted
 };
 
-using Body =
-    std::variant<Unknown, Request, JobStatus, Done, Refusal, ReportRanks, NodeReport, Leave, SetSize, EventLine, Marks,
-                 CheckClient, ClientChecked, ImportRecordWanted, ImportRecord, Notes, Resumes>;
+using Body = std::variant<Unknown, Request, JobStatus, Done, Refusal, ReportRanks, NodeReport, Leave, SetSize,
+                          EventLine, Marks, CheckClient, ClientChecked, ImportRecordWanted, ImportRecord, Notes,
+                          Resumes, WitnessWork, WorkStopped>;
 
 struct Message {
     Body body;

@@ -9,9 +9,9 @@ WORKERS = Path(__file__).resolve().parents[1] / "workers"
 
 
 def marked_line(source, name):
-    """The number of the line that is marked with "// line: NAME"."""
+    """The number of the line that is marked with "// line: NAME" or "# line: NAME"."""
     lines = (WORKERS / source).read_text().splitlines()
-    (number,) = [number for number, line in enumerate(lines, 1) if line.endswith(f"// line: {name}")]
+    (number,) = [number for number, line in enumerate(lines, 1) if line.endswith(f" line: {name}")]
     return number
 
 

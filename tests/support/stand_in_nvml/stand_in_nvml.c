@@ -2,7 +2,8 @@
 // file named by STAND_IN_NVML has one line for each GPU, "UUID DOMAIN:BUS:DEVICE MODEL [MIG-UUID…]" ("-": MIG is on,
 // without instances). Without the file, nvmlInit fails as it does without a driver.
 // STAND_IN_DRIVER is the driver's version, and STAND_IN_PROCESS, "GPU PID BYTES", a process that uses a GPU.
-// Or the file named by STAND_IN_PROCESS_FILE has "GPU PID BYTES PERCENT", with how busy that GPU is.
+// Or the file named by STAND_IN_PROCESS_FILE has "GPU PID BYTES PERCENT [PERCENT]", with how busy that GPU and its
+// memory are.
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -96,7 +97,7 @@ static const char* process_text(void) {
 EXPORT int nvmlDeviceGetUtilizationRates(void* device, unsigned* gpu_and_memory) {
     (void)device;
     const char* text = process_text();
-    return text != NULL && sscanf(text, "%*s %*s %*s %u", gpu_and_memory) == 1 ? kOk : kNotFound;
+    return text != NULL && sscanf(text, "%*s %*s %*s %u %u", gpu_and_memory, gpu_and_memory + 1) >= 1 ? kOk : kNotFound;
 }
 
 EXPORT int nvmlDeviceGetComputeRunningProcesses(void* device, unsigned* count, struct Process* out) {

@@ -4,6 +4,7 @@
 #include <gmock/gmock.h>
 
 #include "core/stacks/sample_history.hpp"
+#include "core/stacks/stuck_ranks.hpp"
 
 namespace ddl::core {
 namespace {
@@ -21,7 +22,10 @@ wire::RankStatus sampled(const std::function<ThreadSample(unsigned)>& sample, un
     for (unsigned i = 0; i < count; ++i) {
         history.add(sample(i), Instant(i * 20ms));
     }
-    return {.state = wire::RankState::kRunning, .profile = history.profile({}, 4096)};
+    const wire::Profile profile = history.profile({}, 4096);
+    const bool computes = profile.running > 0 && profile.waiting == 0;
+    const Duration idle_for = computes ? 0s : profile.sampled_for;
+    return {.state = wire::RankState::kRunning, .profile = profile, .activity = {{idle_for, idle_for}}};
 }
 
 // Of the 25 samples of a step, 13 are in the model, and the rest after the loader's wait.
@@ -96,7 +100,7 @@ TEST(StuckRanks, MayHaveExited) {
     EXPECT_THAT(stuck_of({standing(kInBackward), exited}), ElementsAre(1));
     EXPECT_THAT(stuck_of({standing(kInItem), exited, standing(kInItem)}), ElementsAre(1));
     EXPECT_THAT(stuck_of({standing(kInLoader), exited}), ElementsAre(0));
-    EXPECT_THAT(diagnosis_of({standing(kInBackward), exited}).text, ::testing::EndsWith(": rank 1 has exited"));
+    EXPECT_THAT(diagnosis_of({standing(kInBackward), exited}).text, ::testing::HasSubstr(": rank 1 has exited"));
 }
 
 std::string verdict(std::vector<wire::RankStatus> ranks) {
@@ -135,7 +139,31 @@ TEST(Diagnosis, AHangNamesWhoDoesNotWait) {
     EXPECT_EQ(verdict({standing(kInItem), standing(""), standing(kInItem)}), "hung");
     wire::RankStatus on_gpu = standing(kInItem, State::kRunning);
     on_gpu.usage = {.cpu_percent = 100, .gpu_percent = 100};
+    on_gpu.activity = {5s, 5s};
     EXPECT_EQ(verdict({on_gpu, standing(kInLoader)}), "hung 1");
+}
+
+TEST(Diagnosis, ARankThatWorksIsNeverHung) {
+    wire::RankStatus uploads = standing(kInLoader);
+    uploads.activity = {1s, 1s};
+    EXPECT_EQ(verdict({standing(kInBackward), standing(kInBackward), uploads}), "slow 2");
+    wire::RankStatus may_compute = standing(kInLoader);
+    may_compute.activity->idle_for = 0s;
+    EXPECT_EQ(verdict({standing(kInBackward), may_compute}), "slow 1");
+}
+
+TEST(Diagnosis, PrintingIsNoWork) {
+    wire::RankStatus prints = standing(kInBackward);
+    prints.silent_for = 1s;
+    EXPECT_EQ(verdict({prints, prints}), "hung");
+}
+
+TEST(Diagnosis, WithoutSamplesAHangTakesAMinute) {
+    for (const Duration idle_for : {59s, 60s}) {
+        const wire::RankStatus rank{.state = wire::RankState::kRunning, .activity = {{idle_for, idle_for}}};
+        const wire::JobStatus job{.state = wire::JobState::kRunning, .nodes = {{.ranks = {rank}}}};
+        EXPECT_EQ(diagnose(job, 0s).pace == wire::Pace::kHung, idle_for == 60s);
+    }
 }
 
 TEST(Diagnosis, AnUnchangingStackIsNotYetAHang) {
@@ -144,10 +172,9 @@ TEST(Diagnosis, AnUnchangingStackIsNotYetAHang) {
     EXPECT_EQ(verdict({standing("", State::kRunning)}), "");
     EXPECT_EQ(verdict({standing(kInBackward, State::kAsleep, 50), standing(kInLoader, State::kAsleep, 50)}), "");
     wire::RankStatus drives_its_gpu = standing("cudaStreamSynchronize (a.out) < main (a.cpp:3)", State::kRunning);
-    drives_its_gpu.silent_for = 1s;
     EXPECT_EQ(verdict({drives_its_gpu, drives_its_gpu}), "");
     wire::RankStatus joins_a_thread = standing(kInItem);
-    joins_a_thread.usage = {.cpu_percent = 90};
+    joins_a_thread.activity = {0s, 0s};
     EXPECT_EQ(verdict({joins_a_thread}), "");
 }
 

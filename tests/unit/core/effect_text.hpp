@@ -207,8 +207,8 @@ inline std::string text_of(const CoordinatorEffect& effect) {
         std::string operator()(const Say&) const {
             return "say";
         }
-        std::string operator()(const FindStuckRanks&) const {
-            return "find stuck ranks";
+        std::string operator()(const ExamineJob& e) const {
+            return e.inspects ? "inspect" : "check";
         }
         std::string operator()(const CoordinationEnded&) const {
             return "ended";

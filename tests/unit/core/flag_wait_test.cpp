@@ -19,7 +19,7 @@ FlagWait begun_wait(const plan::LaunchPlan& launch = plan_with_snapshots(), bool
 }
 
 std::string line_at_minute(FlagWait& wait, int minute, const ProgramSigns& signs = {}) {
-    const std::vector<Say> lines = wait.on_deadline(signs, true, Instant() + std::chrono::minutes(minute));
+    const std::vector<Say> lines = wait.on_deadline(signs, Instant() + std::chrono::minutes(minute));
     return lines.empty() ? "" : lines.front().text;
 }
 
@@ -30,7 +30,7 @@ TEST(FlagWait, WarnsOnceAfterTenMinutesInSpiteOfRestarts) {
     EXPECT_TRUE(wait.next_deadline() == Instant() + std::chrono::minutes(10));
     EXPECT_THAT(line_at_minute(wait, 10), ::testing::HasSubstr("no effect yet"));
     EXPECT_EQ(line_at_minute(wait, 11), "");
-    EXPECT_TRUE(wait.on_job_end({}, true).empty());
+    EXPECT_TRUE(wait.on_job_end({}).empty());
     EXPECT_EQ(wait.strict_error(), "");
 }
 
@@ -45,17 +45,19 @@ TEST(FlagWait, ALateResumeTakesTheWarningBack) {
 }
 
 TEST(FlagWait, AShortJobIsToldAtItsEnd) {
-    EXPECT_EQ(begun_wait().on_job_end({}, false).size(), 1U);
-    EXPECT_TRUE(begun_wait().on_job_end({.has_trainer = true}, true).empty());
-    EXPECT_TRUE(FlagWait(plan_with_snapshots()).on_job_end({}, true).empty()) << "no worker has run";
+    EXPECT_EQ(begun_wait().on_job_end({}).size(), 1U);
+    EXPECT_TRUE(begun_wait().on_job_end({.has_trainer = true}).empty());
+    EXPECT_TRUE(FlagWait(plan_with_snapshots()).on_job_end({}).empty()) << "no worker has run";
 }
 
-TEST(FlagWait, OneNodeSpeaksAboutEachFlag) {
-    plan::LaunchPlan launch = plan_with_snapshots();
+TEST(FlagWait, OnlyTheNodeOfRank0Speaks) {
+    EXPECT_TRUE(begun_wait(plan_with_snapshots(), false).on_job_end({}).empty());
+}
+
+TEST(FlagWait, TheAutomaticHangLimitNeedsNoHelp) {
+    plan::LaunchPlan launch;
     launch.job.auto_hang_timeout = true;
-    EXPECT_TRUE(begun_wait(launch, false).on_job_end({}, false).empty());
-    EXPECT_THAT(begun_wait(launch, false).on_job_end({}, true).at(0).text, ::testing::StartsWith("--hang-timeout"));
-    EXPECT_EQ(begun_wait(launch, true).on_job_end({}, false).size(), 1U);
+    EXPECT_TRUE(begun_wait(launch).on_job_end({}).empty());
 }
 
 TEST(FlagWait, ADefaultIsNotWaitedFor) {
@@ -65,7 +67,7 @@ TEST(FlagWait, ADefaultIsNotWaitedFor) {
     EXPECT_FALSE(begun_wait(launch).next_deadline());
     launch.given_flags.push_back({"--end-notice", "2m", ""});
     EXPECT_TRUE(begun_wait(launch).next_deadline());
-    EXPECT_TRUE(begun_wait(launch).on_job_end({}, true, true).empty()) << "it was stopped";
+    EXPECT_TRUE(begun_wait(launch).on_job_end({}, true).empty()) << "it was stopped";
 }
 
 }  // namespace

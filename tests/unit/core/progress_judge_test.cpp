@@ -29,9 +29,7 @@ protected:
     void write(int times, Duration every) {
         for (int i = 0; i < times; ++i) {
             wait(every);
-            if (watch_.on_output(now_)) {
-                look();
-            }
+            watch_.on_output(now_);
         }
     }
     void look() {
@@ -41,9 +39,6 @@ protected:
         hung_.insert(hung_.end(), news.hung.begin(), news.hung.end());
         if (news.silent) {
             silences_.push_back(news.silent->lasted);
-        }
-        if (news.quiet) {
-            quiet_.push_back(*news.quiet);
         }
         if (const std::optional<wire::StepPace>& pace = news.pace) {
             last_ = *pace;
@@ -86,7 +81,6 @@ protected:
     }};
     std::vector<Hung> hung_;
     std::vector<Duration> silences_;
-    std::vector<WorkersQuiet> quiet_;
     Instant now_{1h};
     bool is_stopped_ = false;
     wire::StepPace last_;
@@ -364,77 +358,6 @@ TEST_F(OutputTimeout, CountsNeitherAPauseNorASuspension) {
     now_ += 90s;
     look();
     EXPECT_EQ(silences_.size(), 1U);
-}
-
-using UnusualSilence = Steps;
-
-TEST_F(UnusualSilence, IsNotToldWhileStepsAdvanceOrPause) {
-    write(100, 4s);
-    steps(600, 1s);
-    wait(1h);
-    restart();
-    write(100, 4s);
-    wait(1h);
-    EXPECT_EQ(pauses_, 2);
-    EXPECT_TRUE(quiet_.empty());
-    EXPECT_TRUE(silences_.empty()) << "there is no timeout";
-}
-
-TEST_F(UnusualSilence, CountsFromTheLastStepOfAFinishedTraining) {
-    write(100, 4s);
-    steps(600, 1s);
-    worker().has_finished = true;
-    wait(55s);
-    EXPECT_TRUE(quiet_.empty());
-    wait(10s);
-    EXPECT_EQ(quiet_.size(), 1U);
-}
-
-TEST_F(UnusualSilence, IsNamedOnceAndSoIsItsEnd) {
-    write(100, 4s);
-    EXPECT_TRUE(quiet_.empty());
-    wait(3600s);
-    ASSERT_EQ(quiet_.size(), 1U);
-    EXPECT_FALSE(quiet_[0].over);
-    EXPECT_EQ(quiet_[0].lasted, 60s);
-    EXPECT_EQ(quiet_[0].usual, 4s);
-    write(1, 1s);
-    ASSERT_EQ(quiet_.size(), 2U);
-    EXPECT_TRUE(quiet_[1].over);
-    EXPECT_EQ(quiet_[1].lasted, 3601s);
-    write(10, 4s);
-    wait(3 * 3601s - 10s);
-    EXPECT_EQ(quiet_.size(), 2U) << "such a silence is known by now";
-}
-
-struct Habit {
-    const char* name;
-    int early;         // lines in a row at the start, one a second
-    int later;         // then lines
-    Duration every;    // so far apart
-    Duration silence;  // and then
-    bool named;
-};
-
-TEST_F(UnusualSilence, IsMeasuredByWhatWasSeen) {
-    const Habit kHabits[] = {
-        {"a step a second", 0, 600, 1s, 61s, true},
-        {"a step a second, a short pause", 0, 600, 1s, 59s, false},
-        {"an epoch every 5 minutes", 0, 60, 300s, 890s, false},
-        {"an epoch every 5 minutes, three missing", 0, 60, 300s, 910s, true},
-        {"writes while it starts, then never", 50, 0, 1s, 36'000s, false},
-        {"nothing at all", 0, 0, 1s, 36'000s, false},
-        {"three lines", 0, 3, 600s, 36'000s, false},
-    };
-    for (const Habit& habit : kHabits) {
-        restart();
-        quiet_.clear();
-        write(habit.early, 1s);
-        write(habit.later, habit.every);
-        EXPECT_TRUE(quiet_.empty()) << habit.name;
-        wait(habit.silence);
-        EXPECT_EQ(quiet_.size(), habit.named ? 1U : 0U) << habit.name;
-    }
 }
 
 }  // namespace

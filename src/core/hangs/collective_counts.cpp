@@ -1,0 +1,87 @@
+#include "core/hangs/collective_counts.hpp"
+
+#include <algorithm>
+#include <functional>
+#include <numeric>
+#include <utility>
+
+#include "base/text.hpp"
+
+namespace ddl::core {
+namespace {
+
+using KindCounts = std::vector<std::int64_t>;  // of one rank, for each kind of collective
+
+struct RasAnswer {
+    std::map<std::string, std::vector<KindCounts>> communicators;
+    std::set<std::pair<std::string, std::int64_t>> processes;  // by host and pid
+};
+
+// (source: NCCL, src/ras/client_support.cc)
+RasAnswer parse_ras_json(const std::vector<std::string>& lines) {
+    constexpr std::int64_t kMaxCount = std::int64_t{1} << 40;
+    RasAnswer answer;
+    std::string communicator;
+    std::string host;
+    std::optional<KindCounts> counts;
+    for (const std::string_view line : lines) {
+        const std::string_view key = trim(line.substr(0, line.find(':')));
+        std::string_view value = trim(line.substr(std::min(line.find(':'), line.size() - 1) + 1));
+        value.remove_suffix(value.ends_with(',') ? 1 : 0);
+        if (counts && key.starts_with('}')) {
+            answer.communicators[communicator].push_back(*std::exchange(counts, std::nullopt));
+        } else if (counts) {
+            counts->push_back(std::clamp<std::int64_t>(parse_integer(value).value_or(0), 0, kMaxCount));
+        } else if (key == R"("collective_counts")") {
+            counts.emplace();
+        } else if (key == R"("hash")") {
+            communicator = value;
+        } else if (key == R"("secondary_hash")") {
+            communicator += value;
+        } else if (key == R"("host")") {
+            host = value;
+        } else if (key == R"("pid")") {
+            answer.processes.emplace(host, parse_integer(value).value_or(0));
+        }
+    }
+    return answer;
+}
+
+std::int64_t total_of(const KindCounts& counts) {
+    return std::accumulate(counts.begin(), counts.end(), std::int64_t{0});
+}
+
+// A rank that is merely behind has launched no more of any kind than a rank that is ahead of it.
+bool are_crossed(std::vector<KindCounts> ranks) {
+    std::ranges::sort(ranks, {}, total_of);
+    const auto is_not_behind = [](const KindCounts& earlier, const KindCounts& later) {
+        return !std::ranges::equal(earlier, later, std::less_equal());
+    };
+    return std::ranges::adjacent_find(ranks, is_not_behind) != ranks.end();
+}
+
+}  // namespace
+
+bool CollectiveCounts::on_answer(const std::vector<std::string>& lines, const std::set<int>& own_pids, int world_size) {
+    const RasAnswer answer = parse_ras_json(lines);
+    const auto is_own = [&own_pids](const auto& process) {
+        return own_pids.contains(static_cast<int>(process.second));
+    };
+    if (std::ranges::none_of(answer.processes, is_own)) {
+        return false;
+    }
+    const bool is_first_answer = state_ == wire::Collectives::kUnknown;
+    bool has_advanced = false;
+    state_ = wire::Collectives::kInOrder;
+    for (const auto& [communicator, ranks] : answer.communicators) {
+        const std::int64_t launches = total_of(std::ranges::max(ranks, {}, total_of));
+        std::int64_t& before = launches_[communicator];
+        has_advanced = has_advanced || launches > before;
+        before = std::max(before, launches);
+        state_ = are_crossed(ranks) ? wire::Collectives::kCrossed : state_;
+    }
+    state_ = std::ssize(answer.processes) > world_size ? wire::Collectives::kShared : state_;
+    return has_advanced && !is_first_answer;
+}
+
+}  // namespace ddl::core

@@ -1,0 +1,325 @@
+#include "core/hangs/hang_judge.hpp"
+
+#include <algorithm>
+#include <functional>
+#include <map>
+#include <set>
+
+#include "base/cpu_list.hpp"
+#include "base/text.hpp"
+#include "core/stacks/stuck_ranks.hpp"
+
+namespace ddl::core {
+namespace {
+
+using wire::WaitKind;
+using RankTest = std::function<bool(const wire::RankStatus&)>;
+
+std::vector<int> numbers_of(const RankList& ranks, const RankTest& test) {
+    std::vector<int> numbers;
+    for (const wire::RankStatus* rank : ranks) {
+        if (test(*rank)) {
+            numbers.push_back(rank->rank);
+        }
+    }
+    std::ranges::sort(numbers);
+    return numbers;
+}
+
+bool all_ranks(const RankList& ranks, const RankTest& test) {
+    return std::ranges::all_of(ranks, [&test](const wire::RankStatus* rank) { return test(*rank); });
+}
+
+bool any_rank(const RankList& ranks, const RankTest& test) {
+    return !all_ranks(ranks, std::not_fn(test));
+}
+
+RankTest waiting_for(WaitKind kind) {
+    return [kind](const wire::RankStatus& rank) {
+        return rank.activity && rank.activity->wait == kind;
+    };
+}
+
+std::string place_of(const wire::RankStatus& rank) {
+    return rank.activity ? wire::call_chain(wire::without_directories(rank.activity->place.frames)) : "";
+}
+
+std::size_t count_places(const RankList& ranks) {
+    std::set<std::string> places;
+    for (const wire::RankStatus* rank : ranks) {
+        places.insert(place_of(*rank));
+    }
+    return places.size();
+}
+
+// ---- the state --------------------------------------------------------------------------------------------------
+
+bool stands_still(const wire::RankStatus& rank, Duration span) {
+    return rank.profile && rank.profile->still_for >= span;
+}
+
+// Samples that show a rank both inside and outside of its waits show that its collectives complete. A loop that polls
+// looks the same, but after a minute an inspection has told it apart.
+bool works(const wire::RankStatus& rank, Duration span) {
+    const bool passes_collectives = rank.profile && rank.profile->waiting > 0 &&
+                                    rank.profile->waiting < rank.profile->with_stack && !stands_still(rank, span);
+    const bool polls = rank.activity && rank.activity->spins && rank.activity->idle_for >= kHungAfter;
+    return (passes_collectives && !polls) || (rank.activity && rank.activity->since_work < span);
+}
+
+bool is_idle(const wire::RankStatus& rank, Duration span) {
+    return rank.activity && rank.activity->idle_for >= span;
+}
+
+// Ranks that keep waking up for a few seconds may be in a loop that does very little. So a short sample shows a hang
+// only if no rank wakes up, or if some ranks wait. A waiting rank may wake up only if another has exited or is stuck.
+bool samples_show_a_hang(const RankList& ranks, Duration span, bool has_exited_rank) {
+    const auto waits = [](const wire::RankStatus& rank) {
+        return rank.profile && mostly_waits(rank);
+    };
+    const auto is_still = [span](const wire::RankStatus& rank) {
+        return stands_still(rank, span);
+    };
+    const auto is_stuck = [&](const wire::RankStatus& rank) {
+        return is_still(rank) && !waits(rank);
+    };
+    const bool may_poll = has_exited_rank || any_rank(ranks, is_stuck);
+    const bool waits_are_held =
+        all_ranks(ranks, [&](const auto& rank) { return !waits(rank) || may_poll || is_still(rank); });
+    return all_ranks(ranks, is_still) || (any_rank(ranks, waits) && waits_are_held);
+}
+
+wire::Collectives collectives_of(const RankList& ranks) {
+    wire::Collectives found{};
+    for (const wire::RankStatus* rank : ranks) {
+        found = std::max(found, rank->activity ? rank->activity->collectives : wire::Collectives());
+    }
+    return found;
+}
+
+// Ranks that only drive their GPUs look the same whether the kernels end or not.
+bool gpus_may_work(const RankList& ranks, Duration idle_for) {
+    const bool are_read =
+        all_ranks(ranks, [](const auto& rank) { return rank.activity && rank.activity->is_gpu_read; });
+    const bool has_evidence = are_read || collectives_of(ranks) != wire::Collectives::kUnknown;
+    const auto drives_its_gpu = [](const wire::RankStatus& rank) {
+        return waiting_for(WaitKind::kGpu)(rank) || samples_wait_for_gpu(rank);
+    };
+    return all_ranks(ranks, drives_its_gpu) && (!has_evidence || idle_for < kHungAfter);
+}
+
+// MPI spins while it moves data through shared memory or RDMA, which no counter shows. Only ranks that stay in
+// different collectives cannot be doing that.
+bool may_be_transferring(const RankList& ranks) {
+    std::set<std::string> calls;
+    for (const wire::RankStatus* rank : ranks) {
+        const wire::Activity& activity = *rank->activity;
+        if (activity.wait != WaitKind::kRanks || !activity.spins) {
+            return false;
+        }
+        calls.insert(activity.place.frames.empty() ? "" : activity.place.frames.front().function);
+    }
+    const auto is_between_two = [](std::string_view call) {
+        call.remove_prefix(call.starts_with("PMPI_") ? 1 : 0);
+        return starts_with_any(call, {"MPI_Send", "MPI_Ssend", "MPI_Recv", "MPI_Wait", "MPI_Test", "MPI_Probe"});
+    };
+    return calls.size() == 1 || std::ranges::any_of(calls, is_between_two);
+}
+
+// Every rank waits for another one. That proves nothing if all wait for the same kernel, if they may be moving data, or
+// if the rank that they wait for is no part of the job.
+bool is_deadlocked(const RankList& ranks, bool has_exited_rank) {
+    const wire::Collectives collectives = collectives_of(ranks);
+    if (!all_ranks(ranks, [](const auto& rank) { return rank.activity->only_ranks_can_end; }) ||
+        collectives == wire::Collectives::kShared) {
+        return false;
+    }
+    if (has_exited_rank || any_rank(ranks, waiting_for(WaitKind::kLock))) {
+        return true;
+    }
+    if (all_ranks(ranks, waiting_for(WaitKind::kGpu))) {
+        return collectives == wire::Collectives::kCrossed;
+    }
+    return ranks.size() > 1 && !may_be_transferring(ranks);
+}
+
+JobWork state_of_idle_job(const wire::JobStatus& status, const RankList& ranks, Duration span, Duration idle_for) {
+    const bool has_exited_rank = std::ranges::any_of(status.nodes, [](const wire::NodeStatus& node) {
+        return std::ranges::count(node.ranks, wire::RankState::kFinished, &wire::RankStatus::state) > 0;
+    });
+    const bool is_short_sample =
+        idle_for < kHungAfter && any_rank(ranks, [](const auto& rank) { return rank.profile.has_value(); });
+    if (!all_ranks(ranks, [span](const auto& rank) { return is_idle(rank, span); }) ||
+        (is_short_sample && !samples_show_a_hang(ranks, span, has_exited_rank))) {
+        return JobWork::kUnknown;
+    }
+    if (is_deadlocked(ranks, has_exited_rank)) {
+        return JobWork::kDeadlocked;
+    }
+    return gpus_may_work(ranks, idle_for) ? JobWork::kUnknown : JobWork::kWaitsOutside;
+}
+
+// ---- the texts --------------------------------------------------------------------------------------------------
+
+std::string ranks_text(const std::vector<int>& ranks) {
+    return (ranks.size() == 1 ? "rank " : "ranks ") + cpu_list_text(ranks);
+}
+
+std::string summary_of(const Awaited& awaited, const RankList& ranks) {
+    if (awaited.have_exited) {
+        return ranks_text(awaited.ranks) + (awaited.ranks.size() == 1 ? " has exited" : " have exited");
+    }
+    if (ranks.size() == 1) {
+        return "rank " + std::to_string(ranks.front()->rank) + " is idle";
+    }
+    if (!awaited.ranks.empty()) {
+        return (awaited.is_certain ? "the other ranks wait for " : "the other ranks may be waiting for ") +
+               ranks_text(awaited.ranks);
+    }
+    if (all_ranks(ranks, waiting_for(WaitKind::kRendezvous))) {
+        return "the ranks do not find each other; each must take its rank from RANK, not from SLURM_PROCID, and their "
+               "number from WORLD_SIZE";
+    }
+    const bool all_on_gpu = all_ranks(ranks, waiting_for(WaitKind::kGpu));
+    if (all_on_gpu && collectives_of(ranks) != wire::Collectives::kCrossed) {
+        return "every rank waits for its GPU";
+    }
+    if (all_on_gpu || all_ranks(ranks, waiting_for(WaitKind::kRanks))) {
+        return all_on_gpu || count_places(ranks) > 1 ? "the ranks wait in different collectives"
+                                                     : "every rank waits for another rank";
+    }
+    return "every rank is idle";
+}
+
+std::string_view outside_wait_text(WaitKind kind) {
+    switch (kind) {
+        case WaitKind::kSocket:
+            return "waits for a socket or a pipe";
+        case WaitKind::kTimer:
+            return "waits for a timer";
+        case WaitKind::kConsole:
+            return "waits for its input, or for room for its output";
+        case WaitKind::kFile:
+            return "waits for a file system or a driver";
+        case WaitKind::kSignal:
+            return "waits for a signal";
+        case WaitKind::kSnapshots:
+            return "waits for a snapshot or checkpoint";
+        default:
+            return "";
+    }
+}
+
+// The wait of an awaited rank tells more than that of another rank.
+std::string outlook_of(const HangVerdict& verdict, RankList ranks) {
+    if (verdict.state == JobWork::kDeadlocked) {
+        return "nothing outside the job can wake it";
+    }
+    std::ranges::stable_partition(ranks, [&verdict](const wire::RankStatus* rank) {
+        return std::ranges::binary_search(verdict.ranks, rank->rank);
+    });
+    for (const wire::RankStatus* rank : ranks) {
+        if (const std::string_view wait = outside_wait_text(rank->activity->wait); !wait.empty()) {
+            return "it may still go on, because a thread of rank " + std::to_string(rank->rank) + " " +
+                   std::string(wait);
+        }
+    }
+    return "it may still go on";
+}
+
+// Of the named ranks, or else of all ranks that live.
+std::string places_text(const std::vector<int>& named, const RankList& ranks) {
+    constexpr std::size_t kPlacesShown = 2;
+    const auto is_named = [&named](const wire::RankStatus& rank) {
+        return std::ranges::binary_search(named, rank.rank);
+    };
+    const bool shows_all = !any_rank(ranks, is_named);
+    std::map<std::string, std::vector<int>> by_place;
+    for (const wire::RankStatus* rank : ranks) {
+        if (shows_all || is_named(*rank)) {
+            by_place[place_of(*rank)].push_back(rank->rank);
+        }
+    }
+    by_place.erase("");
+    std::map<std::pair<std::size_t, int>, std::string> rarest_first;
+    for (auto& [place, numbers] : by_place) {
+        std::ranges::sort(numbers);
+        rarest_first[{numbers.size(), numbers.front()}] =
+            ranks_text(numbers) + (numbers.size() == 1 ? " is in " : " are in ") + place;
+    }
+    std::vector<std::string> texts;
+    for (const auto& [order, text] : rarest_first) {
+        texts.push_back(text);
+    }
+    texts.resize(std::min(texts.size(), kPlacesShown));
+    return join(texts, ", and ");
+}
+
+HangVerdict common_facts(const RankList& ranks) {
+    HangVerdict verdict{.idle_for = std::chrono::days(365)};
+    std::string places;
+    for (const wire::RankStatus* rank : ranks) {
+        if (rank->activity) {
+            verdict.idle_for = std::clamp(rank->activity->idle_for, Duration::zero(), verdict.idle_for);
+            verdict.section_limit = std::max(verdict.section_limit, rank->activity->section_limit);
+        }
+        if (rank->silent_for) {
+            verdict.silent_for = std::min(verdict.silent_for.value_or(Duration::max()), *rank->silent_for);
+        }
+        places += place_of(*rank) + "\n";
+    }
+    verdict.digest = digest(places);
+    return verdict;
+}
+
+}  // namespace
+
+std::optional<std::size_t> choose_witness(const wire::JobStatus& status) {
+    std::optional<std::size_t> witness;
+    Duration shortest = kHungAfter;
+    for (std::size_t node = 0; node < status.nodes.size(); ++node) {
+        for (const wire::RankStatus& rank : status.nodes[node].ranks) {
+            if (rank.activity && rank.activity->idle_for < shortest) {
+                shortest = rank.activity->idle_for;
+                witness = node;
+            }
+        }
+    }
+    return witness;
+}
+
+HangVerdict judge_hang(const wire::JobStatus& status, Duration span) {
+    const RankList ranks = living_ranks(status);
+    HangVerdict verdict = common_facts(ranks);
+    verdict.lacks_answers = std::ranges::any_of(
+        status.nodes, [](const wire::NodeStatus& node) { return !node.answered && node.group_rank >= 0; });
+    if (status.state != wire::JobState::kRunning || ranks.empty()) {
+        return verdict;
+    }
+    const std::vector<int> working = numbers_of(ranks, [span](const auto& rank) { return works(rank, span); });
+    const std::vector<int> debugged = numbers_of(ranks, waiting_for(WaitKind::kDebugger));
+    if (!debugged.empty()) {
+        verdict.state = JobWork::kInDebugger;
+        verdict.summary = ranks_text(debugged) + (debugged.size() == 1 ? " is in a debugger" : " are in a debugger");
+    } else if (!working.empty()) {
+        verdict.state = JobWork::kWorking;
+        verdict.ranks = working;
+    } else {
+        Awaited awaited = stuck_ranks(status);
+        const std::vector<int> busy =
+            numbers_of(ranks, [span](const auto& rank) { return rank.activity && !is_idle(rank, span); });
+        std::erase_if(awaited.ranks, [&busy](int rank) { return std::ranges::binary_search(busy, rank); });
+        verdict.state =
+            verdict.lacks_answers ? JobWork::kUnknown : state_of_idle_job(status, ranks, span, verdict.idle_for);
+        verdict.ranks = awaited.ranks;
+        verdict.have_exited = awaited.have_exited;
+        if (verdict.is_idle()) {
+            verdict.summary = summary_of(awaited, ranks);
+            verdict.outlook = outlook_of(verdict, ranks);
+        }
+    }
+    verdict.places = places_text(verdict.ranks, ranks);
+    return verdict;
+}
+
+}  // namespace ddl::core

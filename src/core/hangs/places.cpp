@@ -1,0 +1,142 @@
+#include "core/hangs/places.hpp"
+
+#include <algorithm>
+#include <array>
+
+#include "base/text.hpp"
+#include "core/stacks/waits.hpp"
+
+namespace ddl::core {
+namespace {
+
+using FrameIterator = wire::Frames::const_iterator;
+
+// A frame of Python's own library has only the name of its file, as a user's script has. These files hold the waits.
+bool is_of_python_library(const wire::Frame& frame) {
+    static constexpr auto kFiles = std::to_array<std::string_view>(
+        {"threading.py", "queue.py", "queues.py", "connection.py", "selectors.py", "socket.py", "ssl.py", "client.py",
+         "request.py", "subprocess.py", "_base.py", "synchronize.py", "popen_fork.py", "process.py", "pool.py",
+         "base_events.py", "runners.py", "contextlib.py"});
+    const bool is_installed = frame.module.find('.') != std::string::npos;
+    return frame.file.starts_with("<frozen") || (!is_installed && std::ranges::count(kFiles, frame.file) > 0);
+}
+
+bool is_of_runtime(const wire::Frame& frame) {
+    if (frame.is_python()) {
+        return is_of_python_library(frame);
+    }
+    return !shows_program({frame}) || starts_with_any(frame.module, {"libc.", "libstdc++", "libpthread"}) ||
+           starts_with_any(frame.function, {"std::", "__"}) || is_of_python_library(frame);
+}
+
+bool is_of_users_program(const wire::Frame& frame) {
+    const bool is_of_package = frame.module.find('.') != std::string::npos || frame.file == "__init__.py";
+    return !is_of_runtime(frame) && !(frame.is_python() && is_of_package);
+}
+
+// A script without a suffix, and the text of `python -c`, have no frame in a .py file.
+bool is_of_python(const wire::Frames& frames) {
+    return is_python_stack(frames) || (!frames.empty() && frames.back().function == "<module>");
+}
+
+// Returns the outermost frame of the wait, or the end if the stack does not wait.
+FrameIterator outermost_wait(const wire::Frames& frames) {
+    if (wait_in(frames) == Wait::kNone) {
+        return frames.end();
+    }
+    const auto found = std::find_if(frames.rbegin(), frames.rend(),
+                                    [](const wire::Frame& frame) { return wait_in({frame}) == Wait::kForOthers; });
+    return found == frames.rend() ? frames.begin() : std::prev(found.base());
+}
+
+bool has_function(const wire::Frames& frames, std::initializer_list<std::string_view> prefixes) {
+    return std::ranges::any_of(frames, [prefixes](const wire::Frame& frame) {
+        return starts_with_any(frame.is_python() ? bare_function(frame) : frame.function, prefixes);
+    });
+}
+
+}  // namespace
+
+wire::Frames place_in_program(const wire::Frames& frames) {
+    auto call = outermost_wait(frames);
+    const bool waits = call != frames.end();
+    if (!waits) {
+        call = std::ranges::find_if_not(frames, is_of_runtime);
+    }
+    if (call == frames.end()) {
+        return frames.empty() ? wire::Frames() : wire::Frames{frames.back()};
+    }
+    const auto own = std::find_if(waits ? call + 1 : call, frames.end(), is_of_users_program);
+    return own == frames.end() || own == call ? wire::Frames{*call} : wire::Frames{*call, *own};
+}
+
+wire::Frames callers_of_wait(const wire::Frames& frames) {
+    const auto wait = outermost_wait(frames);
+    const auto first = wait == frames.end() ? frames.begin() : wait + 1;
+    if (is_of_python(frames)) {
+        return {first, frames.end()};
+    }
+    const auto own = std::find_if_not(first, frames.end(), is_of_runtime);
+    return own == frames.end() ? wire::Frames() : wire::Frames{*own};
+}
+
+bool connects_to_ranks(const wire::Frames& frames) {
+    return has_function(frames, {"init_process_group", "ncclCommInit", "pncclCommInit", "MPI_Init", "PMPI_Init"});
+}
+
+bool polls_for_others(const wire::Frames& frames) {
+    if (frames.empty()) {
+        return false;
+    }
+    const std::string& function = frames.front().function;
+    const auto has = [&function](std::string_view part) {
+        return function.find(part) != std::string::npos;
+    };
+    const bool asks_for_state = has("Query") || has("GetAsyncError") || has("MPI_Test") || has("MPI_Iprobe");
+    return has("sched_yield") || (asks_for_state && wait_in({frames.front()}) != Wait::kNone);
+}
+
+bool polls_its_loader(const wire::Frames& frames) {
+    const auto caller = std::ranges::find_if_not(frames, is_of_python_library);
+    if (caller == frames.end() || caller == frames.begin()) {
+        return false;
+    }
+    return (bare_function(*caller) == "_try_get_data" && caller->file.ends_with("dataloader.py")) ||
+           (caller->function == "_worker_loop" && caller->file.ends_with("worker.py"));
+}
+
+// A program that was started by `python -m pdb` has bdb.py on its stack all the time, so the function matters.
+bool waits_in_debugger(const wire::Frames& frames) {
+    return std::ranges::any_of(frames, [](const wire::Frame& frame) {
+        const std::string_view function = bare_function(frame);
+        return (frame.file == "bdb.py" && function.starts_with("dispatch_")) ||
+               (frame.file == "pdb.py" && function == "interaction") ||
+               (frame.file.starts_with("pydevd") &&
+                starts_with_any(function, {"do_wait_suspend", "wait_for_ready_to_run", "_wait_for_attach"}));
+    });
+}
+
+// A tracker's threads are left out as helpers, which is wrong while the program waits for their upload. Anybody may set
+// the key that a program awaits in PyTorch's store.
+std::optional<wire::WaitKind> wait_on_outside(const wire::Frames& frames) {
+    const auto has_module = [&frames](std::initializer_list<std::string_view> prefixes) {
+        return std::ranges::any_of(
+            frames, [prefixes](const wire::Frame& one) { return starts_with_any(one.module, prefixes); });
+    };
+    if (has_module({"ddlaunch._snapshots"}) ||
+        has_function(frames, {"ddlaunch::Snapshots::", "ddlaunch::Training::", "ddlaunch::Checkpoints::",
+                              "ddl_snapshots_", "ddl_training_", "ddl_checkpoints_"})) {
+        return wire::WaitKind::kSnapshots;
+    }
+    if (has_function(frames, {"MPI_File_", "PMPI_File_"})) {
+        return wire::WaitKind::kFile;
+    }
+    const bool awaits_key = !frames.empty() && frames.front().function.starts_with("c10d::") &&
+                            frames.front().function.find("Store::") != std::string::npos;
+    if (awaits_key || has_module({"wandb.", "tensorboard."})) {
+        return wire::WaitKind::kSocket;
+    }
+    return std::nullopt;
+}
+
+}  // namespace ddl::core

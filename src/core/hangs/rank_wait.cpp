@@ -1,0 +1,264 @@
+#include "core/hangs/rank_wait.hpp"
+
+#include <algorithm>
+#include <map>
+#include <optional>
+
+#include "base/text.hpp"
+#include "core/hangs/places.hpp"
+#include "core/stacks/threads.hpp"
+#include "core/stacks/waits.hpp"
+
+namespace ddl::core {
+namespace {
+
+using wire::WaitKind;
+
+bool runs_python(const ProcessSnapshot& process) {
+    return !process.python_threads.empty() && !process.python_threads.front().empty();
+}
+
+// Only known threads are left out. A name such as "pt_data_worker" belongs to a thread that runs the user's code.
+bool is_helper(const ProcessSnapshot& process, const ThreadSnapshot& thread) {
+    if (&thread == &process.threads.front()) {
+        return false;
+    }
+    if (!thread.python.empty()) {
+        return is_recorder_thread(thread.python) || is_harmless_thread(thread.python);
+    }
+    return is_library_thread(thread.native) ||
+           starts_with_any(thread.name, {"gloo_tcp_loop", "pt_gloo_runloop", "pt_nccl_", "pt_tcpstore", "cuda-Evt",
+                                         "cuda0", "NCCL ", "jemalloc_bg"});
+}
+
+bool waits_in_native_code(const ThreadSnapshot& thread) {
+    return !thread.native.frames.empty() && wait_in({thread.native.frames.front()}) != Wait::kNone;
+}
+
+// backward() computes the gradients before it waits for the other ranks.
+bool waits_for_others(const ThreadSnapshot& thread) {
+    const Wait in_python = wait_in(thread.python);
+    return in_python == Wait::kForOthers || waits_in_native_code(thread) ||
+           (in_python == Wait::kInBackward && thread.wait != WaitKind::kUnknown);
+}
+
+wire::Frames telling_python_stack(const ProcessSnapshot& process) {
+    std::vector<wire::Frames> threads = process.python_threads;
+    std::erase_if(threads, is_recorder_thread);
+    std::vector<wire::Stack> stacks = python_stacks(std::move(threads));
+    ThreadChoice choice;
+    wire::Frames frames = working_thread(stacks, choice).frames;
+    const bool is_left_to_threads = leaves_work_to_threads(process.python_threads.front());
+    for (const ThreadSnapshot& thread : process.threads) {
+        const bool may_be_it = is_left_to_threads || &thread == &process.threads.front();
+        if (may_be_it && wait_in(frames) == Wait::kNone) {
+            const wire::Frames wait = wait_below_python(thread.native);
+            frames.insert(frames.begin(), wait.begin(), wait.end());
+        }
+    }
+    return frames;
+}
+
+// Returns the stack of the thread that tells what the process is doing.
+wire::Frames telling_stack(const ProcessSnapshot& process) {
+    if (runs_python(process)) {
+        return telling_python_stack(process);
+    }
+    std::vector<wire::Stack> stacks;
+    for (const ThreadSnapshot& thread : process.threads) {
+        if (!thread.native.frames.empty() && !is_helper(process, thread)) {
+            stacks.push_back(thread.native);
+        }
+    }
+    ThreadChoice choice;
+    return stacks.empty() ? wire::Frames() : working_thread(stacks, choice).frames;
+}
+
+// A program may only start the process that trains.
+const ProcessSnapshot& training_process(const RankSnapshot& rank) {
+    const auto waiting = std::ranges::find_if(
+        rank, [](const ProcessSnapshot& process) { return wait_in(telling_stack(process)) != Wait::kNone; });
+    return waiting == rank.end() ? rank.front() : *waiting;
+}
+
+// Even a collective may wait for a file system, as a FileStore does.
+bool waits_inside_job(const ThreadSnapshot& thread) {
+    return thread.wait == WaitKind::kLock || polls_its_loader(thread.python) ||
+           (waits_for_others(thread) && thread.wait != WaitKind::kFile);
+}
+
+// Returns what the first thread waits for that something outside the job could wake, if the rank has such a thread.
+// While Python's main thread is in a collective, the loggers and monitors beside it do not matter. The threads that run
+// backward() for it still do.
+std::optional<WaitKind> outside_wait(const RankSnapshot& rank, const wire::Frames& telling) {
+    if (const std::optional<WaitKind> outside = wait_on_outside(telling)) {
+        return outside;
+    }
+    const ThreadSnapshot& main = rank.front().threads.front();
+    const bool is_in_collective =
+        runs_python(rank.front()) && waits_for_others(main) && wait_in(telling) != Wait::kNone;
+    for (const ProcessSnapshot& process : rank) {
+        for (const ThreadSnapshot& thread : process.threads) {
+            const bool matters = is_in_collective ? &thread == &main || thread.name.starts_with("pt_autograd")
+                                                  : !is_helper(process, thread);
+            if (matters && !waits_inside_job(thread)) {
+                return thread.wait;
+            }
+        }
+    }
+    return std::nullopt;
+}
+
+bool is_debugged(const ProcessSnapshot& process) {
+    return std::ranges::any_of(process.python_threads, waits_in_debugger) ||
+           std::ranges::count(process.threads, WaitKind::kDebugger, &ThreadSnapshot::wait) > 0;
+}
+
+// A collective of NCCL waits for a kernel, so its rank waits for the GPU unless that is known to be idle.
+WaitKind kind_of_communication(const wire::Frames& telling, RankDevices devices) {
+    if (connects_to_ranks(telling)) {
+        return WaitKind::kRendezvous;
+    }
+    const bool may_run_kernel = devices.has_nccl && devices.gpu != GpuState::kIdle;
+    return may_run_kernel || waits_for_device(telling) ? WaitKind::kGpu : WaitKind::kRanks;
+}
+
+// Without NCCL, or without a reading of the GPU, a wait for the GPU may be one for a kernel that works. Beside
+// any other wait, a GPU that is not known to be idle may still be working.
+bool devices_allow_deadlock(WaitKind kind, RankDevices devices) {
+    if (kind == WaitKind::kGpu) {
+        return devices.has_nccl && devices.gpu != GpuState::kUnread;
+    }
+    return kind == WaitKind::kRendezvous || devices.gpu == GpuState::kNone || devices.gpu == GpuState::kIdle;
+}
+
+// A loop that polls is seen inside and outside of its call, so only a call that blocks can show a move.
+bool has_moved(const std::vector<wire::Frames>& stacks) {
+    const auto blocks = [](const wire::Frames& frames) {
+        return wait_in(frames) != Wait::kNone && !polls_for_others(frames);
+    };
+    std::set<wire::Frames> callers;
+    for (const wire::Frames& frames : stacks) {
+        callers.insert(callers_of_wait(frames));
+    }
+    callers.erase(wire::Frames());
+    return callers.size() > 1 && std::ranges::any_of(stacks, blocks);
+}
+
+// What all snapshots together show of one thread.
+class ThreadUse {
+public:
+    void add(const ThreadSnapshot& thread) {
+        const wire::Frames& native = thread.native.frames;
+        const wire::Frames callers = callers_of_wait(native);
+        const std::string function = callers.empty() ? "" : callers.front().function;
+        if (polls_for_others(native)) {
+            polling_functions_.insert(function);
+        } else if (waits_for_others(thread)) {
+            has_waited_ = true;
+        } else if (shows_program(native)) {
+            other_functions_.insert(function);
+        } else if (!thread.python.empty()) {
+            python_stacks_.insert(thread.python);
+        }
+    }
+    [[nodiscard]] bool computes() const {
+        return python_stacks_.size() > 1 || !std::ranges::includes(polling_functions_, other_functions_);
+    }
+    [[nodiscard]] bool waits() const {
+        return has_waited_ || !polling_functions_.empty();
+    }
+
+private:
+    bool has_waited_ = false;
+    std::set<std::string> polling_functions_;
+    std::set<std::string> other_functions_;
+    std::set<wire::Frames> python_stacks_;
+};
+
+void sort_threads(const std::vector<RankSnapshot>& snapshots, RankWait& wait) {
+    std::map<int, ThreadUse> uses;
+    for (const RankSnapshot& rank : snapshots) {
+        for (const ProcessSnapshot& process : rank) {
+            for (const ThreadSnapshot& thread : process.threads) {
+                if (is_helper(process, thread)) {
+                    wait.waiting_threads.insert(thread.id);
+                } else {
+                    uses[thread.id].add(thread);
+                }
+            }
+        }
+    }
+    for (const auto& [id, use] : uses) {
+        if (use.computes() && !wait.waiting_threads.contains(id)) {
+            wait.computing_threads.insert(id);
+        } else if (use.waits()) {
+            wait.waiting_threads.insert(id);
+        }
+    }
+}
+
+// A thread that polls can be read only now and then, and its newest stack in a wait tells the most.
+RankSnapshot with_earlier_native_stacks(const std::vector<RankSnapshot>& snapshots) {
+    std::map<int, ThreadSnapshot> best;
+    for (const RankSnapshot& rank : snapshots) {
+        for (const ProcessSnapshot& process : rank) {
+            for (const ThreadSnapshot& thread : process.threads) {
+                ThreadSnapshot& known = best[thread.id];
+                if (!thread.native.frames.empty() && (waits_in_native_code(thread) || !waits_in_native_code(known))) {
+                    known = thread;
+                }
+            }
+        }
+    }
+    RankSnapshot last = snapshots.back();
+    for (ProcessSnapshot& process : last) {
+        for (ThreadSnapshot& thread : process.threads) {
+            thread.native = best[thread.id].native;
+        }
+    }
+    return last;
+}
+
+}  // namespace
+
+RankWait find_rank_wait(const std::vector<RankSnapshot>& snapshots, RankDevices devices) {
+    const auto is_unread = [](const RankSnapshot& rank) {
+        return rank.empty() || rank.front().threads.empty();
+    };
+    if (snapshots.empty() || std::ranges::any_of(snapshots, is_unread)) {
+        return {};
+    }
+    const RankSnapshot rank = with_earlier_native_stacks(snapshots);
+    const wire::Frames telling = telling_stack(training_process(rank));
+    RankWait wait{.place = place_in_program(telling)};
+    sort_threads(snapshots, wait);
+    std::vector<wire::Frames> stacks(snapshots.size());
+    std::ranges::transform(snapshots, stacks.begin(),
+                           [](const RankSnapshot& one) { return telling_stack(one.front()); });
+    wait.has_moved = has_moved(stacks);
+    const std::optional<WaitKind> outside = outside_wait(rank, telling);
+    if (std::ranges::any_of(rank, is_debugged)) {
+        wait.kind = WaitKind::kDebugger;
+    } else if (wait_in(telling) != Wait::kNone && !wait_on_outside(telling)) {
+        wait.kind = kind_of_communication(telling, devices);
+    } else {
+        wait.kind = outside.value_or(WaitKind::kLock);
+    }
+    wait.only_ranks_can_end =
+        !outside && wait.kind != WaitKind::kDebugger && devices_allow_deadlock(wait.kind, devices);
+    return wait;
+}
+
+bool needs_native_stack(const ProcessSnapshot& process, const ThreadSnapshot& thread, bool is_busy) {
+    if (is_helper(process, thread) || wait_in(thread.python) == Wait::kForOthers) {
+        return false;
+    }
+    if (!is_busy && wait_in(process.threads.front().python) == Wait::kForOthers) {
+        return false;
+    }
+    const bool is_idle_in_python = runs_python(process) && thread.wait == WaitKind::kLock;
+    return is_busy || !is_idle_in_python || &thread == &process.threads.front();
+}
+
+}  // namespace ddl::core

@@ -1,0 +1,187 @@
+#include "core/hangs/rank_work.hpp"
+
+#include <algorithm>
+#include <utility>
+
+#include "core/stacks/waits.hpp"
+
+namespace ddl::core {
+namespace {
+
+// An experiment tracker takes about a fifth of these.
+constexpr int kWorkingCpuPercent = 3;
+constexpr double kWorkingBytesPerSecond = 10'000;
+// The keep-alives of NCCL's RAS service take 120 bytes a second on each of its connections.
+constexpr double kExchangingBytesPerSecond = 300;
+constexpr Duration kCpuClockError = std::chrono::milliseconds(30);  // The kernel counts in steps of 10 ms.
+constexpr std::size_t kMaxIntervals = 24;
+
+bool exceeds(std::int64_t bytes, double bytes_per_second, Duration length) {
+    return static_cast<double>(bytes) > bytes_per_second * seconds(length);
+}
+
+}  // namespace
+
+void RankWork::note_work(Instant now) {
+    worked_at_ = std::max(worked_at_, now);
+    intervals_.clear();
+    wait_ = {};
+    was_busy_when_inspected_ = false;
+}
+
+void RankWork::forget_counters() {
+    counters_.reset();
+    was_exchanging_ = false;
+}
+
+WorkSign RankWork::on_counters(RankCounters counters, Instant now) {
+    WorkSign sign = WorkSign::kNone;
+    if (counters_) {
+        const bool has_traffic = has_moved_connections(counters, now - read_at_);
+        const Interval interval = cpu_interval(counters, now);
+        if (interval.certain >= interval.needed || has_moved_files(counters, now - read_at_)) {
+            sign = WorkSign::kCpuOrFiles;
+        } else if (has_traffic) {
+            sign = WorkSign::kConnections;
+        } else if (counters.cpu_time - counters_->cpu_time >= interval.needed) {
+            cpu_used_at_ = now;
+            intervals_.push_back(interval);
+            sign = is_work(interval) ? WorkSign::kPresumedCpu : WorkSign::kNone;
+        }
+    }
+    if (needs_no_stack(sign)) {
+        note_work(now);
+    } else if (intervals_.size() > kMaxIntervals) {
+        settle(intervals_.front());
+        intervals_.pop_front();
+    }
+    counters_ = std::move(counters);
+    read_at_ = now;
+    return sign;
+}
+
+// What goes to a terminal or another program's pipe cannot be counted, so a line's worth of each write is left out.
+bool RankWork::has_moved_files(const RankCounters& counters, Duration length) const {
+    constexpr std::int64_t kLineBytes = 256;
+    const auto added = [&](std::int64_t RankCounters::*counter) {
+        return std::max<std::int64_t>(counters.*counter - (*counters_).*counter, 0);
+    };
+    const std::int64_t printed =
+        std::max(added(&RankCounters::printed_bytes), kLineBytes * added(&RankCounters::write_calls));
+    const std::int64_t written = std::max<std::int64_t>(added(&RankCounters::written_bytes) - printed, 0);
+    const std::int64_t read = std::max(added(&RankCounters::read_bytes), added(&RankCounters::fetched_bytes));
+    return exceeds(read + written, kWorkingBytesPerSecond, length);
+}
+
+// Our own question to the RAS service travels between the ranks too, so their traffic must last for two intervals.
+bool RankWork::has_moved_connections(const RankCounters& counters, Duration length) {
+    if (!counters.connections || !counters_->connections) {
+        was_exchanging_ = false;
+        return false;
+    }
+    std::int64_t with_servers = 0;
+    bool is_exchanging = false;
+    for (const auto& [socket, connection] : *counters.connections) {
+        const auto before = counters_->connections->find(socket);
+        const std::int64_t bytes =
+            connection.bytes - (before == counters_->connections->end() ? 0 : before->second.bytes);
+        if (connection.is_to_a_rank) {
+            is_exchanging = is_exchanging || exceeds(bytes, kExchangingBytesPerSecond, length);
+        } else {
+            with_servers += bytes;
+        }
+    }
+    const bool keeps_exchanging = std::exchange(was_exchanging_, is_exchanging) && is_exchanging;
+    return keeps_exchanging || exceeds(with_servers, kWorkingBytesPerSecond, length);
+}
+
+// Python's main thread needs no inspection: it computes if its stack has changed, and waits if it is in a known wait.
+RankWork::Interval RankWork::cpu_interval(const RankCounters& counters, Instant now) {
+    Interval interval{now, std::max((now - read_at_) * kWorkingCpuPercent / 100, kCpuClockError),
+                      counters.cpu_time - counters_->cpu_time};
+    for (const auto& [thread, time] : counters.thread_times) {
+        const auto before = counters_->thread_times.find(thread);
+        if (before != counters_->thread_times.end() && time > before->second) {
+            interval.thread_times[thread] = time - before->second;
+            interval.certain -= time - before->second;
+        }
+    }
+    for (const auto& [thread, stack] : counters.python_main_stacks) {
+        const auto before = counters_->python_main_stacks.find(thread);
+        if (before == counters_->python_main_stacks.end() || !interval.thread_times.contains(thread)) {
+            continue;
+        }
+        const bool waits = wait_in(stack) == Wait::kForOthers;
+        if (waits && wait_in(before->second) == Wait::kForOthers) {
+            interval.thread_times.erase(thread);
+        } else if (stack != before->second) {
+            interval.certain += interval.thread_times.extract(thread).mapped();
+        }
+    }
+    return interval;
+}
+
+bool RankWork::is_work(const Interval& interval) const {
+    Duration time = interval.certain;
+    for (const auto& [thread, used] : interval.thread_times) {
+        time += wait_.computing_threads.contains(thread) ? used : Duration::zero();
+    }
+    return time >= interval.needed;
+}
+
+bool RankWork::may_be_work(const Interval& interval) const {
+    Duration time = interval.certain;
+    for (const auto& [thread, used] : interval.thread_times) {
+        time += wait_.waiting_threads.contains(thread) ? Duration::zero() : used;
+    }
+    return time >= interval.needed;
+}
+
+void RankWork::settle(const Interval& interval) {
+    if (is_work(interval)) {
+        worked_at_ = std::max(worked_at_, interval.end);
+    } else if (may_be_work(interval)) {
+        busy_at_ = std::max(busy_at_, interval.end);
+    }
+}
+
+// A thread that waits now may have computed until a moment ago, so what counted as work stays work.
+void RankWork::on_inspection(RankWait wait, Instant now) {
+    for (const Interval& interval : intervals_) {
+        worked_at_ = is_work(interval) ? std::max(worked_at_, interval.end) : worked_at_;
+    }
+    worked_at_ = wait_.has_moved ? now : worked_at_;
+    wait_ = std::move(wait);
+    was_busy_when_inspected_ = cpu_used_at_ == read_at_;
+}
+
+std::set<int> RankWork::busy_threads() const {
+    std::set<int> threads;
+    for (const Interval& interval : intervals_) {
+        for (const auto& [thread, used] : interval.thread_times) {
+            threads.insert(thread);
+        }
+    }
+    return threads;
+}
+
+bool RankWork::has_gone_idle(Instant since) const {
+    return was_busy_when_inspected_ && cpu_used_at_ <= since;
+}
+
+wire::Activity RankWork::activity(Instant now) const {
+    Instant worked_at = wait_.has_moved ? now : worked_at_;  // That holds until the next inspection.
+    Instant busy_at = busy_at_;
+    for (const Interval& interval : intervals_) {
+        worked_at = is_work(interval) ? std::max(worked_at, interval.end) : worked_at;
+        busy_at = may_be_work(interval) ? std::max(busy_at, interval.end) : busy_at;
+    }
+    return {.since_work = now - worked_at,
+            .idle_for = now - std::max(worked_at, busy_at),
+            .wait = wait_.kind,
+            .only_ranks_can_end = wait_.only_ranks_can_end,
+            .spins = counters_ && cpu_used_at_ == read_at_,
+            .place = {wait_.place}};
+}
+
+}  // namespace ddl::core

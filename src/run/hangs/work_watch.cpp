@@ -1,0 +1,228 @@
+#include "run/hangs/work_watch.hpp"
+
+#include <algorithm>
+#include <utility>
+
+#include "os/clock.hpp"
+#include "run/workers/workers.hpp"
+#include "wire/progress.hpp"
+
+namespace ddl::run {
+namespace {
+
+// A reading of all ranks costs more than one that stops at the first sign of work, so it comes less often.
+constexpr Duration kIntervalWhileWorking = std::chrono::seconds(5);
+constexpr Duration kIntervalWhileIdle = std::chrono::seconds(8);
+// At least one whole interval lies between two questions. So their own bytes never look like lasting traffic.
+constexpr Duration kRasInterval = std::chrono::seconds(20);
+constexpr Duration kInspectionIsFresh = std::chrono::seconds(5);
+
+}  // namespace
+
+WorkWatch::WorkWatch(net::Loop& loop, WorkSources sources, StackReader& reader, const Workers& workers)
+    : loop_(loop),
+      sources_(sources),
+      reader_(reader),
+      workers_(workers),
+      next_reading_(loop),
+      next_check_(loop),
+      next_question_(loop),
+      next_sample_(loop),
+      sample_end_(loop) {
+}
+
+void WorkWatch::begin_round(const wire::Assignment& round) {
+    end_round();
+    round_ = round;
+    own_work_at_ = os::now();
+    watched_.emplace(Observation{WorkMeter(sources_, own_work_at_), own_work_at_, own_work_at_});
+    next_reading_.start(kIntervalWhileWorking, [this] { read(); });
+    if (round.group_rank == 0) {
+        is_witness_ = true;
+        next_question_.start(kRasInterval, [this] { ask_nccl(); });
+    }
+}
+
+void WorkWatch::end_round() {
+    for (net::Timer* timer : {&next_reading_, &next_check_, &next_question_, &next_sample_, &sample_end_}) {
+        timer->cancel();
+    }
+    watched_.reset();
+    sampled_.reset();
+    ras_.reset();
+    collectives_ = {};
+    is_witness_ = false;
+    release_waiting();
+}
+
+// Workers that were suspended together with this agent, or that wait for its preloader, were not idle.
+void WorkWatch::read() {
+    const Instant now = os::now();
+    const std::vector<TraceTarget> workers = workers_.targets();
+    const bool was_suspended = now - std::exchange(watched_->read_at, now) > 2 * kIntervalWhileIdle;
+    bool has_worked = watched_->meter.read(workers, WorkMeter::Extent::kUntilWork);
+    if (is_paused_ || was_suspended || workers_.awaits_preloader()) {
+        watched_->meter.work().excuse(now);
+        has_worked = true;
+    }
+    const bool was_working = now - own_work_at_ < 2 * kIntervalWhileIdle;
+    own_work_at_ = has_worked ? now : own_work_at_;
+    next_reading_.start(has_worked || was_working ? kIntervalWhileWorking : kIntervalWhileIdle, [this] { read(); });
+    check_as_witness();
+}
+
+void WorkWatch::become_witness(std::uint64_t generation) {
+    if (watched_ && generation == round_.generation.number()) {
+        is_witness_ = true;
+        check_as_witness();
+    }
+}
+
+// A witness looks at its own workers before it speaks, because their stacks may show that they work.
+void WorkWatch::check_as_witness() {
+    if (!is_witness_ || !watched_->inspections.empty()) {
+        return;
+    }
+    const Instant now = os::now();
+    const core::NodeWork& work = watched_->meter.work();
+    const Duration idle_for = work.idle_for(now);
+    const bool is_fresh = watched_->inspected_at && now - *watched_->inspected_at < kInspectionIsFresh;
+    if (idle_for >= core::kHungAfter && (is_fresh || workers_.targets().empty())) {
+        is_witness_ = false;
+        work_stopped_(round_.generation.number());
+    } else if (!is_fresh && (idle_for >= core::kHungAfter || work.needs_inspection(now))) {
+        inspect([] {});
+    } else {
+        const Duration until_allowed = work.native_stacks_allowed_from() - now;
+        const Duration wait = until_allowed > Duration::zero() ? until_allowed : core::kHungAfter - idle_for;
+        next_check_.start(wait, [this] { check_as_witness(); });
+    }
+}
+
+void WorkWatch::inspect(std::function<void()> done) {
+    waiting_.push_back(std::move(done));
+    const Instant now = os::now();
+    if (watched_ && watched_->inspections.empty()) {
+        core::NodeWork& work = watched_->meter.work();
+        const bool reads_native_stacks = now >= work.native_stacks_allowed_from();
+        const Instant inspected_at = watched_->inspected_at.value_or(now - kInspectionIsFresh);
+        const bool lacks_native_stacks = reads_native_stacks && inspected_at < work.native_stacks_allowed_from();
+        if (now - inspected_at >= kInspectionIsFresh || lacks_native_stacks) {
+            if (reads_native_stacks) {
+                work.note_native_stacks(now);
+            }
+            start_inspection(*watched_, reads_native_stacks);
+        }
+    }
+    if (!watched_ || watched_->inspections.empty()) {
+        release_waiting();
+    }
+}
+
+void WorkWatch::start_inspection(Observation& observation, bool reads_native_stacks) {
+    for (const TraceTarget& worker : workers_.targets()) {
+        const int rank = worker.local_rank;
+        const WorkerInspection::Order order{worker.pid, observation.meter.work().busy_threads(rank),
+                                            observation.meter.gpu_state(rank), reads_native_stacks};
+        observation.inspections[rank] = std::make_unique<WorkerInspection>(
+            loop_, reader_, order,
+            [this, &observation, rank](core::RankWait wait) { on_inspected(observation, rank, std::move(wait)); });
+    }
+}
+
+void WorkWatch::on_inspected(Observation& observation, int local_rank, core::RankWait wait) {
+    observation.meter.work().on_inspection(local_rank, std::move(wait), os::now());
+    observation.inspections.erase(local_rank);
+    observation.inspected_at = os::now();
+    if (observation.inspections.empty() && &observation == &*watched_) {
+        release_waiting();
+        check_as_witness();
+    }
+}
+
+void WorkWatch::release_waiting() {
+    for (const std::function<void()>& done : std::exchange(waiting_, {})) {
+        done();
+    }
+}
+
+// The service asks all ranks of the job, so only one node asks it, and only while nothing else shows work.
+void WorkWatch::ask_nccl() {
+    next_question_.start(kRasInterval, [this] { ask_nccl(); });
+    const std::vector<TraceTarget> workers = workers_.targets();
+    if (workers.empty() || os::now() - own_work_at_ < kIntervalWhileIdle) {
+        collectives_ = {};
+        return;
+    }
+    const int local_rank = workers.front().local_rank;
+    const std::set<int> pids = watched_->meter.pids(local_rank);
+    const auto user = std::ranges::find_if(pids, has_nccl_communicator);
+    if (user == pids.end()) {
+        return;
+    }
+    const auto answered = [this, pids, local_rank](const std::vector<std::string>& lines) {
+        if (collectives_.on_answer(lines, pids, round_.world_size)) {
+            watched_->meter.work().note_collectives(local_rank, os::now());
+        }
+    };
+    ras_ = std::make_unique<NcclRas>(loop_, ras_address_of(*user), NcclRas::Format::kJson, answered);
+}
+
+// The first quarter of a window may still hold the last work before a hang, so a reading separates it from the rest.
+void WorkWatch::sample(Duration window) {
+    constexpr Duration kUntilNextRequest = std::chrono::seconds(5);
+    if (!watched_) {
+        return;
+    }
+    const Instant now = os::now();
+    if (!sampled_) {
+        sampled_.emplace(Observation{WorkMeter(sources_, now), now, now});
+        static_cast<void>(sampled_->meter.read(workers_.targets(), WorkMeter::Extent::kAll));
+        next_sample_.start(window / 4, [this] { read_sample(); });
+    } else if (now - sampled_->read_at >= window / 4) {
+        read_sample();
+    }
+    sample_end_.start(window + kUntilNextRequest, [this] {
+        next_sample_.cancel();
+        sampled_.reset();
+    });
+}
+
+void WorkWatch::read_sample() {
+    constexpr Duration kInspectionInterval = std::chrono::seconds(30);
+    sampled_->read_at = os::now();
+    const bool has_worked = sampled_->meter.read(workers_.targets(), WorkMeter::Extent::kAll);
+    const bool is_due = !sampled_->inspected_at || os::now() - *sampled_->inspected_at >= kInspectionInterval;
+    if (!has_worked && is_due && sampled_->inspections.empty()) {
+        start_inspection(*sampled_, true);
+    }
+}
+
+std::optional<wire::Activity> WorkWatch::activity(int local_rank, bool is_sampled) const {
+    if (!watched_) {
+        return std::nullopt;
+    }
+    const Instant now = os::now();
+    const Observation& observation = is_sampled && sampled_ ? *sampled_ : *watched_;
+    std::optional<wire::Activity> activity = observation.meter.work().activity(local_rank, now);
+    if (!activity) {
+        return std::nullopt;
+    }
+    // A sample that has seen no work extends what the round's readings know.
+    const std::optional<wire::Activity> earlier = watched_->meter.work().activity(local_rank, now);
+    if (earlier && activity->idle_for >= now - observation.began) {
+        activity->since_work = std::max(activity->since_work, earlier->since_work);
+        activity->idle_for = std::max(activity->idle_for, earlier->idle_for);
+    }
+    const core::GpuState gpu = observation.meter.gpu_state(local_rank);
+    activity->is_gpu_read = gpu == core::GpuState::kIdle || gpu == core::GpuState::kBusy;
+    activity->collectives = collectives_.state();
+    if (const wire::ProgressPage* const page = sources_.channel.page(local_rank)) {
+        constexpr std::uint64_t kMaxLimit = std::uint64_t{365} * 86'400'000;
+        activity->section_limit =
+            std::chrono::milliseconds(std::min(wire::read_step_count(*page).section_limit, kMaxLimit));
+    }
+    return activity;
+}
+
+}  // namespace ddl::run

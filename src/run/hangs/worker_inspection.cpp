@@ -1,0 +1,110 @@
+#include "run/hangs/worker_inspection.hpp"
+
+#include <algorithm>
+#include <utility>
+
+#include "os/bounded_read.hpp"
+#include "run/hangs/worker_tree.hpp"
+#include "run/workers/nccl_ras.hpp"
+#include "stacks/process_snapshot.hpp"
+
+namespace ddl::run {
+namespace {
+
+// The first snapshot only tells which threads may be stopped for the others. Its native stacks may be cut short.
+constexpr std::size_t kSnapshots = 4;
+constexpr Duration kBetweenSnapshots = std::chrono::milliseconds(200);
+constexpr Duration kNativeStacksLimit = std::chrono::seconds(5);
+constexpr std::size_t kMaxProcessesInspected = 128;
+constexpr std::size_t kMaxNativeThreads = 32;
+
+}  // namespace
+
+WorkerInspection::WorkerInspection(net::Loop& loop, StackReader& reader, Order order, Done done)
+    : reader_(reader), order_(std::move(order)), done_(std::move(done)), pause_(loop), limit_(loop) {
+    pause_.start(Duration::zero(), [this] { take_snapshot(); });
+    limit_.start(kNativeStacksLimit, [this] {
+        order_.reads_native_stacks = false;
+        if (std::exchange(request_, nullptr)) {
+            unread_.clear();
+            read_next_stack();
+        }
+    });
+}
+
+// Only the last snapshot has the processes that are neither the program nor busy.
+void WorkerInspection::take_snapshot() {
+    core::RankSnapshot& rank = snapshots_.emplace_back();
+    const auto is_busy = [this](pid_t thread) {
+        return order_.busy_threads.contains(thread);
+    };
+    for (const auto& [facts, is_tracker] : read_worker_tree(order_.worker)) {
+        const bool matters = rank.empty() || std::ranges::any_of(os::threads_of(facts.pid), is_busy);
+        if (is_tracker || (!matters && snapshots_.size() < kSnapshots)) {
+            continue;
+        }
+        if (rank.size() == kMaxProcessesInspected) {
+            has_all_processes_ = false;
+            break;
+        }
+        std::optional<core::ProcessSnapshot> process = os::bounded_read(
+            facts.pid, [worker = order_.worker](pid_t pid) { return stacks::take_process_snapshot(pid, worker); });
+        // Only a driver or a file system keeps a process's memory locked.
+        rank.push_back(process ? std::move(*process) : core::ProcessSnapshot{{{facts.pid, "", wire::WaitKind::kFile}}});
+        if (matters && snapshots_.size() == kSnapshots) {
+            has_nccl_ = has_nccl_ || has_nccl_communicator(facts.pid);
+        }
+        if (matters && process && order_.reads_native_stacks) {
+            choose_native_stacks(rank.size() - 1);
+        }
+    }
+    read_next_stack();
+}
+
+// If there are too many threads, the main thread and the busy ones go first.
+void WorkerInspection::choose_native_stacks(std::size_t index) {
+    const core::ProcessSnapshot& process = snapshots_.back()[index];
+    std::vector<Unread> chosen;
+    const auto is_busy = [&](std::size_t thread) {
+        return order_.busy_threads.contains(process.threads[thread].id);
+    };
+    for (std::size_t thread = 0; thread < process.threads.size(); ++thread) {
+        if (core::needs_native_stack(process, process.threads[thread], is_busy(thread))) {
+            chosen.push_back({index, thread});
+        }
+    }
+    std::ranges::stable_partition(chosen, [&is_busy](Unread one) { return one.thread == 0 || is_busy(one.thread); });
+    chosen.resize(std::min(chosen.size(), kMaxNativeThreads));
+    unread_.insert(unread_.end(), chosen.begin(), chosen.end());
+}
+
+void WorkerInspection::read_next_stack() {
+    while (!unread_.empty()) {
+        core::ProcessSnapshot& process = snapshots_.back()[unread_.front().process];
+        core::ThreadSnapshot& thread = process.threads[unread_.front().thread];
+        unread_.pop_front();
+        const stacks::StackRequest request{stacks::StackRequest::Kind::kWatched, process.threads.front().id, thread.id};
+        request_ = reader_.ask(request, [this, &thread](stacks::StackAnswer answer) {
+            request_.reset();
+            if (!answer.threads.empty() && snapshots_.size() > 1) {
+                thread.native = std::move(answer.threads.front().stack);
+            }
+            read_next_stack();
+        });
+        if (request_) {
+            return;
+        }
+    }
+    const bool is_last = snapshots_.size() == kSnapshots;
+    pause_.start(is_last ? Duration::zero() : kBetweenSnapshots,
+                 [this, is_last] { is_last ? finish() : take_snapshot(); });
+}
+
+void WorkerInspection::finish() {
+    limit_.cancel();
+    core::RankWait wait = core::find_rank_wait(snapshots_, {order_.gpu, has_nccl_});
+    wait.only_ranks_can_end = wait.only_ranks_can_end && has_all_processes_;
+    std::exchange(done_, nullptr)(std::move(wait));
+}
+
+}  // namespace ddl::run

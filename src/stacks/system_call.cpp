@@ -1,0 +1,99 @@
+#include "stacks/system_call.hpp"
+
+#include <sys/socket.h>
+#include <sys/syscall.h>
+
+#include <algorithm>
+#include <cstdlib>
+
+#include "base/text.hpp"
+#include "os/procfs.hpp"
+
+namespace ddl::stacks {
+namespace {
+
+// Newer architectures have only the successors of these calls.
+#if defined(__x86_64__)
+constexpr long kPauseCall = SYS_pause;
+constexpr long kPollCall = SYS_poll;
+constexpr long kSelectCall = SYS_select;
+constexpr long kEpollCall = SYS_epoll_wait;
+#else
+constexpr long kPauseCall = SYS_rt_sigsuspend;
+constexpr long kPollCall = SYS_ppoll;
+constexpr long kSelectCall = SYS_pselect6;
+constexpr long kEpollCall = SYS_epoll_pwait;
+#endif
+
+}  // namespace
+
+std::string read_system_call(pid_t pid, pid_t thread) {
+    return os::read_whole("/proc/" + std::to_string(pid) + "/task/" + std::to_string(thread) + "/syscall").value_or("");
+}
+
+SystemCall::SystemCall(std::string_view text) {
+    for (const std::string_view number : split(trim(text), ' ')) {
+        numbers_.push_back(std::strtoull(std::string(number).c_str(), nullptr, 0));
+    }
+}
+
+bool SystemCall::is(long number) const {
+    constexpr std::size_t kNumbersOfACall = 9;
+    return numbers_.size() == kNumbersOfACall && static_cast<long>(numbers_[0]) == number;
+}
+
+bool SystemCall::is_any(std::initializer_list<long> numbers) const {
+    return std::ranges::any_of(numbers, [this](long number) { return is(number); });
+}
+
+Registers SystemCall::registers() const {
+    Registers known{.pc = numbers_.back(), .is_complete = false};
+    known.values[Registers::kStackPointer] = numbers_.at(numbers_.size() - 2);
+    return known;
+}
+
+bool SystemCall::polls() const {
+    return is_any({kPollCall, kSelectCall, SYS_ppoll, SYS_pselect6});
+}
+
+bool SystemCall::transfers_all() const {
+    return is_any({SYS_write, SYS_writev, SYS_sendto, SYS_sendmsg}) || (is(SYS_recvfrom) && !resumes_unchanged());
+}
+
+bool SystemCall::only_waits() const {
+    return polls() || is_any({kPauseCall, SYS_rt_sigsuspend, SYS_futex, SYS_nanosleep, SYS_clock_nanosleep,
+                              SYS_restart_syscall, SYS_wait4, SYS_waitid});
+}
+
+bool SystemCall::resumes_unchanged() const {
+    const bool is_outside_calls = numbers_.size() <= 3;
+    return is_outside_calls || only_waits() ||
+           is_any({SYS_openat, SYS_flock, SYS_fcntl, SYS_read, SYS_readv, SYS_accept, SYS_accept4, SYS_connect}) ||
+           (is(SYS_recvfrom) && (argument(3) & MSG_WAITALL) == 0);
+}
+
+// Every operation of futex(2) that sleeps has its timeout in argument 3.
+bool SystemCall::waits_without_timeout() const {
+    return (is(SYS_futex) && argument(3) == 0) || is_any({SYS_wait4, SYS_waitid});
+}
+
+// Python before 3.11 sleeps in a select(2) without descriptors.
+bool SystemCall::sleeps_for_a_time() const {
+    return is_any({SYS_nanosleep, SYS_clock_nanosleep}) || (is(SYS_futex) && argument(3) != 0) ||
+           (is_any({kSelectCall, SYS_pselect6}) && argument(0) == 0);
+}
+
+bool SystemCall::waits_for_signal() const {
+    return is_any({kPauseCall, SYS_rt_sigsuspend, SYS_rt_sigtimedwait});
+}
+
+bool SystemCall::reads_or_writes() const {
+    return is_any({SYS_read, SYS_readv, SYS_write, SYS_writev});
+}
+
+bool SystemCall::waits_for_sockets() const {
+    return polls() || is_any({kEpollCall, SYS_epoll_pwait, SYS_recvfrom, SYS_recvmsg, SYS_sendto, SYS_sendmsg,
+                              SYS_accept, SYS_accept4, SYS_connect});
+}
+
+}  // namespace ddl::stacks

@@ -1,0 +1,57 @@
+// The system call in which a thread sleeps, as /proc/PID/task/TID/syscall shows it without stopping the thread.
+//
+// NativeProcess asks whether a stop would show, and process_snapshot.hpp asks what could end the wait.
+#pragma once
+
+#include <sys/types.h>
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "stacks/registers.hpp"
+
+namespace ddl::stacks {
+
+// Returns an empty text if the thread is gone, or may not be traced.
+[[nodiscard]] std::string read_system_call(pid_t pid, pid_t thread);
+
+class SystemCall {
+public:
+    // proc(5): the text is "running", or "-1 SP PC", or the call's number, six arguments, SP and PC.
+    explicit SystemCall(std::string_view text);
+
+    [[nodiscard]] bool is_blocked() const {
+        return numbers_.size() > 2;
+    }
+    [[nodiscard]] bool is(long number) const;
+    [[nodiscard]] std::uint64_t argument(std::size_t index) const {
+        return numbers_.at(index + 1);
+    }
+    [[nodiscard]] Registers registers() const;  // of a blocked thread
+
+    // The call sleeps until all bytes are moved, so a stop makes it return a short count.
+    [[nodiscard]] bool transfers_all() const;
+    // The call only waits, and goes on after a stop as if there had been none, whatever its descriptors are.
+    [[nodiscard]] bool only_waits() const;
+    // The call goes on after a stop, unless a socket's timeout or a file system's own rules interfere.
+    [[nodiscard]] bool resumes_unchanged() const;
+
+    // The thread waits without a timeout for a lock, another thread or a child.
+    [[nodiscard]] bool waits_without_timeout() const;
+    [[nodiscard]] bool sleeps_for_a_time() const;
+    [[nodiscard]] bool waits_for_signal() const;
+    // The thread reads or writes the descriptor in argument 0.
+    [[nodiscard]] bool reads_or_writes() const;
+    // The thread is in a call for sockets, or in poll(2) or one of its relatives.
+    [[nodiscard]] bool waits_for_sockets() const;
+
+private:
+    [[nodiscard]] bool is_any(std::initializer_list<long> numbers) const;
+    [[nodiscard]] bool polls() const;
+
+    std::vector<std::uint64_t> numbers_;
+};
+
+}  // namespace ddl::stacks

@@ -1,0 +1,96 @@
+// A program that takes EINTR and a short count for errors: strict_calls_probe sleeps|computes.
+//
+// Its threads stay in the system calls that a stop would cut short, and move too few bytes to count as work. The main
+// thread sleeps or computes meanwhile. The program exits with 3 at the first call that was disturbed.
+#include <sys/epoll.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <array>
+#include <cerrno>
+#include <cstdio>
+#include <ctime>
+#include <string>
+#include <thread>
+
+namespace {
+
+constexpr std::size_t kMessageBytes = 16'000;
+constexpr int kTimeoutSeconds = 4;
+
+void require(bool is_right, const char* call) {
+    if (!is_right) {
+        std::perror(call);
+        ::_exit(3);
+    }
+}
+
+std::array<int, 2> small_socket_pair() {
+    std::array<int, 2> ends{};
+    const int buffer_bytes = 2048;
+    require(::socketpair(AF_UNIX, SOCK_STREAM, 0, ends.data()) == 0, "socketpair");
+    require(::setsockopt(ends[0], SOL_SOCKET, SO_SNDBUF, &buffer_bytes, sizeof buffer_bytes) == 0, "setsockopt");
+    return ends;
+}
+
+[[noreturn]] void send_whole_messages(int socket) {
+    const std::string message(kMessageBytes, 'x');
+    for (;;) {
+        require(::send(socket, message.data(), message.size(), 0) == std::ssize(message), "send");
+    }
+}
+
+[[noreturn]] void relay_slowly(int from, int to) {
+    std::array<char, 500> piece{};
+    for (;;) {
+        require(::recv(from, piece.data(), piece.size(), MSG_WAITALL) == std::ssize(piece), "recv");
+        require(::send(to, piece.data(), piece.size(), 0) == std::ssize(piece), "send");
+        require(::usleep(200'000) == 0, "usleep");
+    }
+}
+
+[[noreturn]] void receive_whole_messages(int socket) {
+    std::string message(kMessageBytes, '\0');
+    for (;;) {
+        require(::recv(socket, message.data(), message.size(), MSG_WAITALL) == std::ssize(message), "recv");
+    }
+}
+
+[[noreturn]] void time_out_in_recv(int socket) {
+    const timeval timeout{kTimeoutSeconds, 0};
+    require(::setsockopt(socket, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout) == 0, "setsockopt");
+    for (char byte = 0;;) {
+        require(::recv(socket, &byte, 1, 0) == -1 && errno == EAGAIN, "recv with a timeout");
+    }
+}
+
+[[noreturn]] void time_out_in_epoll() {
+    const int epoll = ::epoll_create1(0);
+    for (epoll_event event{};;) {
+        require(::epoll_wait(epoll, &event, 1, kTimeoutSeconds * 1000) == 0, "epoll_wait");
+    }
+}
+
+// It uses about a tenth of a core.
+[[noreturn, gnu::noinline]] void await_data(bool computes) {
+    for (;;) {
+        for (const std::clock_t end = std::clock() + CLOCKS_PER_SEC / 20; computes && std::clock() < end;) {
+        }
+        require(::usleep(450'000) == 0, "usleep");
+    }
+}
+
+}  // namespace
+
+int main(int argc, char** argv) {
+    const std::array<int, 2> first = small_socket_pair();
+    const std::array<int, 2> second = small_socket_pair();
+    std::thread(send_whole_messages, first[0]).detach();
+    std::thread(relay_slowly, first[1], second[0]).detach();
+    std::thread(receive_whole_messages, second[1]).detach();
+    std::thread(time_out_in_recv, small_socket_pair()[0]).detach();
+    std::thread(time_out_in_epoll).detach();
+    std::printf("pid %d\n", ::getpid());
+    std::fflush(stdout);
+    await_data(argc > 1 && std::string(argv[1]) == "computes");
+}
