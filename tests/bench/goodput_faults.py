@@ -73,6 +73,16 @@ def restart_seconds(steps, fault_at):
     return next(new.at for old, new in itertools.pairwise(steps) if new.at > fault_at and new.pid != old.pid) - fault_at
 
 
+def seconds_until_back(steps, fault_at):
+    """From a fault until the job begins again the step that the fault has cut short, or None if it never finishes it.
+
+    A step that still ends in the old process was under way at the fault, so it counts as finished before the fault.
+    """
+    old_pid = [step.pid for step in steps if step.at <= fault_at][-1]
+    reached = max(step.number for step in steps if step.pid == old_pid)
+    return next((step.at - plain_step(steps) - fault_at for step in steps if step.number > reached), None)
+
+
 def progress(steps, end):
     """The corners (time, kept steps) of the job's curve. It is level from a pause until the job has caught up."""
     firsts = []

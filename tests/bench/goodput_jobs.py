@@ -240,12 +240,13 @@ class AsyncSaveJob(Job):
 class Torchrun(AsyncSaveJob):
     """With c10d, the job ends with the store's host. With a shared store, a new node never learns its address."""
 
+    SHORT_WAITS = (f"--rdzv-conf=keep_alive_interval=1,keep_alive_max_attempt={CUT_SECONDS + 2}",
+                   "--monitor-interval=0.1", "--shutdown-timeout=1")
+
     def command(self, host):
         return ["env", "TORCH_DISABLE_SHARE_RDZV_TCP_STORE=1", os.environ["RESILIENCY_PYTHON"], "-m",
                 "torch.distributed.run", f"--nnodes={NODES}", "--rdzv-backend=etcd-v2",
-                f"--rdzv-endpoint={SERVICE_HOST}:2379",
-                f"--rdzv-conf=keep_alive_interval=1,keep_alive_max_attempt={CUT_SECONDS + 2}",
-                "--monitor-interval=0.1", "--shutdown-timeout=1", *COMMON, *self.program()]
+                f"--rdzv-endpoint={SERVICE_HOST}:2379", *self.SHORT_WAITS, *COMMON, *self.program()]
 
     def service(self):
         return ["etcd", "--enable-v2", f"--data-dir=etcd{self.launches}", "--listen-client-urls=http://0.0.0.0:2379",
@@ -286,14 +287,15 @@ class FtLauncher(AsyncSaveJob):
 
     PACKAGE = "nvidia_resiliency_ext.fault_tolerance"
     RENDEZVOUS = (f"--nnodes={NODES}:{NODES + 1}", "--rdzv-backend=c10d", f"--rdzv-endpoint={SERVICE_HOST}:29400")
+    SHORT_WAITS = ("--monitor-interval=0.1", "--workers-stop-timeout=1")
 
     def command(self, host):
         data = self.folder / f"{host}.data"
         if not data.exists():
             return None
         return [os.environ["RESILIENCY_PYTHON"], "-m", f"{self.PACKAGE}.launcher", *self.RENDEZVOUS,
-                "--monitor-interval=0.1", "--workers-stop-timeout=1", "--ft-gpu-memory-reclaim-timeout=0",
-                "--ft-max-no-progress-cycles=0", f"--ft-storage-health-check-path={data}", *COMMON, *self.program()]
+                *self.SHORT_WAITS, "--ft-gpu-memory-reclaim-timeout=0", "--ft-max-no-progress-cycles=0",
+                f"--ft-storage-health-check-path={data}", *COMMON, *self.program()]
 
     def service(self):
         return [os.environ["RESILIENCY_PYTHON"], "-m", f"{self.PACKAGE}.control_plane", *self.RENDEZVOUS,

@@ -32,6 +32,13 @@ def test_a_fault_costs_the_pause_and_the_repeated_steps():
     assert costs.progress(steps, 12) == [(0, 0), (3, 3), (8, 4), (9, 5), (12, 5)]
 
 
+@pytest.mark.parametrize("fault_at, last_step, seconds", [(3.5, 4, 5.5), (2.5, 4, 6.5), (3.5, 3, None)])
+def test_a_job_is_back_when_it_begins_the_step_that_was_cut_short(fault_at, last_step, seconds):
+    before = [Step(number, number, 7) for number in (1, 2, 3)]
+    after = [Step(6 + number, number, 8) for number in range(2, last_step + 1)]
+    assert costs.seconds_until_back(before + after, fault_at) == seconds
+
+
 def test_a_save_costs_its_stall_and_the_steps_that_it_slows_down():
     extra = {1: 2, 2: 0.25}  # by the step's place after a save
     steps, at = [], 0
