@@ -138,6 +138,41 @@ def goodput_part(goodput):
                 After some faults, torchrun's four agents formed over ten rounds before one lasted.""")]
 
 
+def fault_cost(defaults, fault, launcher):
+    """The cell of one job of goodput_defaults.py. It is empty if that launcher had no such job."""
+    results = defaults.results()
+    cost = results.get(f"{fault}: {launcher}", "")
+    if limit := results.get(f"{fault}, given up after: {launcher}"):
+        cost = f"more than {limit}"
+    return cost
+
+
+def defaults_table(defaults, launchers):
+    def row(label, fault):
+        return [label, *(fault_cost(defaults, fault, launcher) for launcher in launchers)]
+
+    pause = defaults.condition(r"works alone for (\S+ s)")
+    survived = ["yes" if defaults[f"Pauses ended early: {launcher}"] == "0" else "no" for launcher in launchers]
+    return table(["", *launchers], [[f"Survives a healthy pause of {pause}", *survived],
+                                    row("Time lost to a later deadlock", "Deadlock"),
+                                    row("Time lost to a silent node, with default timeouts", "Silent node")])
+
+
+def defaults_part(defaults):
+    others = [name for name in defaults.names("Pauses ended early: (.*)") if name not in LAUNCHERS]
+    ratio = defaults["Deadlock / best peer's: ddlaunch"]
+    on_deadlock, on_silent_node = defaults.data["notes"]
+    return ["## Hangs of an unchanged script\n", paragraph(defaults.method),
+            defaults_table(defaults, LAUNCHERS + others),
+            paragraph(f"The deadlock cost ddlaunch **{ratio}** of what the best peer lost. {on_deadlock}"),
+            paragraph(on_silent_node)]
+
+
+def watching_part(watching):
+    return ["## What watching for hangs costs\n", paragraph(watching.method),
+            watching.table(r"(?P<line>.*): (?P<column>.*)")]
+
+
 def default_pace_text(goodput):
     young, older = (goodput[f"Cost without faults, first {span}: ddlaunch"] for span in ("ten minutes", "four hours"))
     return f"""Between its faults, snapshots at the default pace cost the Trainer job above
@@ -196,6 +231,13 @@ def restart_part(preload, restart, goodput):
             paragraph(f"""The gain comes from [preloading](preloading.md). ddlaunch itself needs
                 {restart['Restart on two nodes']} to restart the workers of two nodes, and
                 {restart['Loss of the coordinator, with the election']} after the coordinator's agent is killed.""")]
+
+
+def compiled_part(compiled):
+    return ["### With `torch.compile`\n", paragraph(compiled.method),
+            table(["", "Until the next step"], compiled.results().items()),
+            paragraph(f"""{compiled.data['notes'][0]} [Failures](failures.md#compiled-models) says how to share the
+                cache.""")]
 
 
 def memory_part(preload, state, goodput, startup):
@@ -258,13 +300,19 @@ def machines_part(sections):
     return ["## Releases and machines\n", table(["Benchmarks", "ddlaunch", "Machine"], lines)]
 
 
+def if_measured(part, sections, name):
+    """Leaves the part out if the data file has no section of that benchmark."""
+    return part(Section(name, sections[name])) if name in sections else []
+
+
 def page(sections):
     by_name = {name: Section(name, data) for name, data in sections.items()}
     goodput, link, state, sharded, preload, restart, startup, scale, many_ranks = (by_name[name] for name in (
         "goodput", "shared_link", "state", "sharded", "preload", "restart", "startup", "scale", "many_ranks"))
-    return "\n".join([INTRODUCTION, *goodput_part(goodput), *snapshots_part(goodput, link, state, sharded),
+    return "\n".join([INTRODUCTION, *goodput_part(goodput), *if_measured(defaults_part, sections, "goodput_defaults"),
+                      *if_measured(watching_part, sections, "watching"), *snapshots_part(goodput, link, state, sharded),
                       megatron_text(by_name["megatron_stall"]), *large_states_part(goodput),
-                      *restart_part(preload, restart, goodput),
+                      *restart_part(preload, restart, goodput), *if_measured(compiled_part, sections, "compiled"),
                       *memory_part(preload, state, goodput, startup), *launch_part(preload, startup),
                       *large_jobs_part(scale, many_ranks), *goals_part(by_name.values()),
                       *machines_part(by_name.values())])
@@ -298,20 +346,30 @@ def goal_text(goodput):
     return f"The Trainer job [misses](docs/{PAGE}#missed-goals) our goal of {goal.bound}." if goal else ""
 
 
+def readme_defaults_part(defaults):
+    flag, timeout = defaults.condition(r"ddlaunch has (`.*?`)"), defaults.condition(r"collectives fail after (\S+ s)")
+    return [paragraph(f"""Real jobs have longer timeouts. In a plain DDP script with its own checkpoints, rank 0 once
+                worked alone, and another rank later deadlocked. ddlaunch had {flag}. The peers got a collective timeout
+                of {timeout}, just enough for that pause. These jobs ran side by side."""),
+            defaults_table(defaults, LAUNCHERS)]
+
+
 def readme(text, sections):
     """With the section "Measurements" made from the data."""
     goodput, preload = (Section(name, sections[name]) for name in ("goodput", "preload"))
-    size = goodput.condition(r"with (\S+ MiB) of weights")
+    size, timeout = goodput.condition(r"with (\S+ MiB) of weights"), goodput.condition(r"fail after (\S+ s)")
     parts = ["## Measurements\n",
              paragraph(f"""Hugging Face's Trainer ran once under each launcher, with {size} of state on each of three
                  nodes, and a spare. All shared two cores and no GPU, which slows the peers' restarts more. Goodput is
-                 the share of the time that went into steps that the job kept."""),
+                 the share of the time that went into steps that the job kept. Collectives timed out after {timeout},
+                 which shortens a hang and the wait for a silent node."""),
              readme_table(goodput),
              f"![Kept steps over time under each launcher](docs/{GOODPUT_PLOT})\n",
              paragraph(f"""Most of the gain comes from [preloading](docs/reference/preloading.md) and from snapshots in
                  memory. A tiny model on one node restarts in {preload['Trainer, restart: ddlaunch']}, and in
                  {preload['Trainer, restart: torchrun']} under torchrun. {further_jobs_text(goodput)}
-                 {goal_text(goodput)} [Benchmarks](docs/{PAGE}) has the method.""")]
+                 {goal_text(goodput)} [Benchmarks](docs/{PAGE}) has the method."""),
+             *if_measured(readme_defaults_part, sections, "goodput_defaults")]
     (old,) = re.findall(r"^## Measurements\n.*?(?=\n## )", text, re.MULTILINE | re.DOTALL)
     return text.replace(old, "\n".join(parts))
 

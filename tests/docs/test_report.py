@@ -9,8 +9,10 @@ from harness import footprint
 from pages import ROOT
 
 sys.path.insert(0, str(ROOT / "tests" / "bench"))
+import goodput_defaults  # noqa: E402
 import measuring  # noqa: E402
 import report  # noqa: E402
+from goodput_defaults import DEADLOCK, SILENT, Outcome  # noqa: E402
 from rounding import Figure  # noqa: E402
 
 
@@ -106,6 +108,19 @@ def test_a_missing_figure_or_condition_is_an_error(sections, name, key, empty):
     sections[name][key] = empty
     with pytest.raises(LookupError):
         report.page(sections)
+
+
+def test_a_job_that_was_given_up_or_ended_in_its_pause_is_shown_as_such(sections):
+    outcomes = [Outcome(DEADLOCK, "ddlaunch", 60), Outcome(DEADLOCK, "ft_launcher", 10, has_survived_pause=False),
+                Outcome(DEADLOCK, "torchrun", 80), Outcome(SILENT, "ddlaunch", 7),
+                Outcome(SILENT, "torchrun", 90, is_given_up=True)]
+    sections["goodput_defaults"] = {
+        "method": " ".join(goodput_defaults.METHOD.split()), "notes": goodput_defaults.NOTES,
+        "setup": sections["goodput"]["setup"], "rows": [row.cells() for row in goodput_defaults.rows_of(outcomes)]}
+    page, readme = report.page(sections), report.readme((ROOT / "README.md").read_text(encoding="utf-8"), sections)
+    for cells in "| yes | no | yes |", "| 60 s | 10 s | 80 s |", "| 7 s |  | more than 90 s |":
+        assert cells in page and cells in readme
+    assert "| 0.75 | at most 0.5: missed |" in page
 
 
 def test_kept_steps_are_drawn_to_scale(sections):
