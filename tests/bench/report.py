@@ -140,11 +140,10 @@ def goodput_part(goodput):
 
 def fault_cost(defaults, fault, launcher):
     """The cell of one job of goodput_defaults.py. It is empty if that launcher had no such job."""
-    results = defaults.results()
-    cost = results.get(f"{fault}: {launcher}", "")
-    if limit := results.get(f"{fault}, given up after: {launcher}"):
-        cost = f"more than {limit}"
-    return cost
+    for what, result, *_ in defaults.data["rows"]:
+        if what == f"{fault}, given up after: {launcher}":
+            return f"more than {result}"  # A lower bound must not be rounded up.
+    return defaults.results().get(f"{fault}: {launcher}", "")
 
 
 def defaults_table(defaults, launchers):
@@ -165,7 +164,9 @@ def defaults_part(defaults):
     return ["## Hangs of an unchanged script\n", paragraph(defaults.method),
             defaults_table(defaults, LAUNCHERS + others),
             paragraph(f"The deadlock cost ddlaunch **{ratio}** of what the best peer lost. {on_deadlock}"),
-            paragraph(on_silent_node)]
+            paragraph(on_silent_node),
+            paragraph(""""More than" marks a job that was given up. No peer can lose less than its timeout, and the rest
+                is its restart. With the etcd backend, torchrun's agents may form dozens of rounds before one lasts.""")]
 
 
 def watching_part(watching):

@@ -1,6 +1,6 @@
 """The CPU time that ddlaunch spends on watching eight healthy workers that report no steps.
 
-TORCH_PYTHON: a Python with PyTorch.
+TORCH_PYTHON: a Python with PyTorch. RELEASED_BIN: the launcher of 0.5.0, which is otherwise built from its commit.
 """
 import collections
 import os
@@ -11,6 +11,8 @@ import time
 from measuring import QUICK, ROOT, finish, launcher, median, procfs, sandbox
 
 # isort: split
+from harness.builds import built, configured_release
+from harness.releases import RELEASE_0_5
 from harness.waiting import wait_until
 
 TORCH_PYTHON = os.environ.get("TORCH_PYTHON") or str(ROOT / ".venvs/torch/bin/python")
@@ -20,7 +22,9 @@ GOAL_PERCENT = 0.1
 JOB_VARIABLE = "WATCHED_JOB"
 METHOD = f"""One agent has {WORKERS} healthy workers that report no steps and print nothing. They compute without a
 break, or sleep for 0.5 s between all-reduces on Gloo. The figures are the CPU time of the agent and its helper
-processes over {SECONDS} s early in the job, as a share of one core. The jobs ran once, side by side."""
+processes over {SECONDS} s early in the job, as a share of one core. Release 0.5.0 did not watch for
+hangs, so the watch costs the difference to it. The rest goes mostly into noticing a dying worker early, and into looking
+for MPI during the first minutes. The jobs ran once, side by side."""
 
 GLOO = """
 import os, time
@@ -41,7 +45,6 @@ while True:
 """
 # The computing workers start last, because they would slow the imports of the others.
 PROGRAMS = {"Sleeping Gloo workers": (TORCH_PYTHON, GLOO), "Computing workers": (sys.executable, COMPUTING)}
-SETTINGS = {"By default": [], "`--hang-timeout=auto`": ["--hang-timeout=auto"]}
 
 
 def process_seconds(pid):
@@ -54,11 +57,11 @@ def process_seconds(pid):
 class Job:
     """Its constructor returns when all workers have begun their loop."""
 
-    def __init__(self, folder, environment, python, script, flags):
+    def __init__(self, folder, environment, python, script, binary):
         self.folder = folder
         folder.mkdir()
         (folder / "train.py").write_text(script, encoding="ascii")
-        command = [launcher(), "--standalone", "--local-addr=127.0.0.1", f"--nproc-per-node={WORKERS}", *flags]
+        command = [binary, "--standalone", "--local-addr=127.0.0.1", f"--nproc-per-node={WORKERS}"]
         variables = {JOB_VARIABLE: str(folder), "PYTHON_EXEC": python, "GLOO_SOCKET_IFNAME": "lo"}
         with open(folder / "log", "wb") as log:
             self.agent = subprocess.Popen([*command, "train.py"], cwd=folder, stdin=subprocess.DEVNULL, stdout=log,
@@ -91,12 +94,20 @@ def breakdown(what, seconds):
     return f"{what}: " + ", ".join(f"`{name}` {1000 * some:.0f} ms" for name, some in seconds.most_common()) + "."
 
 
+def released_launcher(folder):
+    if given := os.environ.get("RELEASED_BIN"):
+        return given
+    (folder / "release").mkdir()
+    return built(configured_release(RELEASE_0_5, folder / "release", "-DCMAKE_BUILD_TYPE=Release"), "ddlaunch")
+
+
 def main():
     with sandbox() as (folder, environment):
+        binaries = {"0.5.0": released_launcher(folder), "Now": launcher()}
         jobs = {}
         for program, (python, script) in PROGRAMS.items():
-            for setting, flags in SETTINGS.items():
-                jobs[f"{program}: {setting}"] = Job(folder / str(len(jobs)), environment, python, script, flags)
+            for version, binary in binaries.items():
+                jobs[f"{program}: {version}"] = Job(folder / str(len(jobs)), environment, python, script, binary)
         before = {what: job.launcher_seconds() for what, job in jobs.items()}
         time.sleep(SECONDS)
         after = {what: job.launcher_seconds() for what, job in jobs.items()}
@@ -104,8 +115,11 @@ def main():
             print(job.log(), end="")  # a warning about a healthy job should be seen
             job.stop()
     percents = {what: 100 * (after[what].total() - before[what].total()) / SECONDS for what in jobs}
-    finish("Watching", METHOD, [median(what, [value], "%", at_most=GOAL_PERCENT) for what, value in percents.items()],
-           details=[breakdown(what, after[what] - before[what]) for what in jobs])
+    rows = [median(what, [value], "%") for what, value in percents.items()]
+    for program in PROGRAMS:
+        added = percents[f"{program}: Now"] - percents[f"{program}: 0.5.0"]
+        rows.append(median(f"{program}: The watch", [added], "%", at_most=GOAL_PERCENT))
+    finish("Watching", METHOD, rows, details=[breakdown(what, after[what] - before[what]) for what in jobs])
 
 
 if __name__ == "__main__":
