@@ -166,7 +166,8 @@ def defaults_part(defaults):
             paragraph(f"The deadlock cost ddlaunch **{ratio}** of what the best peer lost. {on_deadlock}"),
             paragraph(on_silent_node),
             paragraph(""""More than" marks a job that was given up. No peer can lose less than its timeout, and the rest
-                is its restart. With the etcd backend, torchrun's agents may form dozens of rounds before one lasts.""")]
+                is its restart. With the etcd backend, torchrun's agents may form dozens of rounds before one
+                lasts.""")]
 
 
 def watching_part(watching):

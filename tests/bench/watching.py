@@ -23,8 +23,8 @@ JOB_VARIABLE = "WATCHED_JOB"
 METHOD = f"""One agent has {WORKERS} healthy workers that report no steps and print nothing. They compute without a
 break, or sleep for 0.5 s between all-reduces on Gloo. The figures are the CPU time of the agent and its helper
 processes over {SECONDS} s early in the job, as a share of one core. Release 0.5.0 did not watch for
-hangs, so the watch costs the difference to it. The rest goes mostly into noticing a dying worker early, and into looking
-for MPI during the first minutes. The jobs ran once, side by side."""
+hangs, so the watch costs the difference to it. The rest goes mostly into noticing a dying worker early, and into
+looking for MPI during the first minutes. The jobs ran once, side by side."""
 
 GLOO = """
 import os, time

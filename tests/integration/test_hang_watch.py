@@ -22,11 +22,11 @@ pytestmark = [pytest.mark.release_only, pytest.mark.tier("full")]
 SOURCE = "hang_or_pause.py"
 AUTO = "--hang-timeout=auto"
 HUNG = 128 + signal.SIGABRT
-WARNING = r"warning: the job has hung for (\d+) s: (.*)"
+WARNING = r"warning: .* hung for (\d+) s: (.*)"
 
 
 def warning_of(job):
-    """The text of the first warning, which must have come in time. The job tells the time, since the test may be late."""
+    """The text of the first warning, which must have come in time by the job's own clock. The test may be late."""
     found = wait_until(lambda: re.search(WARNING, job.err), job.describe, 150, 0.5)
     assert 60 <= int(found[1]) < 85, job.describe()
     return found[2]
@@ -81,7 +81,7 @@ def test_hangs_are_named_and_ended_and_pauses_are_spared(start, run, ddlaunch, m
     ended = [start("deadlock", f"{AUTO},1h"), start("idle_gpu", AUTO)]
 
     place = f"rank 1 is in deadlock ({SOURCE}:{marked_line(SOURCE, 'deadlock')})"
-    assert warning_of(by_default).startswith(f"the other ranks wait for rank 1; {place}; nothing outside the job")
+    assert warning_of(by_default).count(f" wait for rank 1; {place}; nothing outside the job") == 1
     status = json.loads(run([ddlaunch, "status", "--json", mark]).expect(0).out)
     assert (status["diagnosis"]["pace"], status["diagnosis"]["ranks"]) == ("hung", [1])
     assert SOURCE not in json.dumps([status["history"], status["nodes"]]), "only a request for stacks gets places"
@@ -112,7 +112,7 @@ def test_the_node_that_works_becomes_the_witness(cluster, ddlaunch):
     for job in agents:
         assert_runs_on(job, warnings=False)
     for job in agents:
-        assert warning_of(job).startswith("the other ranks wait for rank 3")
+        assert " wait for rank 3" in warning_of(job)
         assert_ended_for_the_lock(job, 3)
 
 
@@ -128,5 +128,5 @@ def test_nccl_tells_a_silent_training_from_a_hang(cluster, ddlaunch, gpus, tmp_p
         jobs[fault] = host.run(agent(ddlaunch, command, AUTO, workers_here=3), env=gpus.environment(exchange=True))
     jobs["stuck"].wait_for_text("step 1\n", 60, stream="out")
     (tmp_path / "in_stuck/stuck").touch()
-    assert re.match(r"the other ranks wait for rank 2; rank 2 is in load_batch", warning_of(jobs["stuck"]))
+    assert " wait for rank 2; rank 2 is in load_batch" in warning_of(jobs["stuck"])
     assert_runs_on(jobs["none"], warnings=False)

@@ -56,8 +56,8 @@ void NodeWork::forget_counters(std::optional<int> kept) {
     }
 }
 
-void NodeWork::on_inspection(int local_rank, RankWait wait, Instant now) {
-    rank(local_rank).on_inspection(std::move(wait), now);
+void NodeWork::on_inspection(int local_rank, RankWait wait) {
+    rank(local_rank).on_inspection(std::move(wait));
 }
 
 void NodeWork::note_native_stacks(Instant now) {

@@ -36,7 +36,7 @@ public:
     WorkSign on_counters(int local_rank, RankCounters counters, Instant now);
     // Call this when some ranks' counters were not read. `kept` is the rank whose counters were.
     void forget_counters(std::optional<int> kept);
-    void on_inspection(int local_rank, RankWait wait, Instant now);
+    void on_inspection(int local_rank, RankWait wait);
     void note_native_stacks(Instant now);
 
     [[nodiscard]] std::optional<Lead> lead() const {

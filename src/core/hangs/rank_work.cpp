@@ -146,11 +146,11 @@ void RankWork::settle(const Interval& interval) {
 }
 
 // A thread that waits now may have computed until a moment ago, so what counted as work stays work.
-void RankWork::on_inspection(RankWait wait, Instant now) {
+void RankWork::on_inspection(RankWait wait) {
     for (const Interval& interval : intervals_) {
         worked_at_ = is_work(interval) ? std::max(worked_at_, interval.end) : worked_at_;
     }
-    worked_at_ = wait_.has_moved ? now : worked_at_;
+    worked_at_ = wait_.has_moved ? std::max(worked_at_, read_at_) : worked_at_;
     wait_ = std::move(wait);
     was_busy_when_inspected_ = cpu_used_at_ == read_at_;
 }

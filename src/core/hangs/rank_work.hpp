@@ -51,7 +51,7 @@ public:
     // Returns the best sign of work since the previous reading.
     WorkSign on_counters(RankCounters counters, Instant now);
     void forget_counters();  // The next reading will not follow soon.
-    void on_inspection(RankWait wait, Instant now);
+    void on_inspection(RankWait wait);
 
     [[nodiscard]] bool has_counters() const {
         return counters_.has_value();

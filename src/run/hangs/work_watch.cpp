@@ -131,7 +131,7 @@ void WorkWatch::start_inspection(Observation& observation, bool reads_native_sta
 }
 
 void WorkWatch::on_inspected(Observation& observation, int local_rank, core::RankWait wait) {
-    observation.meter.work().on_inspection(local_rank, std::move(wait), os::now());
+    observation.meter.work().on_inspection(local_rank, std::move(wait));
     observation.inspections.erase(local_rank);
     observation.inspected_at = os::now();
     if (observation.inspections.empty() && &observation == &*watched_) {
@@ -169,18 +169,27 @@ void WorkWatch::ask_nccl() {
 }
 
 // The first quarter of a window may still hold the last work before a hang, so a reading separates it from the rest.
+// Any request may be the one that opens a window, and what an earlier inspection found may no longer hold.
 void WorkWatch::sample(Duration window) {
     constexpr Duration kUntilNextRequest = std::chrono::seconds(5);
     if (!watched_) {
         return;
     }
     const Instant now = os::now();
-    if (!sampled_) {
+    const bool is_first_request = !sampled_;
+    if (is_first_request) {
         sampled_.emplace(Observation{WorkMeter(sources_, now), now, now});
-        static_cast<void>(sampled_->meter.read(workers_.targets(), WorkMeter::Extent::kAll));
-        next_sample_.start(window / 4, [this] { read_sample(); });
-    } else if (now - sampled_->read_at >= window / 4) {
+    }
+    if (is_first_request || now - sampled_->read_at >= window / 4) {
         read_sample();
+    }
+    if (now >= sample_inspection_at_ || is_first_request) {
+        sample_inspection_at_ = now + window / 4;
+        next_sample_.start(window / 4, [this] {
+            if (!read_sample() && sampled_->inspections.empty()) {
+                start_inspection(*sampled_, true);
+            }
+        });
     }
     sample_end_.start(window + kUntilNextRequest, [this] {
         next_sample_.cancel();
@@ -188,14 +197,9 @@ void WorkWatch::sample(Duration window) {
     });
 }
 
-void WorkWatch::read_sample() {
-    constexpr Duration kInspectionInterval = std::chrono::seconds(30);
+bool WorkWatch::read_sample() {
     sampled_->read_at = os::now();
-    const bool has_worked = sampled_->meter.read(workers_.targets(), WorkMeter::Extent::kAll);
-    const bool is_due = !sampled_->inspected_at || os::now() - *sampled_->inspected_at >= kInspectionInterval;
-    if (!has_worked && is_due && sampled_->inspections.empty()) {
-        start_inspection(*sampled_, true);
-    }
+    return sampled_->meter.read(workers_.targets(), WorkMeter::Extent::kAll);
 }
 
 std::optional<wire::Activity> WorkWatch::activity(int local_rank, bool is_sampled) const {

@@ -54,7 +54,7 @@ private:
     };
 
     void read();
-    void read_sample();
+    bool read_sample();  // Returns whether the workers have worked since the last reading.
     void start_inspection(Observation& observation, bool reads_native_stacks);
     void on_inspected(Observation& observation, int local_rank, core::RankWait wait);
     void check_as_witness();
@@ -78,6 +78,7 @@ private:
     net::Timer next_reading_;
     net::Timer next_check_;
     net::Timer next_question_;
+    Instant sample_inspection_at_{};
     net::Timer next_sample_;
     net::Timer sample_end_;
 };

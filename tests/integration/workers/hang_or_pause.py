@@ -1,4 +1,4 @@
-"""hang_or_pause.py KIND: a program without steps, in which the last rank hangs or pauses while the others wait for it."""
+"""hang_or_pause.py KIND: a program without steps, whose last rank hangs or pauses while the others wait for it."""
 import concurrent.futures
 import os
 import pdb
@@ -21,7 +21,7 @@ def tokenise(seconds=600):
     for _ in range(2 * seconds):
         end = time.thread_time() + 0.05
         while time.thread_time() < end:
-            "some words".split()
+            sorted(range(100))
         time.sleep(0.45)
 
 

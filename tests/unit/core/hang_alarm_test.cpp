@@ -52,7 +52,7 @@ protected:
     bool answer(bool was_inspected) {
         const Duration idle_for = std::max<Duration>(job_.now() - work_ends_, 0s);
         HangVerdict verdict{idle_for < kRecentWork ? JobWork::kWorking : idle_state_, idle_for, {1}};
-        verdict.summary = "the other ranks wait for rank 1";
+        verdict.summary = "rank 1 is late";
         verdict.places = "rank 1 is in load (train.py:5)";
         verdict.digest = keeps_moving_ ? std::to_string(seconds_since_begin()) : "";
         verdict.silent_for = prints_ ? 1s : idle_for;
@@ -130,7 +130,7 @@ TEST_F(HangAlarmTest, TheDefaultWarnsAtDoublingIntervalsAndEndsNothing) {
     EXPECT_EQ(inspected_at_, said_at_);
     EXPECT_TRUE(last_.warning);
     EXPECT_THAT(last_.text,
-                StartsWith("the job has hung for 1920 s: the other ranks wait for rank 1; rank 1 is in load"));
+                StartsWith("the job has hung for 1920 s: rank 1 is late; rank 1 is in load"));
     EXPECT_THAT(last_.text, HasSubstr("`ddlaunch restart`, or let --hang-timeout=auto"));
 }
 

@@ -61,7 +61,7 @@ protected:
     }
     void inspect(RankWait wait) {
         work_.note_native_stacks(now_);
-        work_.on_inspection(0, std::move(wait), now_);
+        work_.on_inspection(0, std::move(wait));
     }
 
     Instant now_{1h};
@@ -141,9 +141,11 @@ TEST_F(NodeWorkTest, AMoveThroughACollectiveCountsUntilTheNextInspection) {
     inspect({.has_moved = true});
     pass(10min, main_thread_runs(0s));
     EXPECT_EQ(activity().idle_for, 0s);
+    now_ += 2s;
     inspect({});
+    EXPECT_EQ(activity().idle_for, 2s) << "The time that an inspection takes is no work.";
     pass(60s, main_thread_runs(0s));
-    EXPECT_EQ(activity().idle_for, 60s);
+    EXPECT_EQ(activity().idle_for, 62s);
 }
 
 TEST_F(NodeWorkTest, WhatHasCountedAsWorkStaysWork) {

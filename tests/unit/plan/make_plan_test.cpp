@@ -155,6 +155,17 @@ TEST(SupervisionPlan, TakesWhatWasAsked) {
     EXPECT_EQ(job.hang_timeout, Duration(600s));
 }
 
+TEST(SupervisionPlan, TheHangTimeoutIsAutoOrADurationOrBoth) {
+    const auto timeouts_for = [](const char* text) {
+        const JobSettings job = plan_of(request({{flag_named("--hang-timeout"), text}})).job;
+        return std::pair(job.auto_hang_timeout, job.hang_timeout);
+    };
+    EXPECT_EQ(timeouts_for("auto"), std::pair(true, Duration(0s)));
+    EXPECT_EQ(timeouts_for("1h"), std::pair(false, Duration(1h)));
+    EXPECT_EQ(timeouts_for("auto,1h"), std::pair(true, Duration(1h)));
+    EXPECT_EQ(timeouts_for("1h, auto"), std::pair(true, Duration(1h)));
+}
+
 TEST(SupervisionPlan, TorchsVariableIsTheDefaultOfTheShutdownTimeout) {
     const HostFacts host = machine({}, {"TORCH_ELASTIC_SHUTDOWN_TIMEOUT=5"});
     EXPECT_EQ(plan_of(request({}), host).supervision.shutdown_timeout, Duration(5s));
