@@ -132,6 +132,25 @@ bool devices_allow_deadlock(WaitKind kind, RankDevices devices) {
     return kind == WaitKind::kRendezvous || devices.gpu == GpuState::kNone || devices.gpu == GpuState::kIdle;
 }
 
+// A snapshot may lack the native stack of a thread. The stack of another thread must not be taken in its place.
+std::vector<wire::Frames> stacks_of_telling_thread(const std::vector<RankSnapshot>& snapshots,
+                                                   const ProcessSnapshot& program) {
+    const wire::Frames telling = telling_stack(program);
+    const auto thread = std::ranges::find_if(
+        program.threads, [&telling](const ThreadSnapshot& one) { return one.native.frames == telling; });
+    std::vector<wire::Frames> stacks;
+    for (const RankSnapshot& rank : snapshots) {
+        const std::vector<ThreadSnapshot>& threads = rank.front().threads;
+        if (runs_python(program)) {
+            stacks.push_back(telling_stack(rank.front()));
+        } else if (thread != program.threads.end()) {
+            const auto same = std::ranges::find(threads, thread->id, &ThreadSnapshot::id);
+            stacks.push_back(same == threads.end() ? wire::Frames() : same->native.frames);
+        }
+    }
+    return stacks;
+}
+
 // A loop that polls is seen inside and outside of its call, so only a call that blocks can show a move.
 bool has_moved(const std::vector<wire::Frames>& stacks) {
     const auto blocks = [](const wire::Frames& frames) {
@@ -233,10 +252,7 @@ RankWait find_rank_wait(const std::vector<RankSnapshot>& snapshots, RankDevices 
     const wire::Frames telling = telling_stack(training_process(rank));
     RankWait wait{.place = place_in_program(telling)};
     sort_threads(snapshots, wait);
-    std::vector<wire::Frames> stacks(snapshots.size());
-    std::ranges::transform(snapshots, stacks.begin(),
-                           [](const RankSnapshot& one) { return telling_stack(one.front()); });
-    wait.has_moved = has_moved(stacks);
+    wait.has_moved = has_moved(stacks_of_telling_thread(snapshots, rank.front()));
     const std::optional<WaitKind> outside = outside_wait(rank, telling);
     if (std::ranges::any_of(rank, is_debugged)) {
         wait.kind = WaitKind::kDebugger;

@@ -165,7 +165,7 @@ TEST_F(HangAlarmTest, AutoEndsADeadlockAfter90SecondsWithOrWithoutSteps) {
     round_ = 1;
     begin(JobWork::kDeadlocked, 240s);
     EXPECT_EQ(run_until(1h), 330);
-    EXPECT_THAT(job_.sent<wire::Stop>(1).why, HasSubstr("nothing has worked for 90 s, and the other ranks wait"));
+    EXPECT_THAT(job_.sent<wire::Stop>(1).why, HasSubstr("nothing has worked for 90 s, and rank 1 is late"));
 }
 
 TEST_F(HangAlarmTest, ADeadlockNeedsTwoInspectionsThatAgree) {

@@ -160,5 +160,12 @@ TEST(RankWait, ARankThatLeavesABlockingWaitHasMoved) {
         << "cut short";
 }
 
+TEST(RankWait, AThreadThatCouldNotBeReadOnceHasNotMoved) {
+    const ThreadSnapshot logger = native_thread(kTimer, "sleep (libc.so.6) < write_logs (train.cpp:3)", "write_logs");
+    const RankSnapshot unread{process_with({{}, logger})};
+    const RankSnapshot read{process_with({native_thread(kUnknown, kInStreamWait), logger})};
+    EXPECT_FALSE(find_rank_wait({unread, read, read}, {}).has_moved);
+}
+
 }  // namespace
 }  // namespace ddl::core
