@@ -46,9 +46,8 @@ Driver::Driver(const plan::LaunchPlan& plan, Children& children, DriverParts par
           loop_, plan, files_, [this](const std::string& text) { console_.warn(text); }, outputs),
       neighbours_([this] { return node_.job_users(); }),
       store_(loop_, plan, warner(), store_access()),
-      snapshots_(children, stop_limits(plan), plan.chooses_snapshot, parts_.cleanup.directory,
-                 os::staging_directory_of(parts_.cleanup.socket),
-                 [this](const core::SnapshotKeeper::Warning& warning) { warn_of_state(warning); }),
+      snapshots_(children, plan, {stop_limits(plan), plan.chooses_snapshot, parts_.cleanup.directory},
+                 os::staging_directory_of(parts_.cleanup.socket), snapshot_callbacks()),
       channel_(loop_, [this](core::AgentEvent event) { progress_.pass_on(std::move(event)); }),
       progress_(
           loop_, plan, channel_, pump_, workers_, [this](core::AgentEvent event) { happened(std::move(event)); },
@@ -95,6 +94,8 @@ Driver::Driver(const plan::LaunchPlan& plan, Children& children, DriverParts par
         output->write_through([this](int file) { return files_.way_into(file); });
     }
     pump_.when_deadline_is_earlier([this] { arm(); });
+    channel_.when_marked([this](std::string_view request) { return snapshots_.marks().on_request(request); });
+    channel_.when_noted([this](std::string_view request) { return snapshots_.notes().on_request(request); });
     channel_.when_asked_for_parts([this](int connection, const wire::PartRequest& request, os::Fd passed) {
         uses_snapshots_ = true;
         snapshots_.answer(connection, request, std::move(passed));
@@ -245,6 +246,27 @@ LiveParts Driver::live_parts() {
             leave};
 }
 
+SnapshotService::Callbacks Driver::snapshot_callbacks() {
+    const auto count_spares = [this]() -> std::optional<std::uint64_t> {
+        const std::optional<core::Overview> view = node_.overview(os::now());
+        if (!view) {
+            return std::nullopt;
+        }
+        return static_cast<std::uint64_t>(
+            std::ranges::count(view->status.nodes, wire::NodeState::kSpare, &wire::NodeStatus::state));
+    };
+    return {[this](core::Party to, control::Message message) { live_.send(to, std::move(message)); },
+            [this] { return live_.follows(); },
+            count_spares,
+            [this](LogLevel level, const std::string& text) {
+                perform(core::Say{level, text});
+            },
+            [this](const core::SnapshotKeeper::Warning& warning) { warn_of_state(warning); },
+            [this](const core::SnapshotNeeds& needs) {
+                happened(needs);
+            }};
+}
+
 StoreAccess Driver::store_access() {
     return {parts_.credentials != nullptr,
             [this](const net::SocketEnd& client, const net::SocketEnd& server) {
@@ -281,14 +303,14 @@ void Driver::warn_of_state(const core::SnapshotKeeper::Warning& warning) {
         warner()(warning.text);
     }
     if (warning.kind != wire::EventKind::kSaid) {
-        live_.record(warning.kind, warning.text);
+        snapshots_.notes().record(warning.kind, warning.text);
     }
 }
 
 core::ProgramSigns Driver::program_signs() const {
-    const bool uses_snapshots = uses_snapshots_ || live_.has_note(wire::kSizeNotePrefix);
+    const bool uses_snapshots = uses_snapshots_ || snapshots_.notes().has_note(wire::kSizeNotePrefix);
     const bool asks_for_checkpoints = uses_snapshots || saved_work().last_step;
-    return {.has_trainer = uses_snapshots || live_.has_note(core::kTrainerNote),
+    return {.has_trainer = uses_snapshots || snapshots_.notes().has_note(core::kTrainerNote),
             .uses_snapshots = uses_snapshots,
             .asks_for_checkpoints = asks_for_checkpoints};
 }
@@ -297,7 +319,7 @@ core::ProgramSigns Driver::program_signs() const {
 void Driver::say_of_flags(const std::vector<core::Say>& lines) {
     for (const core::Say& line : lines) {
         perform(line);
-        live_.record(wire::EventKind::kWarning, line.text);
+        snapshots_.notes().record(wire::EventKind::kWarning, line.text);
     }
 }
 
@@ -509,11 +531,9 @@ std::string Driver::begin_log(const core::StartWorkers& effect) {
 void Driver::perform(const core::StartWorkers& effect) {
     hardware_.begin_round(effect.assignment.group_world_size);
     const wire::Assignment& round = effect.assignment;
-    snapshots_.begin_round({round.generation.number(), static_cast<std::uint64_t>(round.base_rank),
-                            static_cast<std::uint64_t>(plan_.workers)});
+    snapshots_.begin_round(round);
     journal_.begin_round(effect, begin_log(effect));
     rendezvous_.note_round();
-    live_.begin_round(round);
     if (plan_.rendezvous.max_nodes > 1) {
         say_once(journal_.round_line(round));
     }
@@ -608,7 +628,7 @@ core::Report Driver::judge_flags(core::Report report) {
 }
 
 core::SavedWork Driver::saved_work() const {
-    core::SavedWork work = snapshots_.saved_work(has_job_succeeded_);
+    core::SavedWork work = snapshots_.table().saved_work(has_job_succeeded_);
     work.last_step = channel_.steps().last ? channel_.steps().last : earlier_step_;
     return work;
 }
@@ -641,7 +661,7 @@ void Driver::perform(const core::Report& effect) {
     hooks_.note_end(exit.code, over.why, node_.coordinates() && !over.without_quorum);
     farewell_.settled = !over.without_quorum;
     const std::string served_store = plan_.worker_store == plan::WorkerStore::kAgent ? journal_.store() : "";
-    const std::vector<wire::ResumeNote> resumes = live_.resumes();
+    const std::vector<wire::ResumeNote> resumes = snapshots_.notes().resumes();
     wire::JobStatus past = live_.whole_history();
     past.store = served_store;
     const std::string on_history =
@@ -723,7 +743,8 @@ void Driver::finish_snapshots() {
     const auto hurry = [this, &is_first_signal] {
         return is_told_to_hurry() && !std::exchange(is_first_signal, false);
     };
-    const std::string written = snapshots_.finish(has_job_succeeded_, parts_.signals.fd(), hurry);
+    snapshots_.finish(has_job_succeeded_, parts_.signals.fd(), hurry);
+    const std::string written = snapshots_.table().closing_line();
     if (uses_snapshots_ && !result_.text.empty()) {
         const std::string news = result_json({}, os::wall_now(), live_.whole_history(), false, {}, "", saved_work());
         result_.text = merged_results(result_.text, news);

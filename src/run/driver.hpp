@@ -37,7 +37,7 @@
 #include "run/output/log_pump.hpp"
 #include "run/output/result_file.hpp"
 #include "run/rendezvous.hpp"
-#include "run/snapshots/held_parts.hpp"
+#include "run/snapshots/service.hpp"
 #include "run/store_host.hpp"
 #include "run/views/live_line.hpp"
 #include "run/views/web_views.hpp"
@@ -82,6 +82,7 @@ private:
     [[nodiscard]] core::Node make_node();
     [[nodiscard]] LiveParts live_parts();
     [[nodiscard]] StoreAccess store_access();
+    [[nodiscard]] SnapshotService::Callbacks snapshot_callbacks();
     [[nodiscard]] std::function<void(const std::string&)> warner();
     [[nodiscard]] bool speaks_for_job() const;
     void warn_of_state(const core::SnapshotKeeper::Warning& warning);
@@ -144,7 +145,7 @@ private:
     LogPump pump_;
     Neighbours neighbours_;
     StoreHost store_;
-    HeldParts snapshots_;
+    SnapshotService snapshots_;
     WorkerChannel channel_;
     ProgressWatch progress_;
     HardwareWatch hardware_;

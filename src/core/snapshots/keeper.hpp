@@ -1,7 +1,7 @@
 // What an agent does with the parts of one training's snapshots: which it writes, in which order, which it lets go of,
 // and which files it removes.
 //
-// Pure. run::HeldParts reports each event, and then asks for the next job and for warnings. One job runs at a time.
+// Pure. SeriesTable reports each event, and then asks for the next job and for warnings. One job runs at a time.
 // A snapshot is *queued* while it waits for the disk or is being written, and its parts cannot be dropped meanwhile.
 // A node's *share* of a snapshot is its own ranks' parts and the replicated part. Shares go before copies.
 //

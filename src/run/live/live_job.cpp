@@ -23,15 +23,6 @@ LiveJob::LiveJob(LiveParts parts)
     : parts_(std::move(parts)),
       reports_(parts_.children, parts_.pump, parts_.channel, parts_.stacks, parts_.progress, parts_.work,
                parts_.hardware),
-      marks_(
-          parts_.loop, [this](core::Party to, control::Message message) { send(to, std::move(message)); },
-          [this] { return follows(); }),
-      notes_(
-          parts_.plan.node_name, [this](core::Party to, control::Message message) { send(to, std::move(message)); },
-          [this] { return follows(); }, parts_.say_here,
-          [this](const core::SnapshotNeeds& needs) { parts_.happened(needs); },
-          [this](const wire::JobNote& call) { on_spares_called(call); }),
-      spare_(parts_.children, parts_.plan, [this](const wire::JobNote& note) { notes_.put(note); }),
       client_checks_(parts_.loop, parts_.node, parts_.neighbours,
                      [this](core::Party to, control::Message message) { send(to, std::move(message)); }),
       imports_(parts_.loop, parts_.node, parts_.plan.rendezvous.max_nodes,
@@ -46,8 +37,6 @@ LiveJob::LiveJob(LiveParts parts)
     parts_.work.when_work_stops([this](std::uint64_t generation) {
         send(follows() ? core::kRemoteCoordinator : core::kThisNode, {control::WorkStopped{generation}});
     });
-    parts_.channel.when_marked([this](std::string_view request) { return marks_.on_request(request); });
-    parts_.channel.when_noted([this](std::string_view request) { return notes_.on_request(request); });
     parts_.channel.when_asked([this](os::Fd fd, std::string_view bytes) { on_local_call(std::move(fd), bytes); });
     if (parts_.plan.gather_events) {
         parts_.events.divert([this](const std::string& line) {
@@ -70,8 +59,7 @@ void LiveJob::filter(core::NodeEvent event) {
         on_port_said(std::move(*said));
     } else if (const auto* gone = std::get_if<core::PortGone>(&event)) {
         readers_.erase({Way::kPort, gone->peer});
-        marks_.on_node_gone(gone->peer);
-        notes_.on_node_gone(gone->peer);
+        parts_.snapshots.on_node_gone(gone->peer);
         if (strangers_.erase(gone->peer) == 0) {
             parts_.happened(std::move(event));
         }
@@ -79,21 +67,9 @@ void LiveJob::filter(core::NodeEvent event) {
         if (std::holds_alternative<core::LinkUp>(event)) {
             readers_.erase(core::kRemoteCoordinator);
         } else if (by_link != nullptr && std::holds_alternative<wire::Welcome>(by_link->message)) {
-            marks_.on_welcome();
-            notes_.on_welcome();
+            parts_.snapshots.on_welcome();
         }
         parts_.happened(std::move(event));
-    }
-}
-
-void LiveJob::on_spares_called(const wire::JobNote& call) {
-    if (const auto view = parts_.node.coordinates() ? parts_.node.overview(os::now()) : std::nullopt) {
-        const auto spares = std::ranges::count(view->status.nodes, wire::NodeState::kSpare, &wire::NodeStatus::state);
-        const wire::SpareCount count{static_cast<std::uint64_t>(spares)};
-        notes_.put({std::string(wire::kSpareCountKey), wire::encode_fields(count), call.generation});
-    }
-    if (!parts_.snapshots.is_ending()) {  // a node that leaves would vanish during the load
-        spare_.on_call(call, parts_.snapshots.all_parts());
     }
 }
 
@@ -109,8 +85,7 @@ void LiveJob::on_port_said(core::PortSaid said) {
     }
     if (std::holds_alternative<wire::Ready>(said.message) && parts_.node.coordinates()) {
         deliver(steering_.standing_orders(said.peer, parts_.node.resized_to()));
-        marks_.on_node_ready(said.peer);
-        notes_.on_node_ready(said.peer);
+        parts_.snapshots.on_node_ready(said.peer);
     }
     parts_.happened(std::move(said));
 }
@@ -187,8 +162,8 @@ void LiveJob::on_message(core::Party from, control::Message message) {
     const Cases cases{
         [&](const control::Request& body) { on_request(from, message.id, body); },
         [&](const control::EventLine& body) { on_event_line(from, body); },
-        [&](const control::Marks& body) { marks_.on_marks(from, body.encoded); },
-        [&](const control::Notes& body) { notes_.on_notes(from, body.encoded); },
+        [&](const control::Marks& body) { parts_.snapshots.marks().on_marks(from, body.encoded); },
+        [&](const control::Notes& body) { parts_.snapshots.notes().on_notes(from, body.encoded); },
         [&](const control::CheckClient& body) { client_checks_.on_question(from, message.id, body); },
         [&](const control::ClientChecked& body) { client_checks_.on_answer(from, message.id, body); },
         [&](const control::ImportRecordWanted& body) { imports_.on_wanted(from, body); },
@@ -233,8 +208,9 @@ void LiveJob::on_request(core::Party from, std::uint64_t id, const control::Requ
     } else if (std::holds_alternative<control::Identify>(request.command)) {
         send(from, {std::move(view.status), id});
     } else if (const auto* wanted = std::get_if<control::GetResumes>(&request.command)) {
-        const control::Resumes resumes{notes_.resumes(wanted->after + 1), view.status.generation,
-                                       notes_.takes_snapshots(), exit_code_};
+        const NoteRelay& notes = parts_.snapshots.notes();
+        const control::Resumes resumes{notes.resumes(wanted->after + 1), view.status.generation,
+                                       notes.takes_snapshots(), exit_code_};
         send(from, {resumes, id});
         stay_for(std::chrono::seconds(wanted->is_last ? 0 : 5));  // a status in between may take 3 s
     } else if (!request.steers() || follows()) {
@@ -270,13 +246,8 @@ void LiveJob::obey(core::Party from, const control::Message& order) {
         parts_.node.chronicle().describe(own, 0, 0);
         control::NodeReport report{own.generation, parts_.journal.store(), ::getpid(), parts_.journal.logs()};
         report.snapshot = parts_.channel.snapshot();
-        parts_.snapshots.describe_disk(report);
-        if (const auto trained_for = parts_.snapshots.time_since_resume()) {
-            const StepSpan steps = parts_.channel.steps();
-            const auto newest = parts_.snapshots.has_snapshot() ? report.snapshot : std::nullopt;
-            report.at_risk = core::work_at_risk(steps.first.value_or(0), steps.last.value_or(0), *trained_for, newest);
-            report.at_risk->disk_age = parts_.snapshots.disk_age();
-        }
+        const StepSpan steps = parts_.channel.steps();
+        parts_.snapshots.describe(report, steps.first.value_or(0), steps.last.value_or(0));
         reports_.complete(parts_.node.chronicle().ranks(), *wanted,
                           [this, from, id = order.id, report](RankReports::Ranks ranks) mutable {
                               report.ranks = std::move(ranks);
@@ -400,7 +371,7 @@ core::Overview LiveJob::overview() const {
         view.peers = {PeerId::kLocal};
     }
     parts_.node.chronicle().describe(status, kShown, time_of_day_ms({}));
-    notes_.history().merge_into(status.history);
+    parts_.snapshots.notes().history().merge_into(status.history);
     if (!parts_.node.coordinates()) {
         status.nodes.resize(1);  // it is not told who has come back
     }
@@ -410,7 +381,7 @@ core::Overview LiveJob::overview() const {
 wire::JobStatus LiveJob::whole_history() const {
     wire::JobStatus status;
     parts_.node.chronicle().describe(status, core::Chronicle::kKept, time_of_day_ms({}));
-    notes_.history().merge_into(status.history);
+    parts_.snapshots.notes().history().merge_into(status.history);
     return status;
 }
 

@@ -19,13 +19,10 @@
 #include "run/live/import_relay.hpp"
 #include "run/live/journal.hpp"
 #include "run/live/local_call.hpp"
-#include "run/live/mark_relay.hpp"
-#include "run/live/note_relay.hpp"
 #include "run/live/rank_reports.hpp"
 #include "run/live/slurm_facts.hpp"
 #include "run/rendezvous.hpp"
-#include "run/snapshots/held_parts.hpp"
-#include "run/snapshots/spare_process.hpp"
+#include "run/snapshots/service.hpp"
 
 namespace ddl::run {
 
@@ -39,7 +36,7 @@ struct LiveParts {
     EventLog& events;
     const LogPump& pump;
     WorkerChannel& channel;
-    const HeldParts& snapshots;
+    SnapshotService& snapshots;
     HardwareWatch& hardware;
     StackReader& stacks;
     Neighbours& neighbours;
@@ -63,13 +60,6 @@ public:
     [[nodiscard]] auto detailed_source() {
         return std::bind_front(&LiveJob::ask, this);
     }
-    void begin_round(const wire::Assignment& round) {
-        spare_.begin_round(round.generation.number());
-        notes_.on_round(round);
-    }
-    void record(wire::EventKind kind, const std::string& warning) {
-        notes_.record(kind, warning);
-    }
     void examine_job(bool inspects);  // answers with core::JobExamined
     void check_client(const net::SocketEnd& client, const net::SocketEnd& server, net::ClientVerdict done) {
         client_checks_.ask(client, server, std::move(done));
@@ -77,13 +67,10 @@ public:
     [[nodiscard]] ImportRelay& imports() {
         return imports_;
     }
-    [[nodiscard]] std::vector<wire::ResumeNote> resumes() const {
-        return notes_.resumes();
-    }
-    [[nodiscard]] bool has_note(std::string_view prefix) const {
-        return notes_.has_note(prefix);
-    }
     [[nodiscard]] wire::JobStatus whole_history() const;
+    void send(core::Party to, control::Message message);
+    // Returns whether another node coordinates.
+    [[nodiscard]] bool follows() const;
     // --gather-events: sends what was held back for want of a coordinator. `last`: what cannot be sent is written here.
     void flush_events(bool last = false);
     void on_job_end(int exit_code) {
@@ -94,7 +81,6 @@ public:
     }
 
 private:
-    void on_spares_called(const wire::JobNote& call);
     void on_examined(const wire::JobStatus& status, const std::vector<PeerId>& peers, bool was_inspected);
     void on_work_stopped(core::Party from, const control::WorkStopped& word);
     void on_port_said(core::PortSaid said);
@@ -110,17 +96,12 @@ private:
     void refresh_time_limit();
     void announce(wire::JobEvent what);
     void deliver(core::Envelopes letters);
-    void send(core::Party to, control::Message message);
     [[nodiscard]] core::Overview overview() const;
-    [[nodiscard]] bool follows() const;
 
     LiveParts parts_;
     core::Inquiries inquiries_;
     core::Steering steering_;
     RankReports reports_;
-    MarkRelay marks_;
-    NoteRelay notes_;
-    SpareProcess spare_;
     ClientChecks client_checks_;
     ImportRelay imports_;
     SlurmFacts slurm_;

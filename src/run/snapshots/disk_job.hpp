@@ -1,6 +1,6 @@
 // What the process `ddl-snapshots` does in a directory of snapshots: it writes held parts, and removes old ones.
 //
-// Blocks; HeldParts runs it in a helper process. A job succeeds when all its parts are durable under their final
+// Blocks; SnapshotService runs it in a helper process. A job succeeds when all its parts are durable under their final
 // names, whichever node wrote them (part_writer.hpp). Files of other trainings, and with other names, are left alone.
 #pragma once
 

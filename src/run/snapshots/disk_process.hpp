@@ -1,7 +1,7 @@
 // The process `ddl-snapshots`, which carries out one DiskJob so that the agent never waits for a disk.
 //
-// Owned by HeldParts. The callbacks run from the loop, or from read() when the loop has ended. Destroying the object
-// kills the process.
+// Owned by SnapshotService. The callbacks run from the loop, or from read() when the loop has ended. Destroying the
+// object kills the process.
 #pragma once
 
 #include <cstdint>

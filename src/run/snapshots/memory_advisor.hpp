@@ -1,6 +1,7 @@
 // Answers a worker that asks how much memory it may take: reads the limits, and lets core::MemoryPolicy judge them.
 //
-// Owned by HeldParts. Reads only files of the kernel and the staging directory, and none in a job that never asks.
+// Owned by SnapshotService. Reads only files of the kernel and the staging directory, and none in a job that never
+// asks.
 #pragma once
 
 #include <sys/types.h>

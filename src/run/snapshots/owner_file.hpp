@@ -1,7 +1,7 @@
 // Shows other jobs that this job owns a training, by touching its owner file every second (state/training/README.md).
 //
-// Owned by HeldParts. A helper process does the work, since the disk may hang. It also holds the file's lock, and it
-// removes the file when this object or the whole agent is gone.
+// Owned by SnapshotService. A helper process does the work, since the disk may hang. It also holds the file's lock, and
+// it removes the file when this object or the whole agent is gone.
 #pragma once
 
 #include <functional>

@@ -1,7 +1,7 @@
 // The process `ddl-spare`, through which a round reads the parts that this node has kept from earlier rounds.
 //
-// Owned by LiveJob. It starts only when a round lacks parts (wire/spare_notes.hpp), and ends when this node has workers
-// again.
+// Owned by SnapshotService. It starts only when a round lacks parts (wire/spare_notes.hpp), and ends when this node has
+// workers again.
 #pragma once
 
 #include <functional>

@@ -1,7 +1,7 @@
 // Spreads the workers' checkpoint marks (wire/checkpoint_mark.hpp) to all agents of the job, spares included.
 //
-// Owned by LiveJob. News goes to the coordinator at once, and from there to every node. A node and its coordinator
-// exchange all their marks when they meet. A job that uses no checkpoints sends nothing.
+// Owned by SnapshotService. News goes to the coordinator at once, and from there to every node. A node and its
+// coordinator exchange all their marks when they meet. A job that uses no checkpoints sends nothing.
 #pragma once
 
 #include <functional>

@@ -1,6 +1,6 @@
 // What this node's ranks have seen in the steps after their snapshots, for a resume to check itself against.
 //
-// Owned by HeldParts, which never reads the notes. Pure. A rank reports before its snapshot has a full name, so
+// Owned by SeriesTable, which never reads the notes. Pure. A rank reports before its snapshot has a full name, so
 // snapshots are told apart by their run and step alone.
 #pragma once
 
@@ -15,7 +15,7 @@
 #include "wire/part_request.hpp"
 #include "wire/snapshot_name.hpp"
 
-namespace ddl::run {
+namespace ddl::core {
 
 class Observations {
 public:
@@ -50,4 +50,4 @@ private:
     std::map<Key, ByRank> snapshots_;
 };
 
-}  // namespace ddl::run
+}  // namespace ddl::core

@@ -1,4 +1,4 @@
-#include "run/live/mark_relay.hpp"
+#include "run/snapshots/mark_relay.hpp"
 
 #include <chrono>
 #include <filesystem>

@@ -1,4 +1,4 @@
-#include "run/live/note_relay.hpp"
+#include "run/snapshots/note_relay.hpp"
 
 #include <algorithm>
 #include <utility>

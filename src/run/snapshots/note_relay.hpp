@@ -1,7 +1,7 @@
 // Answers the workers' requests of wire/job_note.hpp, and spreads their notes to all agents, spares included.
 //
-// Owned by LiveJob. A new note goes to the coordinator, and from there to every node. A node and its coordinator
-// exchange all their notes when they meet. Notes change a few times in a training, so nothing is batched.
+// Owned by SnapshotService. A new note goes to the coordinator, and from there to every node. A node and its
+// coordinator exchange all their notes when they meet. Notes change a few times in a training, so nothing is batched.
 #pragma once
 
 #include <functional>

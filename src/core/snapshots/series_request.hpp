@@ -1,0 +1,112 @@
+// The requests of wire/part_request.hpp as types, which is how SeriesTable takes them.
+//
+// Pure. run::SnapshotService decodes each request, and keeps the descriptor that has come with it. A damaged request
+// decodes too, because it still shows that a worker uses the series.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <variant>
+#include <vector>
+
+#include "base/time.hpp"
+#include "wire/disk_order.hpp"
+#include "wire/part_request.hpp"
+#include "wire/snapshot_name.hpp"
+
+namespace ddl::core {
+
+// Names the snapshots of one training in one directory of this node.
+struct SeriesKey {
+    std::string directory;
+    wire::TrainingKey training{};
+
+    friend auto operator<=>(const SeriesKey&, const SeriesKey&) = default;
+};
+
+// wire::PartAction says what each request means, and what the answer contains.
+namespace request {
+
+// A worker asks for memory advice, which it does regularly while its training is open.
+struct Poll {};
+struct Open {
+    wire::SeriesId series{};
+};
+// The name of the owner file is empty if the request was damaged.
+struct Own {
+    std::string owner_file;
+};
+// A round is about to resume the training, and lists the held parts.
+struct List {};
+struct Hold {
+    wire::PartName part;
+    std::uint64_t bytes = 0;
+};
+struct Get {
+    wire::PartName part;
+};
+struct Drop {
+    wire::PartName part;
+    bool is_forced = false;
+};
+struct Loading {
+    wire::SnapshotId snapshot;
+    std::uint64_t earlier_failures = 0;
+};
+struct Loaded {
+    wire::SnapshotId snapshot;
+    bool has_fetch_failed = false;
+};
+struct KeepOnDisk {
+    wire::SnapshotId newest;
+    std::vector<wire::SnapshotId> older{};
+    Duration write_interval{};
+};
+struct Outlook {};
+struct Commit {
+    wire::SnapshotId snapshot;
+    wire::CommitTerms terms{};
+};
+struct Flush {
+    wire::SnapshotId snapshot;
+};
+struct Reject {
+    wire::SnapshotId snapshot;
+};
+struct Preserve {
+    wire::SnapshotId snapshot;
+};
+struct Finish {
+    wire::SnapshotId snapshot;
+};
+// In these two, the index of the part is the rank. An empty note is ignored.
+struct Observe {
+    wire::PartName part;
+    std::string note;
+};
+struct Observed {
+    wire::PartName part;
+};
+struct Damaged {
+    wire::PartAnswer::Code answer = wire::PartAnswer::Code::kRefused;
+};
+
+}  // namespace request
+
+struct SeriesRequest {
+    using Action = std::variant<request::Poll, request::Open, request::Own, request::List, request::Hold, request::Get,
+                                request::Drop, request::Loading, request::Loaded, request::KeepOnDisk, request::Outlook,
+                                request::Commit, request::Flush, request::Reject, request::Preserve, request::Finish,
+                                request::Observe, request::Observed, request::Damaged>;
+
+    SeriesKey series;
+    Action action;
+};
+
+// `file_bytes` is the size of the file that has come with the request, if one has. If that file contains the note of
+// an Observe, the note is left empty for the caller to fill.
+[[nodiscard]] SeriesRequest decode_series_request(const wire::PartRequest& sent,
+                                                  std::optional<std::uint64_t> file_bytes);
+
+}  // namespace ddl::core

@@ -1,0 +1,454 @@
+#include "core/snapshots/series_table.hpp"
+
+#include <utility>
+
+#include "base/concat.hpp"
+#include "base/one_of.hpp"
+#include "base/text.hpp"
+#include "core/agent/last_words.hpp"
+#include "core/agent/stop_signals.hpp"
+#include "core/rounds/failure_streak.hpp"
+#include "wire/memory_advice.hpp"
+#include "wire/word_codec.hpp"
+
+namespace ddl::core {
+namespace {
+
+using PartCode = wire::PartAnswer::Code;
+
+// A series retires when only others have polled for so many times wire::kLongestMemoryPoll.
+constexpr int kPollsUntilLeft = 4;
+// This limit holds instead if the round has not opened the series.
+constexpr int kPollsUntilPassedOver = 30;
+
+}  // namespace
+
+SeriesTable::SeriesTable(Settings settings)
+    : settings_(std::move(settings)), awaits_choice_(settings_.chooses_snapshot) {
+}
+
+// ---- requests of the workers --------------------------------------------------------------------------------------
+
+SeriesTable::Reply SeriesTable::on_request(const SeriesRequest& request, Instant now) {
+    const SeriesRequest::Action& action = request.action;
+    if (std::holds_alternative<request::Poll>(action)) {
+        on_poll(request.series, now);
+        return {{}, take_effects()};
+    }
+    if (const auto* const opening = std::get_if<request::Open>(&action)) {
+        return {open(request.series, opening->series), {}};
+    }
+    Series& series = series_of(request.series, now);
+    const bool opens = std::holds_alternative<request::Own>(action) || std::holds_alternative<request::List>(action);
+    if (std::exchange(series.unused_rounds, 0) > 0 || opens) {
+        series.has_resumed = false;
+        series.missed_polls.reset();
+    } else if (series.missed_polls) {
+        series.missed_polls = 0;
+    }
+    series.keeper.set_retiring(false);
+    wire::PartAnswer answer = act(series, action, now);
+    advance(series, now);
+    return {std::move(answer), take_effects()};
+}
+
+// An open training keeps asking for memory advice, so one that falls silent while others ask has been left. A library
+// of 0.3.0, which sends no Open, does not poll.
+void SeriesTable::on_poll(const SeriesKey& key, Instant now) {
+    if (const auto own = series_.find(key); own != series_.end() && own->second.has_resumed) {
+        own->second.missed_polls = 0;
+        if (!own->second.finished) {
+            own->second.keeper.set_retiring(false);
+        }
+    }
+    if (first_directories_.empty() || has_announced_end_ || now < next_poll_count_) {
+        return;
+    }
+    next_poll_count_ = now + wire::kLongestMemoryPoll;
+    for (auto& [other, series] : series_) {
+        const int limit = series.unused_rounds == 0 ? kPollsUntilLeft : kPollsUntilPassedOver;
+        if (series.missed_polls && ++*series.missed_polls == limit) {
+            series.keeper.set_retiring(true);
+            advance(series, now);
+        }
+    }
+}
+
+wire::PartAnswer SeriesTable::open(const SeriesKey& key, wire::SeriesId id) {
+    awaits_choice_ = false;
+    const std::string& directory = first_directories_.try_emplace(id, key.directory).first->second;
+    const auto series = series_.find({directory, key.training});
+    if (series == series_.end() || !series->second.has_owner_file) {
+        return {.text = directory};
+    }
+    return {.value = series->second.is_taken_over ? wire::kSeriesIsTakenOver : wire::kSeriesIsOwned, .text = directory};
+}
+
+wire::PartAnswer SeriesTable::act(Series& series, const SeriesRequest::Action& action, Instant now) {
+    SnapshotKeeper& keeper = series.keeper;
+    LoadFailures& loads = keeper.loads();
+    wire::PartAnswer answer;
+    const Cases cases{
+        [](const request::Poll& /*poll*/) {},
+        [](const request::Open& /*open*/) {},
+        [&](const request::Own& asked) { own(series, asked); },
+        [&](const request::List& /*list*/) { answer = resume(series, now); },
+        [&](const request::Hold& asked) { answer = hold(series, asked); },
+        [&](const request::Get& asked) {
+            if (series.parts.contains(asked.part)) {
+                effects_.emplace_back(series_effect::SendPart{series.key, asked.part});
+            }
+        },
+        [&](const request::Drop& asked) { answer = drop(series, asked, now); },
+        [&](const request::Loading& asked) { loads.on_loading(asked.snapshot, asked.earlier_failures); },
+        [&](const request::Loaded& asked) {
+            asked.has_fetch_failed ? loads.on_fetch_failed(asked.snapshot) : loads.on_loaded(asked.snapshot);
+        },
+        [&](const request::KeepOnDisk& asked) { answer = keep_on_disk(series, asked, now); },
+        [&](const request::Outlook& /*outlook*/) { answer.text = wire::encode_fields(keeper.outlook(now)); },
+        [&](const request::Commit& asked) { commit(series, asked); },
+        [&](const request::Flush& asked) { keeper.flush(asked.snapshot, now); },
+        [&](const request::Reject& asked) { keeper.reject(asked.snapshot); },
+        [&](const request::Preserve& asked) { answer = preserve(series, asked.snapshot); },
+        [&](const request::Finish& asked) { series.finished = asked.snapshot; },
+        [&](const request::Observe& asked) { observe(series, asked); },
+        [&](const request::Observed& asked) { answer.text = series.observations.of(asked.part); },
+        [&](const request::Damaged& asked) { answer.code = asked.answer; },
+    };
+    std::visit(cases, action);
+    return answer;
+}
+
+void SeriesTable::own(Series& series, const request::Own& own) {
+    if (!own.owner_file.empty()) {
+        series.has_owner_file = true;
+        effects_.emplace_back(series_effect::TakeOwnership{series.key, own.owner_file});
+    }
+}
+
+wire::PartAnswer SeriesTable::resume(Series& series, Instant now) {
+    if (std::exchange(awaits_choice_, false)) {
+        effects_.emplace_back(SnapshotKeeper::Warning{
+            "--resume has no effect, because the program uses a library of ddlaunch before 0.4.0"});
+    }
+    series.finished = {};
+    last_resumed_ = series.key;
+    last_resumed_at_ = now;
+    // A script may train one model after the other, and each round may name another directory.
+    for (auto& [key, other] : series_) {
+        if ((other.has_owner_file || !other.parts.empty()) && (other.finished || other.unused_rounds > 1)) {
+            other.keeper.set_retiring(true);
+            advance(other, now);
+        }
+    }
+    std::string text;
+    for (const wire::PartName& name : series.parts) {
+        text += wire::to_text(name) + '\n';
+    }
+    for (const auto& [id, count] : series.keeper.loads().failed_rounds()) {
+        text += count == wire::kMaxFailedLoads ? wire::to_text(id) + '\n' : "";
+    }
+    return {.text = text};
+}
+
+wire::PartAnswer SeriesTable::hold(Series& series, const request::Hold& hold) {
+    if (series.parts.size() >= wire::kMaxHeldParts) {
+        return {PartCode::kRefused};
+    }
+    series.keeper.hold(hold.part, hold.bytes);
+    series.parts.insert(hold.part);
+    effects_.emplace_back(series_effect::HoldPart{series.key, hold.part});
+    return {};
+}
+
+wire::PartAnswer SeriesTable::drop(Series& series, const request::Drop& drop, Instant now) {
+    if (!series.parts.contains(drop.part)) {
+        return {};
+    }
+    if (!series.keeper.drop(drop.part, drop.is_forced, now)) {
+        return {PartCode::kBusy};
+    }
+    series.parts.erase(drop.part);
+    effects_.emplace_back(series_effect::SendPart{series.key, drop.part, true});
+    return {};
+}
+
+wire::PartAnswer SeriesTable::keep_on_disk(Series& series, const request::KeepOnDisk& keep, Instant now) {
+    SnapshotKeeper& keeper = series.keeper;
+    series.has_resumed = true;
+    keeper.keep_on_disk(keep.newest, keep.older);
+    keeper.check_for_hang(now);
+    const DiskJob* const job = keeper.running_job();
+    return {job != nullptr && !job->is_cleanup() ? PartCode::kBusy : PartCode::kDone,
+            keeper.is_write_due(keep.write_interval, now) ? 1U : 0U, wire::to_text(keeper.written())};
+}
+
+void SeriesTable::commit(Series& series, const request::Commit& commit) {
+    series.keeper.commit(commit.snapshot, commit.terms);
+    if (!is_temporary(series.key.directory) && !std::exchange(has_checked_signal_path_, true)) {
+        effects_.emplace_back(series_effect::CheckSignalPath{});
+    }
+}
+
+wire::PartAnswer SeriesTable::preserve(Series& series, const wire::SnapshotId& id) const {
+    if (is_temporary(series.key.directory)) {
+        return {PartCode::kRefused};
+    }
+    series.keeper.preserve(id);
+    return {.text = wire::to_text(series.keeper.preserved())};
+}
+
+void SeriesTable::observe(Series& series, const request::Observe& observe) {
+    if (observe.note.empty()) {
+        return;
+    }
+    std::set<wire::SnapshotId> wanted{series.keeper.written()};
+    for (const wire::PartName& name : series.parts) {
+        wanted.insert(name.snapshot);
+    }
+    series.observations.add(observe.part, observe.note, wanted);
+    series.keeper.on_observed(observe.part.snapshot);
+}
+
+// ---- events of the agent ------------------------------------------------------------------------------------------
+
+SeriesEffects SeriesTable::begin_round(SnapshotKeeper::Round round) {
+    round_ = round;
+    was_round_cut_short_ = false;
+    for (auto& [key, series] : series_) {
+        ++series.unused_rounds;
+        series.has_resumed = false;
+        series.missed_polls = 0;
+        series.keeper.begin_round(round);
+        if (series.keeper.is_job_cancelled()) {
+            effects_.emplace_back(series_effect::KillJob{key});
+        }
+    }
+    return take_effects();
+}
+
+SeriesEffects SeriesTable::on_long_wait(Instant now) {
+    for (auto& [key, series] : series_) {
+        series.keeper.on_long_wait();
+        advance(series, now);
+    }
+    return take_effects();
+}
+
+void SeriesTable::on_worker_ended(const WorkerEnded& ended) {
+    const bool has_failed = ended.signalled || ended.status != 0;
+    was_round_cut_short_ = was_round_cut_short_ || ended.stopped || has_failed;
+    const bool was_killed = ended.signalled && !ended.out_of_memory && is_sent_by_others(ended.status);
+    if (has_failed && !ended.stopped && !was_killed && !series_.empty() &&
+        last_words(ended.message, ended.stderr_tail).kind != Words::kPeerLost) {
+        on_worker_failed();
+    }
+}
+
+void SeriesTable::on_worker_failed() {
+    for (auto& [key, series] : series_) {
+        series.keeper.loads().on_worker_failed();
+    }
+}
+
+SeriesEffects SeriesTable::on_notice(Duration left, Instant now) {
+    for (auto& [key, series] : series_) {
+        series.keeper.on_notice(left, now);
+        advance(series, now);
+    }
+    return take_effects();
+}
+
+SeriesEffects SeriesTable::on_stopping(Instant now) {
+    announce_end();
+    const StopLimits& limits = settings_.limits;
+    const Duration left = grace_before_limit(limits.shutdown_timeout, limits.ends_at.value_or(now) - now);
+    for (auto& [key, series] : series_) {
+        series.keeper.on_leaving(left, now);
+        advance(series, now);
+    }
+    return take_effects();
+}
+
+std::vector<SeriesKey> SeriesTable::unused_series_in_memory() const {
+    std::vector<SeriesKey> keys;
+    for (const auto& [key, series] : series_) {
+        if (series.unused_rounds > 0 && !series.parts.empty()) {
+            keys.push_back(key);
+        }
+    }
+    return keys;
+}
+
+SeriesEffects SeriesTable::retire(const SeriesKey& key, Instant now) {
+    Series& series = series_.at(key);
+    series.keeper.set_retiring(true);
+    advance(series, now);
+    return take_effects();
+}
+
+// ---- events of the disk -------------------------------------------------------------------------------------------
+
+SeriesEffects SeriesTable::on_progress(const SeriesKey& key, std::uint64_t bytes_done, Instant now) {
+    Series& series = series_.at(key);
+    series.keeper.on_progress(bytes_done, now);
+    advance(series, now);
+    return take_effects();
+}
+
+SeriesEffects SeriesTable::on_job_ended(const SeriesKey& key, const std::string& error, Instant now) {
+    Series& series = series_.at(key);
+    series.keeper.on_job_ended(error, now);
+    advance(series, now);
+    return take_effects();
+}
+
+SeriesEffects SeriesTable::on_taken_over(const SeriesKey& key, Instant now) {
+    Series& series = series_.at(key);
+    series.is_taken_over = true;
+    series.keeper.stop_writing();
+    advance(series, now);
+    effects_.emplace_back(SnapshotKeeper::Warning{
+        concat({"another job has taken over the training in ", printable(key.directory),
+                " while this one gave no sign of life; this node writes no more snapshots there"})});
+    return take_effects();
+}
+
+// ---- the end ------------------------------------------------------------------------------------------------------
+
+// If the job has succeeded without this node, its parts are from the middle of the training. If the program
+// has left its last training unfinished, the next launch has to get past the earlier ones, so those stay too.
+SeriesEffects SeriesTable::end(bool has_job_succeeded, Instant now) {
+    announce_end();
+    has_program_finished_ = has_job_succeeded && (last_series() == nullptr || last_series()->finished);
+    Series* remover = nullptr;  // its job removes the files of all trainings that have no job running
+    DiskJob removal;
+    for (auto& [key, series] : series_) {
+        if (has_program_finished_ && series.finished) {
+            series.keeper.remove_all_and_end(series.finished);
+            if (std::optional<DiskJob> job = series.keeper.start_job(now); job && remover == nullptr) {
+                remover = &series;
+                removal = std::move(*job);
+            } else if (job) {
+                removal.further_removals.push_back(std::move(*job));
+                series.keeper.on_job_ended("", now);
+            }
+        } else if (has_job_succeeded && was_round_cut_short_) {
+            series.keeper.stop_writing();
+        } else {
+            series.keeper.write_all_and_end();
+        }
+        advance(series, now);
+    }
+    if (remover != nullptr) {
+        start_job(*remover, std::move(removal));
+    }
+    return take_effects();
+}
+
+SeriesEffects SeriesTable::close(Instant now) {
+    for (auto& [key, series] : series_) {
+        series.keeper.on_job_ended("the disk was not waited for any longer", now);
+        series.keeper.stop_writing();
+        advance(series, now);
+    }
+    return take_effects();
+}
+
+void SeriesTable::announce_end() {
+    for (const auto& [key, series] : series_) {
+        if (series.has_owner_file && !has_announced_end_) {
+            effects_.emplace_back(series_effect::AnnounceEnd{key});
+        }
+    }
+    has_announced_end_ = true;
+}
+
+// ---- questions ----------------------------------------------------------------------------------------------------
+
+std::string SeriesTable::closing_line() const {
+    std::string line;
+    for (const auto& [key, series] : series_) {
+        if (!is_temporary(key.directory) && (line.empty() || key == last_resumed_)) {
+            line = series.keeper.closing_line();
+        }
+    }
+    return has_program_finished_ ? "" : line;
+}
+
+const SnapshotKeeper* SeriesTable::keeper_of(const SeriesKey& key) const {
+    const auto found = series_.find(key);
+    return found != series_.end() ? &found->second.keeper : nullptr;
+}
+
+const SnapshotKeeper* SeriesTable::last_resumed() const {
+    return last_resumed_ ? keeper_of(*last_resumed_) : nullptr;
+}
+
+std::optional<Duration> SeriesTable::time_since_resume(Instant now) const {
+    const Series* const last = last_series();
+    const bool is_running = last != nullptr && last->has_resumed && !last->finished;
+    return is_running ? std::optional(now - last_resumed_at_) : std::nullopt;
+}
+
+SavedWork SeriesTable::saved_work(bool has_job_succeeded) const {
+    const Series* const last = last_series();
+    if (last == nullptr || (has_job_succeeded && last->finished) || is_temporary(last->key.directory)) {
+        return {};
+    }
+    return last->keeper.saved_work();
+}
+
+const SeriesTable::Series* SeriesTable::last_series() const {
+    return last_resumed_ ? &series_.at(*last_resumed_) : nullptr;
+}
+
+bool SeriesTable::is_temporary(const std::string& directory) const {
+    return directory.starts_with(settings_.temporary_directory + "/");
+}
+
+// ---- effects ------------------------------------------------------------------------------------------------------
+
+SeriesTable::Series& SeriesTable::series_of(const SeriesKey& key, Instant now) {
+    if (const auto found = series_.find(key); found != series_.end()) {
+        return found->second;
+    }
+    return series_.emplace(key, Series{key, SnapshotKeeper(key.directory, settings_.limits, round_, now)})
+        .first->second;
+}
+
+// Turns what the keeper has decided into effects.
+void SeriesTable::advance(Series& series, Instant now) {
+    if (series.keeper.is_job_cancelled()) {
+        effects_.emplace_back(series_effect::KillJob{series.key});
+    }
+    if (std::optional<DiskJob> job = series.keeper.start_job(now)) {
+        start_job(series, std::move(*job));
+    }
+    const bool may_be_reopened = !series.finished && series.unused_rounds == 1;
+    if (series.keeper.has_retired() && !may_be_reopened && !series.is_taken_over &&
+        std::exchange(series.has_owner_file, false)) {
+        effects_.emplace_back(series_effect::ReleaseOwnership{series.key});
+    }
+    for (SnapshotKeeper::Warning& warning : series.keeper.take_warnings()) {
+        effects_.emplace_back(std::move(warning));
+    }
+}
+
+void SeriesTable::start_job(Series& series, DiskJob job) {
+    for (auto& [rank, text] : series.observations.of_all_ranks(job.subject)) {
+        job.small_files.push_back({wire::observations_name({job.subject, rank}), std::move(text)});
+    }
+    if (job.kind == DiskJob::Kind::kFree) {
+        for (const wire::PartName& name : std::exchange(series.parts, {})) {
+            job.parts.push_back({name});
+        }
+    }
+    effects_.emplace_back(series_effect::StartJob{series.key, std::move(job)});
+}
+
+SeriesEffects SeriesTable::take_effects() {
+    return std::exchange(effects_, {});
+}
+
+}  // namespace ddl::core

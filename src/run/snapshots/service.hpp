@@ -1,0 +1,112 @@
+// Everything that an agent does for its workers' snapshots: it holds their parts (wire/part_request.hpp), has them
+// written, spreads the notes and marks that a resume needs, and serves the parts while this node is a spare.
+//
+// Owned by Driver. A core::SeriesTable decides what is written, freed and deleted, and this class has the descriptors,
+// processes and timers for that. It never reads a part. Only finish() blocks.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+
+#include "core/snapshots/series_table.hpp"
+#include "net/timer.hpp"
+#include "run/snapshots/disk_process.hpp"
+#include "run/snapshots/mark_relay.hpp"
+#include "run/snapshots/memory_advisor.hpp"
+#include "run/snapshots/note_relay.hpp"
+#include "run/snapshots/owner_file.hpp"
+#include "run/snapshots/spare_process.hpp"
+#include "wire/control/message.hpp"
+
+namespace ddl::run {
+
+class SnapshotService {
+public:
+    struct Callbacks {
+        NoteRelay::Send send;
+        // Returns whether another node coordinates.
+        std::function<bool()> follows;
+        // Returns the number of the job's spares, if this node coordinates.
+        std::function<std::optional<std::uint64_t>()> count_spares;
+        NoteRelay::Say say;
+        std::function<void(const core::SnapshotKeeper::Warning&)> warn;
+        NoteRelay::NeedsChanged needs_changed;
+    };
+
+    SnapshotService(Children& children, const plan::LaunchPlan& plan, core::SeriesTable::Settings settings,
+                    std::string staging_directory, Callbacks callbacks);
+
+    // `passed` came with the request. The caller then closes the connection.
+    void answer(int connection, const wire::PartRequest& sent, os::Fd passed);
+
+    // SeriesTable describes these events.
+    void begin_round(const wire::Assignment& round);
+    void await_round();
+    void on_worker_ended(const core::WorkerEnded& ended);
+    void on_worker_failed();
+    void on_notice(Duration left);
+    void on_stopping();
+
+    // A coordinator has admitted this node.
+    void on_welcome();
+    // These two are for the nodes that this node coordinates.
+    void on_node_ready(PeerId node);
+    void on_node_gone(PeerId node);
+
+    [[nodiscard]] MarkRelay& marks() {
+        return marks_;
+    }
+    [[nodiscard]] NoteRelay& notes() {
+        return notes_;
+    }
+    [[nodiscard]] const NoteRelay& notes() const {
+        return notes_;
+    }
+    [[nodiscard]] const core::SeriesTable& table() const {
+        return table_;
+    }
+    // Adds what this node knows of the training that has resumed last. The report has the workers' snapshot already.
+    void describe(wire::control::NodeReport& report, std::int64_t first_step, std::int64_t last_step) const;
+
+    // The job is over for this node: writes all that is held, unless `hurry` says otherwise when `signals` is readable.
+    void finish(bool has_job_succeeded, int signals, const std::function<bool()>& hurry);
+
+private:
+    // What the agent has open for one series of the table.
+    struct Resources {
+        Resources(SnapshotService& service, const core::SeriesKey& key);
+
+        DiskProcess process;
+        std::map<wire::PartName, os::Fd> parts;
+        std::optional<OwnerFile> owner;
+    };
+
+    [[nodiscard]] Resources& resources_of(const core::SeriesKey& key);
+    // Returns the descriptor that goes with the answer to a request, given the one that has come with it.
+    os::Fd perform(core::SeriesEffects effects, os::Fd passed = {});
+    void start_job(const core::SeriesKey& key, DiskJob job);
+    void take_ownership(const core::series_effect::TakeOwnership& effect, const os::Fd& lock);
+    void warn_once(const std::string& line);
+    void watch_memory();
+    void on_spares_called(const wire::JobNote& call);
+    void await_disk(int signals, const std::function<bool()>& hurry);
+
+    Children& children_;
+    Callbacks callbacks_;
+    int workers_;
+    core::SeriesTable table_;
+    std::set<std::string> warned_;
+    MemoryAdvisor memory_;
+    net::Timer memory_timer_;
+    net::Timer wait_timer_;
+    std::map<core::SeriesKey, Resources> resources_;
+    MarkRelay marks_;
+    NoteRelay notes_;
+    SpareProcess spare_;
+};
+
+}  // namespace ddl::run
