@@ -103,16 +103,39 @@ SnapshotWorld::Host& SnapshotWorld::new_host() {
 }
 
 void SnapshotWorld::start_agent(Host& host) {
-    host.keeper.emplace("snapshots", core::StopLimits{duration_of(notice_seconds_)}, core::SnapshotKeeper::Round(),
-                        now_);
+    host.table.emplace(core::SeriesTable::Settings{.limits = {duration_of(notice_seconds_)}});
     host.is_leaving = false;
 }
 
 void SnapshotWorld::kill_agent(Host& host) {
     print(host.name + " is killed");
-    host.keeper.reset();
+    host.table.reset();
     host.memory.clear();
     ++host.job_number;
+}
+
+wire::PartAnswer SnapshotWorld::ask(Host& host, core::SeriesRequest::Action action) {
+    const core::SeriesTable::Reply reply = host.table->on_request({series_, std::move(action)}, now_);
+    perform(host, reply.effects);
+    return reply.answer;
+}
+
+void SnapshotWorld::perform(Host& host, const core::SeriesEffects& effects) {
+    namespace effect = core::series_effect;
+    for (const core::SeriesEffect& one : effects) {
+        if (const auto* const start = std::get_if<effect::StartJob>(&one)) {
+            start_job(host, start->job);
+        } else if (const auto* const sent = std::get_if<effect::SendPart>(&one); sent != nullptr && sent->is_dropped) {
+            drop_and_check(host, sent->part);
+        } else if (std::holds_alternative<effect::KillJob>(one) && without_ != Without::kCancelOnDrop) {
+            print(host.name + " cancels its job");
+            end_job(host, "killed");
+        }
+    }
+}
+
+const core::SnapshotKeeper& SnapshotWorld::keeper_of(const Host& host) const {
+    return *host.table->keeper_of(series_);
 }
 
 void SnapshotWorld::end_round() {
@@ -155,11 +178,17 @@ std::vector<state::ResumeTask> SnapshotWorld::plan() {
 
 void SnapshotWorld::start_round() {
     end_round();
+    for (Host* const host : nodes_) {
+        ask(*host, core::request::Outlook{});  // the first request creates the series
+    }
     run_until(between(0.1, 3));
     for (std::uint64_t node = 0; node < nodes_.size(); ++node) {
         const core::SnapshotKeeper::Round own{generation_, node * ranks_per_node_, ranks_per_node_};
         const core::SnapshotKeeper::Round all{generation_, 0, nodes_.size() * ranks_per_node_};
-        nodes_[node]->keeper->begin_round(without_ == Without::kOwnPartsFirst ? all : own);
+        Host& host = *nodes_[node];
+        perform(host, host.table->begin_round(without_ == Without::kOwnPartsFirst ? all : own));
+        ask(host, core::request::Open{wire::SeriesId{1}});
+        ask(host, core::request::List{});
     }
     std::vector<state::ResumeTask> tasks = plan();
     if (tasks.front().misses_parts && is_disk_shared_ && without_ != Without::kWaitForLeavers) {
@@ -193,7 +222,7 @@ void SnapshotWorld::load(const std::vector<state::ResumeTask>& tasks) {
             }
             drop(ranks_.back(),
                  [&](const auto& name) { return std::ranges::count(common.incomplete, name.snapshot) > 0; });
-            host.keeper->keep_on_disk(common.on_disk, common.older);
+            ask(host, core::request::KeepOnDisk{common.on_disk, common.older});
         }
         for (const auto& [source, contact] : tasks[rank].fetches) {
             hold(rank, source.part, read(source));
@@ -208,8 +237,7 @@ void SnapshotWorld::load(const std::vector<state::ResumeTask>& tasks) {
     ++counts_.resumes[common.chosen.layout];
     counts_.resumes_at_another_size[common.chosen.layout] += common.chosen.world_size != tasks.size() ? 1U : 0U;
     for (Host* const host : nodes_) {
-        host->keeper->commit(common.chosen, {});
-        advance(*host);
+        ask(*host, core::request::Commit{common.chosen});
     }
     if (has(Layout::kHasPieces) && has(Layout::kHasOwnParts)) {
         read_ranges(common);
@@ -254,8 +282,7 @@ void SnapshotWorld::give_notice(const std::vector<Host*>& leavers) {
             print(host->name + (leaves ? " has to leave" : " hears of the notice"));
             host->is_leaving = leaves && without_ != Without::kHandOver;
             if (without_ != Without::kWriteAtNotice) {
-                leaves ? host->keeper->on_leaving(left, now_) : host->keeper->on_notice(left, now_);
-                advance(*host);
+                perform(*host, leaves ? host->table->on_stopping(now_) : host->table->on_notice(left, now_));
             }
         });
     }
@@ -279,8 +306,7 @@ void SnapshotWorld::give_notice(const std::vector<Host*>& leavers) {
     }
     end_round();
     for (Host* const host : leavers) {
-        host->keeper->write_all_and_end();
-        advance(*host);
+        perform(*host, host->table->end(false, now_));
     }
 }
 
@@ -297,7 +323,7 @@ void SnapshotWorld::stop_job() {
     run_until(seconds(kill_at - now_));
     const std::uint64_t on_disk = best_step(false);
     for (Host* const host : nodes_) {
-        const std::string line = host->keeper->closing_line();
+        const std::string line = host->table->closing_line();
         const bool promises = without_ == Without::kCautiousLine ? !line.empty() : line.find("are in") != line.npos;
         if (promises && std::stoull(line.substr(line.find("step ") + 5)) > on_disk) {
             throw Violation(Invariant::kLinesAreTrue, line);

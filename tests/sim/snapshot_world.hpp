@@ -1,6 +1,6 @@
 // A job that takes snapshots of 10 to 600 GB a node, in simulated time.
 //
-// The decisions are the product's: state::Committer for each rank, core::SnapshotKeeper for each agent, and
+// The decisions are the product's: state::Committer for each rank, core::SeriesTable for each agent, and
 // plan_resume() for each round. This file stands in for what is around them: the store's votes, links, disks, signals.
 // A part has no bytes, only a number that says from which state it was taken. A broken invariant throws Violation.
 #pragma once
@@ -16,7 +16,7 @@
 #include <string>
 #include <vector>
 
-#include "core/snapshots/keeper.hpp"
+#include "core/snapshots/series_table.hpp"
 #include "state/engine/committer.hpp"
 
 namespace ddl::sim {
@@ -99,7 +99,7 @@ private:
     using Directory = std::map<wire::PartName, File>;
     struct Host {
         std::string name;
-        std::optional<core::SnapshotKeeper> keeper;  // unset: no agent runs
+        std::optional<core::SeriesTable> table;  // unset: no agent runs
         std::map<wire::PartName, Content> memory;
         Directory own_disk;
         std::uint64_t job_number = 0;  // events of earlier jobs are ignored
@@ -132,10 +132,15 @@ private:
     void run_until(double seconds, const std::function<bool()>& is_done = nullptr);
     void print(const std::string& text) const;
 
-    // Rounds.
+    // Agents.
     Host& new_host();
     void start_agent(Host& host);
     void kill_agent(Host& host);
+    wire::PartAnswer ask(Host& host, core::SeriesRequest::Action action);
+    void perform(Host& host, const core::SeriesEffects& effects);
+    [[nodiscard]] const core::SnapshotKeeper& keeper_of(const Host& host) const;
+
+    // Rounds.
     void end_round();
     void start_round();
     [[nodiscard]] std::vector<state::ResumeTask> plan();
@@ -166,7 +171,8 @@ private:
     [[nodiscard]] bool is_any_disk_busy() const;
     [[nodiscard]] bool is_undisturbed() const;
     [[nodiscard]] bool does_write_fit() const;
-    void advance(Host& host);
+    void start_job(Host& host, const core::DiskJob& job);
+    void end_job(Host& host, const std::string& error);
     void remove_obsolete_files(Host& host, const core::DiskJob& job);
     [[nodiscard]] bool waits_for_hung_disk(const Host& host, const wire::PartName& name) const;
     void write_later(Host& host);
@@ -197,6 +203,7 @@ private:
     double notice_seconds_;
     double interval_seconds_;
 
+    core::SeriesKey series_{"snapshots"};
     std::deque<Host> hosts_;
     std::vector<Host*> nodes_;  // of the round
     Directory shared_disk_;

@@ -35,7 +35,10 @@ double SnapshotWorld::write_seconds() const {
 }
 
 bool SnapshotWorld::is_any_disk_busy() const {
-    return std::ranges::any_of(hosts_, [](const Host& host) { return host.keeper && host.keeper->running_job(); });
+    return std::ranges::any_of(hosts_, [this](const Host& host) {
+        const core::SnapshotKeeper* const keeper = host.table ? host.table->keeper_of(series_) : nullptr;
+        return keeper != nullptr && keeper->running_job() != nullptr;
+    });
 }
 
 bool SnapshotWorld::is_undisturbed() const {
@@ -44,25 +47,20 @@ bool SnapshotWorld::is_undisturbed() const {
     });
 }
 
-void SnapshotWorld::advance(Host& host) {
-    if (host.keeper->is_job_cancelled() && without_ != Without::kCancelOnDrop) {
-        print(host.name + " cancels its job");
-        ++host.job_number;
-        host.keeper->on_job_ended("killed", now_);
+void SnapshotWorld::start_job(Host& host, const core::DiskJob& job) {
+    if (job.is_cleanup()) {
+        remove_obsolete_files(host, job);
+        return end_job(host, "");
     }
-    const std::optional<core::DiskJob> job = host.keeper->start_job(now_);
-    if (!job) {
-        return;
-    }
-    if (job->is_cleanup()) {
-        remove_obsolete_files(host, *job);
-        host.keeper->on_job_ended("", now_);
-        return advance(host);
-    }
-    print(host.name + " begins to write " + (job->parts.empty() ? "a note" : wire::to_text(job->parts.front().name)));
-    host.failed_writes.erase(job->subject);
-    remove_obsolete_files(host, *job);
+    print(host.name + " begins to write " + (job.parts.empty() ? "a note" : wire::to_text(job.parts.front().name)));
+    host.failed_writes.erase(job.subject);
+    remove_obsolete_files(host, job);
     write_later(host);
+}
+
+void SnapshotWorld::end_job(Host& host, const std::string& error) {
+    host.job_number += error.empty() ? 0U : 1U;
+    perform(host, host.table->on_job_ended(series_, error, now_));
 }
 
 // Among files, any complete snapshot is as safe as another, so the loss of a node is not considered.
@@ -90,7 +88,7 @@ void SnapshotWorld::remove_obsolete_files(Host& host, const core::DiskJob& job) 
         // A snapshot that one node could not write may be whole by its copies although no rank knows. It may go.
         const bool has_failed =
             std::ranges::any_of(hosts_, [&id](const Host& one) { return one.failed_writes.contains(id); });
-        if (!has_failed || job.kind != core::DiskJob::Kind::kFlush || id.step <= host.keeper->on_disk().step) {
+        if (!has_failed || job.kind != core::DiskJob::Kind::kFlush || id.step <= keeper_of(host).on_disk().step) {
             throw Violation(Invariant::kNothingGivenUp, host.name + " has removed " + wire::to_text(id));
         }
         ++counts_.excused_removals;
@@ -99,10 +97,10 @@ void SnapshotWorld::remove_obsolete_files(Host& host, const core::DiskJob& job) 
 
 // True if the disk has hung for a minute, and the keeper would otherwise keep this part for a write.
 bool SnapshotWorld::waits_for_hung_disk(const Host& host, const wire::PartName& name) const {
-    if (!host.keeper->running_job() || !host.job_hangs_since || now_ <= *host.job_hangs_since + kHungWrite) {
+    if (!keeper_of(host).running_job() || !host.job_hangs_since || now_ <= *host.job_hangs_since + kHungWrite) {
         return false;
     }
-    core::SnapshotKeeper without_hang = *host.keeper;
+    core::SnapshotKeeper without_hang = keeper_of(host);
     return !without_hang.drop(name, false, *host.job_hangs_since);
 }
 
@@ -120,12 +118,10 @@ void SnapshotWorld::write_later(Host& host) {
 void SnapshotWorld::write_some(Host& host) {
     if (now_ < host.disk_full_until) {
         print(host.name + " finds its disk full");
-        host.failed_writes.insert(host.keeper->running_job()->subject);
-        ++host.job_number;
-        host.keeper->on_job_ended("the disk is full", now_);
-        return advance(host);
+        host.failed_writes.insert(keeper_of(host).running_job()->subject);
+        return end_job(host, "the disk is full");
     }
-    const std::vector<core::DiskJob::Part>& parts = host.keeper->running_job()->parts;
+    const std::vector<core::DiskJob::Part>& parts = keeper_of(host).running_job()->parts;
     const double piece = host.disk_speed * write_seconds() / kPiecesOfShare;
     double job_bytes = 0;
     for (const core::DiskJob::Part& part : parts) {
@@ -150,12 +146,11 @@ void SnapshotWorld::write_some(Host& host) {
         done_bytes += file.done_bytes;
         is_done = is_done && file.content;
     }
-    host.keeper->on_progress(static_cast<std::uint64_t>(done_bytes), now_);
+    perform(host, host.table->on_progress(series_, static_cast<std::uint64_t>(done_bytes), now_));
     if (!is_done) {
         return write_later(host);
     }
-    host.keeper->on_job_ended("", now_);
-    advance(host);
+    end_job(host, "");
 }
 
 std::uint64_t SnapshotWorld::best_step(bool counts_memory, const Host* lost) {
@@ -223,10 +218,10 @@ void SnapshotWorld::drop_and_check(Host& host, const wire::PartName& name) {
 }
 
 void SnapshotWorld::check_status() {
-    const std::uint64_t share = nodes_.front()->keeper->share_on_disk().step;
-    const bool have_all_written =
-        std::ranges::all_of(nodes_, [share](const Host* host) { return host->keeper->share_on_disk().step == share; });
-    const std::uint64_t shown = have_all_written && share > 0 ? share : nodes_.front()->keeper->on_disk().step;
+    const std::uint64_t share = keeper_of(*nodes_.front()).share_on_disk().step;
+    const bool have_all_written = std::ranges::all_of(
+        nodes_, [this, share](const Host* host) { return keeper_of(*host).share_on_disk().step == share; });
+    const std::uint64_t shown = have_all_written && share > 0 ? share : keeper_of(*nodes_.front()).on_disk().step;
     if (shown > best_step(false)) {
         throw Violation(Invariant::kLinesAreTrue, "the status has step " + std::to_string(shown) + " on disk");
     }

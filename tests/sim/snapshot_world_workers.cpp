@@ -65,7 +65,7 @@ void SnapshotWorld::perform(std::size_t rank, const Committer::Action& action) {
             perform(rank, committer.on_sealed(""));
         };
         const auto ask_disk = [&](Committer::AskDisk) {
-            const core::SnapshotKeeper& keeper = *ranks_[rank].host->keeper;
+            const core::SnapshotKeeper& keeper = keeper_of(*ranks_[rank].host);
             perform(rank,
                     committer.on_disk_state({keeper.is_write_due(std::chrono::seconds(300), now_),
                                              keeper.running_job() != nullptr, keeper.written(), keeper.outlook(now_)}));
@@ -121,9 +121,8 @@ void SnapshotWorld::commit(std::size_t rank, const Committer::Commit& order) {
           std::to_string(to_number(order.terms)));
     counted_ = order.id;
     mark_.step = order.id.step;
-    one.host->keeper->keep_on_disk(one.committer.on_disk(), one.committer.older_on_disk());
-    one.host->keeper->commit(order.id, order.terms);
-    advance(*one.host);
+    ask(*one.host, core::request::KeepOnDisk{one.committer.on_disk(), one.committer.older_on_disk()});
+    ask(*one.host, core::request::Commit{order.id, order.terms});
     perform(rank, Committer::Idle());
 }
 
@@ -145,7 +144,7 @@ void SnapshotWorld::hold(std::size_t rank, const wire::PartName& name, Content c
     print(host.name + " holds " + wire::to_text(name));
     ranks_[rank].held.insert(name);
     host.memory[name] = content;
-    host.keeper->hold(name, static_cast<std::uint64_t>(bytes_of(name)));
+    ask(host, core::request::Hold{name, static_cast<std::uint64_t>(bytes_of(name))});
 }
 
 // Returns false if the agent still needs one of the parts.
@@ -160,17 +159,13 @@ bool SnapshotWorld::drop(Rank& rank, const std::function<bool(const wire::PartNa
         if (waits_for_hung_disk(host, name)) {
             host.failed_writes.insert(name.snapshot);
         }
-        if (!host.keeper->drop(name, is_forced, now_)) {
+        if (ask(host, core::request::Drop{name, is_forced}).code == wire::PartAnswer::Code::kBusy) {
             are_all_dropped = false;
             continue;
         }
         print(host.name + " drops " + wire::to_text(name));
         rank.held.erase(name);
-        if (host.memory.contains(name)) {  // another rank of the node may have dropped it
-            drop_and_check(host, name);
-        }
     }
-    advance(host);
     return are_all_dropped;
 }
 
