@@ -2,6 +2,7 @@
 import secrets
 
 import pytest
+from harness.launching import PORT
 from harness.repeats import in_release
 from harness.snapshots import coordinator, damage, found, holding, parts_on_disk
 from harness.waiting import wait_until
@@ -81,3 +82,22 @@ def test_the_last_copy_goes_to_disk_while_the_job_waits(probes, cluster, victim)
     disk = probes.folder / f"disk-h{1 - victim}"
     wait_until(lambda: parts_on_disk(disk) == {2: {"rank0", "rank1"}}, probes.describe, 30)
     assert probes.agents[1 - victim].running
+
+
+def start_in_order(probes, hosts, script, order, *flags, nodes=2):
+    """A new launch with one rank on each node, whose working nodes are the hosts in `order`."""
+    endpoint = f"--rdzv-endpoint=h{order[0]}:{PORT}"
+    probes.launch_on(hosts, script, *QUICK, endpoint, *flags, nodes=nodes, workers=[1] * nodes, indexes=order)
+
+
+def test_a_launch_waits_for_the_parts_of_a_node_that_a_former_spare_has_displaced(probes, cluster):
+    hosts = probes.with_own_disks(cluster(3))
+    start_in_order(probes, hosts, holding(), [0, 1])
+    probes.next_round(2)
+    probes.stop()
+    for copy in probes.folder.glob("disk-h0/*.rank1"):
+        copy.unlink()
+    start_in_order(probes, hosts, holding(), [0, 2])
+    wait_until(lambda: probes.lines_with("for further nodes"), probes.describe, 30)
+    probes.add_spare(1)
+    assert found(probes.next_round(2)) == {("disk", 2)}

@@ -41,10 +41,6 @@ void SpareProcess::on_call(const wire::JobNote& call, state::SpareParts parts) {
         return;
     }
     begin_round(call.generation);
-    if (parts.directories.empty()) {
-        answer("");
-        return;
-    }
     std::vector<int> descriptors;
     for (int place = Children::kFirstKept; auto& [name, fd] : parts.held) {
         descriptors.push_back(std::exchange(fd, place++));

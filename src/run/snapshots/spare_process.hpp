@@ -1,7 +1,7 @@
-// The process `ddl-spare`, through which a round reads the parts that this node has kept from earlier rounds.
+// The process `ddl-spare`, through which a round reads the parts that this node has in memory or on disk.
 //
-// Owned by SnapshotService. It starts only when a round lacks parts (wire/spare_notes.hpp), and ends when this node has
-// workers again.
+// Owned by SnapshotService. It starts when a round calls the spares (wire/spare_notes.hpp), and ends at the next
+// round's call, or when this node gets workers.
 #pragma once
 
 #include <functional>

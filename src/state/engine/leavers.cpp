@@ -24,6 +24,8 @@ constexpr std::chrono::milliseconds kWriterIsDeadAfter(5000);
 constexpr std::chrono::milliseconds kLongestGapBetweenJobs(700);
 constexpr std::chrono::milliseconds kLookAtNotes(10);
 constexpr std::chrono::milliseconds kSpareTimeout(10000);
+// A coordinator of 0.4.0 never counts its spares, and must not hold up each launch for long.
+constexpr std::chrono::milliseconds kRoutineCountTimeout(2000);
 
 // The size and the time of the last change, by name.
 using UnfinishedFiles = std::map<std::string, std::tuple<std::int64_t, std::int64_t, std::int64_t>>;
@@ -53,25 +55,31 @@ std::vector<wire::JobNote> notes_of_round(const ddlaunch::World& world, std::str
     return notes;
 }
 
-// Returns the spares' answers.
-std::vector<wire::JobNote> call_spares(const ddlaunch::World& world, const WaitLimit& limit) {
+// Returns when the spares have answered. A routine call is one that nothing suggests to be needed, and a round makes
+// only one, however many trainings it opens.
+void call_spares(const ddlaunch::World& world, bool is_routine, const WaitLimit& limit) {
+    if (is_routine && !notes_of_round(world, wire::kSpareCallKey).empty()) {
+        return;
+    }
     worker::put_note(world.generation, std::string(wire::kSpareCallKey),
                      wire::encode_fields(wire::SpareCall{world.master_addr, world.master_port}));
     if (notes_of_round(world, wire::kSpareCallKey).empty()) {  // the agent keeps no notes
-        return {};
+        return;
     }
-    for (const worker::Deadline deadline(std::min(kSpareTimeout, limit.timeout));;) {
+    const worker::Deadline routine_count(kRoutineCountTimeout);
+    for (const worker::Deadline deadline(std::min(kSpareTimeout, limit.timeout / 2));;) {
         const std::vector<wire::JobNote> counts = notes_of_round(world, wire::kSpareCountKey);
         const auto count = wire::decode_fields<wire::SpareCount>(counts.empty() ? "" : counts.front().text);
-        std::vector<wire::JobNote> answers = notes_of_round(world, wire::kSpareContactPrefix);
-        if (count && answers.size() >= count->spares) {
-            return answers;
+        if (count ? notes_of_round(world, wire::kSpareContactPrefix).size() >= count->spares
+                  : is_routine && routine_count.passed()) {
+            return;
         }
         if (deadline.passed()) {
-            warn_of_snapshots(
-                concat({"parts of the newest one are missing, and ", count ? "a spare" : "the coordinator",
-                        " has not answered the call for them; it may run a release before 0.5.0"}));
-            return answers;
+            warn_of_snapshots(concat(
+                {is_routine ? "parts of a newer one may exist, but " : "parts of the newest one are missing, and ",
+                 count ? "a spare" : "the coordinator",
+                 " has not answered the call for them; it may run a release before 0.5.0"}));
+            return;
         }
         std::this_thread::sleep_for(kLookAtNotes);
         limit.check_round();
@@ -80,23 +88,46 @@ std::vector<wire::JobNote> call_spares(const ddlaunch::World& world, const WaitL
 
 }  // namespace
 
-std::vector<ResumeOffer> ask_spares(const SnapshotSession& session, wire::LineageId lineage, const WaitLimit& limit) {
-    const auto is_foreign = [lineage](const PartRange& range) {
-        return range.snapshot.lineage != lineage;
-    };
-    const worker::Deadline deadline(limit.timeout / 2);  // the other ranks wait meanwhile
+// A node that joins the job later finds the call among the job's notes, and answers it then.
+std::vector<ResumeOffer> SpareSearch::more_offers(SpareNeed need) {
+    if (!deadline_) {
+        deadline_.emplace(limit_.timeout / 2);
+        call_spares(session_.world, need == SpareNeed::kFirstResume, limit_);
+    }
+    std::vector<ResumeOffer> offers = fetch_new_offers(*deadline_);
+    if (!offers.empty() || need != SpareNeed::kAbsentNodes) {
+        return offers;
+    }
+    if (!wait_for_absent_nodes_) {
+        wait_for_absent_nodes_.emplace(std::min<std::chrono::milliseconds>(kWaitForAbsentNodes, deadline_->left()));
+        tell_of_snapshots(LogLevel::kInfo, concat({"parts of the newest one are missing; waiting up to ",
+                                                   std::to_string(kWaitForAbsentNodes.count()),
+                                                   " s for further nodes, which may have them"}));
+    }
+    while (offers.empty() && !wait_for_absent_nodes_->passed()) {
+        std::this_thread::sleep_for(kLookAtNotes);
+        limit_.check_round();
+        offers = fetch_new_offers(*deadline_);
+    }
+    return offers;
+}
+
+// The note of a spare that cannot be asked is emptied, so that the round's further trainings do not wait for it again.
+std::vector<ResumeOffer> SpareSearch::fetch_new_offers(const worker::Deadline& deadline) {
     std::vector<ResumeOffer> offers;
-    for (const wire::JobNote& answer : call_spares(session.world, limit)) {
+    for (const wire::JobNote& answer : notes_of_round(session_.world, wire::kSpareContactPrefix)) {
+        if (answer.text.empty() || !asked_.insert(answer.key).second) {
+            continue;
+        }
         const std::optional<ResumeOffer> spare = decode_resume_offer(answer.text);
-        const WaitLimit shortly{limit.round, std::min(kSpareTimeout, deadline.left())};
-        if (Result<ResumeOffer> offer = spare ? fetch_offer(session, spare->contact, shortly) : fail(answer.text)) {
-            std::erase_if(offer->in_memory, is_foreign);
-            std::erase_if(offer->on_disk, is_foreign);
+        const WaitLimit shortly{limit_.round, std::min(kSpareTimeout, deadline.left())};
+        if (Result<ResumeOffer> offer = spare ? fetch_offer(session_, spare->contact, shortly) : fail(answer.text)) {
             offers.push_back(std::move(*offer));
-        } else if (!answer.text.empty()) {
+        } else {
             const std::string node =
                 answer.key.substr(0, answer.key.rfind('/')).erase(0, wire::kSpareContactPrefix.size());
             warn_of_snapshots(concat({"the spare ", node, " cannot give its parts: ", offer.error().message}));
+            worker::put_note(session_.world.generation, answer.key, "");
         }
     }
     return offers;

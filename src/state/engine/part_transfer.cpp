@@ -14,6 +14,7 @@
 #include "state/pieces/part_file.hpp"
 #include "worker/planned_stop.hpp"
 #include "worker/quiet_thread.hpp"
+#include "worker/tls_keys.hpp"
 
 namespace ddl::state {
 namespace {
@@ -21,6 +22,7 @@ namespace {
 // A request is one of these and the part's name. The last answer to a copy is kHasIt, kIsLeaving or the
 // reason why the part is not held. Before that, kSendIt asks for the bytes, and the last answer may interrupt them.
 // A call for ranges goes on as byte_ranges.hpp says. kOffer names a training, and gets a size and a ResumeOffer.
+// The caller then sends its directory, and gets a second offer with the files there. A spare of 0.5.0 hangs up instead.
 enum class PartCall : char {
     kCopy = 'c',
     kSurplusCopy = 's',
@@ -55,12 +57,34 @@ std::string receive_text(ByteStream& from, const WaitLimit& limit) {
     return text.substr(0, text.find('\0'));
 }
 
+void send_counted(ByteStream& to, const std::string& bytes, const WaitLimit& limit) {
+    to.send(wire::encode_words({bytes.size()}) + bytes, limit);
+}
+
+// Returns nothing if the other side has hung up.
+std::optional<std::string> receive_counted(ByteStream& from, const WaitLimit& limit) {
+    std::string bytes(wire::kWordBytes, '\0');
+    if (!from.fill(bytes, limit)) {
+        return std::nullopt;
+    }
+    bytes.resize(std::min(wire::word_at(bytes, 0), kMaxOfferBytes));
+    return from.fill(bytes, limit) ? std::optional(bytes) : std::nullopt;
+}
+
+// A round of one node has not read the key for TLS, because it needs none until it calls a spare.
+ByteStream call_holder(const ddlaunch::World& world, const std::string& tls_key, const Contact& contact,
+                       std::uint64_t rank, const WaitLimit& limit, OnRefusal on_refusal) {
+    const bool lacks_key = rank >= kFirstSpare && world.local_world_size == world.world_size;
+    return call_rank(world, lacks_key ? worker::checkpoint_key() : tls_key, contact, rank, holder_name(rank), limit,
+                     on_refusal);
+}
+
 // A fetch outwaits a rank that has gone, because the round then ends and nothing is wrong with the part.
 ByteStream call_server(const SnapshotSession& session, const Contact& contact, std::uint64_t rank, PartCall call,
                        const wire::PartName& name, const WaitLimit& limit) {
     const bool is_fetch = call == PartCall::kFromMemory || call == PartCall::kFromDisk;
-    ByteStream server = call_rank(session.world, session.tls_key, contact, rank, holder_name(rank), limit,
-                                  is_fetch && rank < kFirstSpare ? OnRefusal::kRetry : OnRefusal::kFail);
+    ByteStream server = call_holder(session.world, session.tls_key, contact, rank, limit,
+                                    is_fetch && rank < kFirstSpare ? OnRefusal::kRetry : OnRefusal::kFail);
     send_text(server, static_cast<char>(call) + wire::to_text(name), limit);
     return server;
 }
@@ -229,14 +253,18 @@ void serve_callers(RankListener& listener, const std::atomic<bool>& is_closing,
     }
 }
 
-void answer_as_spare(ByteStream& caller, const OpenPart& open,
-                     const std::function<ResumeOffer(wire::TrainingKey)>& list) {
+void answer_as_spare(ByteStream& caller, const OpenPart& open, const ListParts& list,
+                     const AddDirectory& add_directory) {
     const WaitLimit limit;
     const std::string request = receive_text(caller, limit);
     const auto call = static_cast<PartCall>(request.at(0));
     if (call == PartCall::kOffer) {
-        const std::string offer = encode_resume_offer(list(wire::TrainingKey{std::stoull(request.substr(1))}));
-        caller.send(wire::encode_words({offer.size()}) + offer, limit);
+        const wire::TrainingKey key{std::stoull(request.substr(1))};
+        send_counted(caller, encode_resume_offer(list(key)), limit);
+        if (const std::optional<std::string> directory = receive_counted(caller, limit)) {
+            send_counted(caller, encode_resume_offer({.contact = {}, .on_disk = add_directory(key, *directory)}),
+                         limit);
+        }
     } else if (const auto name = wire::parse_part_name(request.substr(1))) {
         serve_read(caller, call, *name, open, limit);
     }
@@ -245,12 +273,15 @@ void answer_as_spare(ByteStream& caller, const OpenPart& open,
 Result<ResumeOffer> fetch_offer(const SnapshotSession& session, const Contact& spare, const WaitLimit& limit) {
     std::optional<ResumeOffer> offer;
     const Result<void> result = try_connection([&session, &spare, &limit, &offer] {
-        ByteStream server = call_rank(session.world, session.tls_key, spare, kFirstSpare, holder_name(kFirstSpare),
-                                      limit, OnRefusal::kFail);
+        ByteStream server = call_holder(session.world, session.tls_key, spare, kFirstSpare, limit, OnRefusal::kFail);
         send_text(server, static_cast<char>(PartCall::kOffer) + std::to_string(session.agent.key()), limit);
-        if (std::string bytes(wire::kWordBytes, '\0'); server.fill(bytes, limit)) {
-            bytes.resize(std::min(wire::word_at(bytes, 0), kMaxOfferBytes));
-            offer = server.fill(bytes, limit) ? decode_resume_offer(bytes) : std::nullopt;
+        offer = decode_resume_offer(receive_counted(server, limit).value_or(""));
+        if (!offer) {
+            return;
+        }
+        send_counted(server, session.agent.directory(), limit);
+        if (const auto files = decode_resume_offer(receive_counted(server, limit).value_or(""))) {
+            offer->on_disk.insert(offer->on_disk.end(), files->on_disk.begin(), files->on_disk.end());
         }
     });
     if (!offer) {
@@ -401,7 +432,7 @@ Result<void> fetch_ranges(const ddlaunch::World& world, const std::string& key, 
     Result<void> result = try_connection([&server, &world, &key, &fetch, ranges, &limit] {
         const auto& [name, rank, is_on_disk] = fetch.source;
         const PartCall call = is_on_disk ? PartCall::kRangesFromDisk : PartCall::kRangesFromMemory;
-        server = call_rank(world, key, fetch.contact, rank, holder_name(rank), limit, OnRefusal::kFail);
+        server = call_holder(world, key, fetch.contact, rank, limit, OnRefusal::kFail);
         send_text(*server, static_cast<char>(call) + wire::to_text(name), limit);
         server->send(encode_range_request(ranges), limit);
     });

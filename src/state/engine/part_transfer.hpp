@@ -24,9 +24,13 @@ using OpenPart = std::function<os::Fd(const wire::PartName&, bool is_on_disk)>;
 void serve_callers(RankListener& listener, const std::atomic<bool>& is_closing,
                    const std::function<void(ByteStream&)>& serve);
 
+using ListParts = std::function<ResumeOffer(wire::TrainingKey)>;
+// Makes a spare serve the training's files in this directory. Returns them, unless the spare has served them before.
+using AddDirectory = std::function<std::vector<PartRange>(wire::TrainingKey, const std::string&)>;
+
 // A spare serves reads as a PartServer does, and also tells which parts of a training it has.
-void answer_as_spare(ByteStream& caller, const OpenPart& open,
-                     const std::function<ResumeOffer(wire::TrainingKey)>& list);
+void answer_as_spare(ByteStream& caller, const OpenPart& open, const ListParts& list,
+                     const AddDirectory& add_directory);
 [[nodiscard]] Result<ResumeOffer> fetch_offer(const SnapshotSession& session, const Contact& spare,
                                               const WaitLimit& limit);
 

@@ -21,7 +21,6 @@
 #include "state/peers/agreement.hpp"
 #include "state/peers/exchange.hpp"
 #include "wire/stored_parts.hpp"
-#include "worker/tls_keys.hpp"
 
 namespace ddl::state {
 namespace {
@@ -127,16 +126,6 @@ bool fetch_parts(SnapshotSession& session, Resumed& resumed, ResumeOffer& offer,
     return true;
 }
 
-void add_spares(SnapshotSession& session, ResumeRules& rules, const ResumeTask& task, const WaitLimit& limit) {
-    if (session.world.local_world_size == session.world.world_size) {  // a single node has not needed the key so far
-        session.tls_key = worker::checkpoint_key();
-    }
-    if (session.world.rank == 0) {
-        const std::uint64_t marked = session.marks.get_mark(limit).training;
-        rules.spares = ask_spares(session, marked != 0 ? wire::LineageId{marked} : task.next.lineage, limit);
-    }
-}
-
 Result<void> verify_copy(SnapshotSession& session, const ResumeRules& rules, const PartSource& source,
                          const WaitLimit& limit) {
     if (source.rank < kFirstSpare) {
@@ -234,7 +223,11 @@ Resumed resume_snapshot(SnapshotSession& session, Contact contact, const std::op
     if (rules.uses_pieces && world.rank == 0) {
         rules.unreadable = last_unreadable_snapshot(session.agent.key());
     }
-    bool has_asked_spares = false;
+    SpareSearch spares(session, limit);
+    const auto plan = [&spares](const std::vector<ResumeOffer>& offers, ResumeRules& own_rules) {
+        return plan_resume_with_spares(offers, own_rules, std::bind_front(&SpareSearch::more_offers, &spares));
+    };
+    bool has_tried_again = false;
     bool has_waited_for_leavers = false;
     for (LoadAgreement agreement(world, store, limit, "resume");;) {
         rules.next = {.generation = world.generation,
@@ -242,7 +235,7 @@ Resumed resume_snapshot(SnapshotSession& session, Contact contact, const std::op
                       .world_size = static_cast<std::uint64_t>(world.world_size),
                       .key = session.agent.key(),
                       .lineage = wire::LineageId{(random_word() >> 16U) | 1U}};
-        Resumed resumed{agree_on_task(agreement, kResumeCodec, offer, plan_resume, rules)};
+        Resumed resumed{agree_on_task(agreement, kResumeCodec, offer, plan, rules)};
         const ResumeTask& task = resumed.task;
         if (!task.error.empty()) {
             refuse_resume(session, task, rules, limit);
@@ -251,9 +244,9 @@ Resumed resume_snapshot(SnapshotSession& session, Contact contact, const std::op
             Exchange::remove_retired(*store);
         }
         Exchange exchange(prefixed(store, task.next, "resume"), world.rank, world.world_size);
-        if (task.misses_parts && !std::exchange(has_asked_spares, true)) {
-            add_spares(session, rules, task, limit);
-            static_cast<void>(exchange.greatest({0}));  // the other ranks wait here
+        // Release 0.5.0 calls the spares at this point, and the ranks of both releases must make the same attempts.
+        if (task.misses_parts && !std::exchange(has_tried_again, true)) {
+            static_cast<void>(exchange.greatest({0}));
             continue;
         }
         if ((task.misses_parts || task.needs_listings) && !std::exchange(has_waited_for_leavers, true)) {

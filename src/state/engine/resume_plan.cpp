@@ -179,7 +179,46 @@ public:
         return tasks;
     }
 
+    // A restart that lacks nothing calls no spare, since one that hangs would delay it. Call plan() first.
+    [[nodiscard]] SpareNeed spare_need() const {
+        const bool is_first_resume = job_.training == 0;
+        const auto is_awaited = [this, is_first_resume](const SnapshotId& id) {
+            const bool was_cut_short = id.run == job_.run && id.lineage == job_.training;
+            return id.step > common_.chosen.step && !was_cut_short &&
+                   (!is_first_resume || (!is_lost_for_good(id) && has_node_without_trace_of(id)));
+        };
+        const bool awaits_parts = std::ranges::any_of(common_.incomplete, is_awaited);
+        if (is_first_resume) {
+            return awaits_parts ? SpareNeed::kAbsentNodes : SpareNeed::kFirstResume;
+        }
+        const bool goes_back = std::max(common_.chosen.step, rules_.at_least) < job_.step;
+        return awaits_parts || goes_back ? SpareNeed::kMissingParts : SpareNeed::kNone;
+    }
+
+    // Leaves out what rank 0 sees in a shared directory. If the key may name several trainings, a spare must not make
+    // the round doubt which one is its own. Call plan() first.
+    [[nodiscard]] ResumeOffer useful_parts_of(ResumeOffer spare) const {
+        const auto is_foreign = [this](const PartRange& range) {
+            const bool knows_lineage = job_.training != 0 || !catalogue_.empty();
+            return !rules_.is_key_unique && knows_lineage && range.snapshot.lineage != common_.next.lineage;
+        };
+        if (spare.on_disk == offers_.front().on_disk) {
+            spare.on_disk.clear();
+        }
+        std::erase_if(spare.in_memory, is_foreign);
+        std::erase_if(spare.on_disk, is_foreign);
+        return spare;
+    }
+
 private:
+    [[nodiscard]] bool has_node_without_trace_of(const SnapshotId& id) const {
+        return std::ranges::any_of(nodes_, [this, &id](const NodeRanks& node) {
+            const ResumeOffer& offer = offers_[node.ranks.front()];
+            return std::ranges::count(offer.on_disk, id, &PartRange::snapshot) == 0 &&
+                   std::ranges::count(offer.unfinished, id) == 0;
+        });
+    }
+
     void say(std::initializer_list<std::string_view> parts) {
         warnings_.push_back(concat(parts));
     }
@@ -657,6 +696,25 @@ std::string kept_on_disk(const SnapshotId& newest, const std::vector<SnapshotId>
 
 std::vector<ResumeTask> plan_resume(const std::vector<ResumeOffer>& offers, const ResumeRules& rules) {
     return ResumePlanner(offers, rules).plan();
+}
+
+std::vector<ResumeTask> plan_resume_with_spares(const std::vector<ResumeOffer>& offers, ResumeRules& rules,
+                                                const MoreSpares& more_spares) {
+    for (;;) {
+        ResumePlanner planner(offers, rules);
+        std::vector<ResumeTask> tasks = planner.plan();
+        const SpareNeed need = planner.spare_need();
+        std::vector<ResumeOffer> found = need != SpareNeed::kNone ? more_spares(need) : std::vector<ResumeOffer>();
+        if (found.empty()) {
+            return tasks;
+        }
+        for (ResumeOffer& offer : found) {
+            ResumeOffer useful = planner.useful_parts_of(std::move(offer));
+            if (!useful.in_memory.empty() || !useful.on_disk.empty()) {
+                rules.spares.push_back(std::move(useful));
+            }
+        }
+    }
 }
 
 }  // namespace ddl::state

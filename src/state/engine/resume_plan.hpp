@@ -4,7 +4,9 @@
 // of the job's own training wins, unless the training has gone back from it. Nothing is passed over without a line.
 #pragma once
 
+#include <chrono>
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <set>
 #include <string>
@@ -132,5 +134,21 @@ struct ResumeTask {
 
 // Both by rank.
 [[nodiscard]] std::vector<ResumeTask> plan_resume(const std::vector<ResumeOffer>& offers, const ResumeRules& rules);
+
+// Why a round calls the job's spares.
+enum class SpareNeed : std::uint8_t {
+    kNone,
+    kFirstResume,   // this launch has not resumed the training yet, so any spare may have worked on it earlier
+    kMissingParts,  // the round lacks parts of a snapshot that is further than its choice
+    kAbsentNodes,   // in a first resume, a node has not worked on such a snapshot, so its writers may still arrive
+};
+inline constexpr std::chrono::seconds kWaitForAbsentNodes(10);
+
+// Returns the offers of the spares that it has not returned before, or nothing if no more are expected.
+using MoreSpares = std::function<std::vector<ResumeOffer>(SpareNeed)>;
+
+// Plans again for as long as the round needs spares and `more_spares` finds some. They are added to `rules.spares`.
+[[nodiscard]] std::vector<ResumeTask> plan_resume_with_spares(const std::vector<ResumeOffer>& offers,
+                                                              ResumeRules& rules, const MoreSpares& more_spares);
 
 }  // namespace ddl::state

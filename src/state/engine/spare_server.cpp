@@ -2,6 +2,9 @@
 
 #include <fcntl.h>
 
+#include <algorithm>
+#include <mutex>
+
 #include "state/engine/part_transfer.hpp"
 #include "state/engine/resume.hpp"
 #include "state/engine/resume_codec.hpp"
@@ -10,34 +13,64 @@
 namespace ddl::state {
 namespace {
 
-os::Fd open_on_spare(const SpareParts& parts, const wire::PartName& name, bool is_on_disk) {
-    if (!is_on_disk) {
-        return os::Fd(::fcntl(parts.held.at(name), F_DUPFD_CLOEXEC, 0));
+// Each caller has a thread of its own. The lock is not held while a disk is read, which may hang.
+class SpareStock {
+public:
+    explicit SpareStock(SpareParts parts) : parts_(std::move(parts)) {
     }
-    for (const auto& [directory, key] : parts.directories) {
-        if (os::Fd file = key == name.snapshot.key ? open_part(AgentParts(0, directory, key), name, true) : os::Fd()) {
-            return file;
-        }
-    }
-    return {};
-}
 
-ResumeOffer offer_of_spare(const SpareParts& parts, wire::TrainingKey wanted) {
-    std::set<wire::PartName> held;
-    for (const auto& [name, fd] : parts.held) {
-        if (name.snapshot.key == wanted) {
-            held.insert(name);
+    [[nodiscard]] os::Fd open(const wire::PartName& name, bool is_on_disk) {
+        if (!is_on_disk) {
+            return os::Fd(::fcntl(parts_.held.at(name), F_DUPFD_CLOEXEC, 0));
         }
+        for (const AgentParts& directory : directories_of(name.snapshot.key)) {
+            if (os::Fd file = open_part(directory, name, true)) {
+                return file;
+            }
+        }
+        return {};
     }
-    ResumeOffer offer{.contact = {}, .in_memory = ranges_of(held)};
-    for (const auto& [directory, key] : parts.directories) {
-        if (key == wanted) {
-            const std::vector<PartRange> found = parts_on_disk(AgentParts(0, directory, key));
+
+    [[nodiscard]] ResumeOffer list(wire::TrainingKey key) {
+        std::set<wire::PartName> held;
+        for (const auto& [name, fd] : parts_.held) {
+            if (name.snapshot.key == key) {
+                held.insert(name);
+            }
+        }
+        ResumeOffer offer{.contact = {}, .in_memory = ranges_of(held)};
+        for (const AgentParts& directory : directories_of(key)) {
+            const std::vector<PartRange> found = parts_on_disk(directory);
             offer.on_disk.insert(offer.on_disk.end(), found.begin(), found.end());
         }
+        return offer;
     }
-    return offer;
-}
+
+    [[nodiscard]] std::vector<PartRange> add_directory(wire::TrainingKey key, const std::string& directory) {
+        std::unique_lock lock(mutex_);
+        if (std::ranges::count(parts_.directories, std::pair(directory, key)) > 0) {
+            return {};
+        }
+        parts_.directories.emplace_back(directory, key);
+        lock.unlock();
+        return parts_on_disk(AgentParts(0, directory, key));
+    }
+
+private:
+    [[nodiscard]] std::vector<AgentParts> directories_of(wire::TrainingKey wanted) {
+        const std::lock_guard lock(mutex_);
+        std::vector<AgentParts> found;
+        for (const auto& [directory, key] : parts_.directories) {
+            if (key == wanted) {
+                found.emplace_back(0, directory, key);
+            }
+        }
+        return found;
+    }
+
+    std::mutex mutex_;  // guards the directories
+    SpareParts parts_;
+};
 
 }  // namespace
 
@@ -51,9 +84,10 @@ void serve_as_spare(const SpareParts& parts, const wire::SpareCall& call,
     RankListener listener(world, worker::checkpoint_key());
     announce(encode_resume_offer({.contact = listener.contact()}));
     const std::atomic<bool> is_closing = false;
-    serve_callers(listener, is_closing, [&parts](ByteStream& caller) {
-        answer_as_spare(caller, std::bind_front(open_on_spare, std::cref(parts)),
-                        std::bind_front(offer_of_spare, std::cref(parts)));
+    SpareStock stock(parts);
+    serve_callers(listener, is_closing, [&stock](ByteStream& caller) {
+        answer_as_spare(caller, std::bind_front(&SpareStock::open, &stock), std::bind_front(&SpareStock::list, &stock),
+                        std::bind_front(&SpareStock::add_directory, &stock));
     });
 }
 

@@ -1,6 +1,8 @@
 // Serves a spare's parts to the ranks of a round that does not include this node.
 //
 // A spare has no workers, so its agent runs this in a helper process. It never takes a copy, and never writes.
+// Besides the directories that this node has used, it serves the one that rank 0 names, which an earlier launch may
+// have filled.
 #pragma once
 
 #include <functional>

@@ -76,12 +76,11 @@ struct TaskCodec {
 };
 
 // Rank 0 runs `plan`. Its own task does not pass through the codec, and so may say more than those of the others.
-template <class Offer, class Task, class Rules>
+template <class Offer, class Task, class Plan, class Rules>
 [[nodiscard]] Task agree_on_task(LoadAgreement& agreement, const TaskCodec<Offer, Task>& codec, const Offer& own,
-                                 std::vector<Task> (*plan)(const std::vector<Offer>&, const Rules&),
-                                 const Rules& rules) {
+                                 const Plan& plan, Rules& rules) {
     std::optional<Task> task;
-    const auto planner = [&task, &codec, &rules, plan](const std::vector<std::string>& posted) {
+    const auto planner = [&task, &codec, &rules, &plan](const std::vector<std::string>& posted) {
         std::vector<Offer> offers;
         for (const std::string& bytes : posted) {
             std::optional<Offer> offer = codec.decode_offer(bytes);

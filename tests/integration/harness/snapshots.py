@@ -146,15 +146,15 @@ class Probes:
             mount(host, "--bind", self.folder / f"disk-{host.name}", self.directory)
         return hosts
 
-    def launch_on(self, hosts, script, *flags, nodes=None, workers=None, env=None):
-        """`workers` has a count for each of the first hosts. Later hosts get no agent yet."""
+    def launch_on(self, hosts, script, *flags, nodes=None, workers=None, env=None, indexes=None):
+        """`workers` has a count for each of the first hosts, or for those in `indexes`. Others get no agent yet."""
         self._forget()
         workers = workers or [2] * hosts.count
         earlier_files = self.job.files if self.job else []  # their number keeps the agents' names apart
         self.job = new_job(hosts, self.ddlaunch, self.folder, nodes or len(workers), *flags, workers=workers[0],
                            program=self.program(script))
         self.job.files = earlier_files
-        for index, count in enumerate(workers):
+        for index, count in zip(indexes or range(len(workers)), workers, strict=True):
             self.agents.append(self.job.start(index, f"--nproc-per-node={count}", env=env))
 
     def add_spare(self, index):

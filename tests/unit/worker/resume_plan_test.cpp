@@ -62,6 +62,74 @@ ResumeTask task_for_step(std::uint64_t step, std::uint64_t at_least = 0) {
     return plan_resume(offers, {.directory = "/dir", .at_least = at_least, .exact_step = step}).front();
 }
 
+// The spares arrive one after the other. Returns the needs for which they were called.
+std::vector<SpareNeed> plan_with(const std::vector<ResumeOffer>& offers, std::vector<ResumeOffer> spares,
+                                 ResumeTask& task, ResumeRules rules = {}) {
+    std::vector<SpareNeed> needs;
+    const auto next_spare = [&needs, &spares](SpareNeed need) {
+        needs.push_back(need);
+        return needs.size() <= spares.size() ? std::vector{spares[needs.size() - 1]} : std::vector<ResumeOffer>();
+    };
+    task = plan_resume_with_spares(offers, rules, next_spare).front();
+    return needs;
+}
+
+ResumeOffer spare_with(const SnapshotId& id, std::uint64_t first, std::uint64_t end) {
+    return {.contact = {}, .on_disk = {{id, first, end}}};
+}
+
+TEST(ResumePlan, AFirstResumeTakesASnapshotThatOnlySparesHave) {
+    ResumeTask task;
+    const auto needs = plan_with(nodes_of(2), {spare_with(snapshot_of(10, 2), 0, 2)}, task);
+    EXPECT_EQ(needs.front(), SpareNeed::kFirstResume);
+    EXPECT_EQ(task.chosen.step, 10U);
+    EXPECT_EQ(task.fetches.at(0).source.rank, kFirstSpare);
+}
+
+TEST(ResumePlan, AFirstResumeWaitsForTheNodesThatFormerSparesHaveDisplaced) {
+    using enum SpareNeed;
+    const SnapshotId id = snapshot_of(10, 3);
+    auto offers = nodes_of(3);
+    offers[0].on_disk = {{id, 0, 1}};
+    ResumeTask task;
+    EXPECT_THAT(plan_with(offers, {spare_with(id, 1, 2), spare_with(id, 2, 3)}, task),
+                ElementsAre(kAbsentNodes, kAbsentNodes, kFirstResume));
+    EXPECT_EQ(task.chosen, id);
+
+    offers[1].on_disk = {{id, 1, 2}};
+    offers[2].unfinished = {id};
+    EXPECT_THAT(plan_with(offers, {}, task), ElementsAre(kFirstResume));
+}
+
+TEST(ResumePlan, ARestartCallsTheSparesOnlyIfItLacksParts) {
+    auto offers = nodes_of(2, 10);
+    ResumeTask task;
+    EXPECT_THAT(plan_with(offers, {}, task), ElementsAre(SpareNeed::kMissingParts));
+
+    put_on_shared_disk(offers, snapshot_of(10, 2));
+    offers[0].in_memory = {{snapshot_of(11, 2), 0, 1}};
+    EXPECT_THAT(plan_with(offers, {}, task), ElementsAre());
+
+    SnapshotId of_another_run = snapshot_of(50, 2);
+    of_another_run.run = 2;
+    offers[0].on_disk.push_back({of_another_run, 0, 1});
+    EXPECT_THAT(plan_with(offers, {spare_with(of_another_run, 1, 2)}, task), ElementsAre(SpareNeed::kMissingParts));
+    EXPECT_EQ(task.chosen, of_another_run);
+}
+
+TEST(ResumePlan, ASpareBringsAnotherLineageOnlyIfTheKeyNamesOneTraining) {
+    auto offers = nodes_of(2);
+    put_on_shared_disk(offers, snapshot_of(10, 2));
+    SnapshotId other = snapshot_of(50, 2);
+    other.lineage = wire::LineageId{78};
+    ResumeTask task;
+    plan_with(offers, {spare_with(other, 0, 2)}, task);
+    EXPECT_EQ(task.error, "");
+    EXPECT_EQ(task.chosen.step, 10U);
+    plan_with(offers, {spare_with(other, 0, 2)}, task, {.directory = "/dir", .is_key_unique = true});
+    EXPECT_EQ(task.chosen, other);
+}
+
 TEST(ResumePlan, ANodeThatSharesTheListingOfRankZeroReadsItsOwnDisk) {
     auto offers = nodes_of(3, 10);
     offers[0].on_disk = {{snapshot_of(10, 3), 0, 3}};
