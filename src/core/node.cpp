@@ -62,6 +62,11 @@ std::optional<PeerId> Node::member_at(const std::string& address) const {
     return coordinator_ ? coordinator_->member_at(address) : std::nullopt;
 }
 
+Generation Node::coordinated_round() const {
+    return coordinator_ && coordinator_->standing().opened ? coordinator_->round_in_progress().generation
+                                                           : Generation{};
+}
+
 // ---- what comes in ----------------------------------------------------------------------------------------------
 
 void Node::route(const NodeEvent& event) {

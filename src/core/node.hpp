@@ -51,6 +51,8 @@ public:
     }
     [[nodiscard]] std::optional<Overview> overview(Instant now) const;                // if it coordinates
     [[nodiscard]] std::optional<PeerId> member_at(const std::string& address) const;  // likewise
+    // Returns the round that the coordinator here has opened, or {0,0} if it has none in progress.
+    [[nodiscard]] Generation coordinated_round() const;
     [[nodiscard]] Users job_users() const {
         return agent_.job_users();
     }

@@ -349,6 +349,9 @@ void Driver::step(const core::NodeEvent& event) {
     if (parts_.debug_log.is_open()) {
         parts_.debug_log.step(event, now, effects);
     }
+    if (const Generation round = node_.coordinated_round(); round != Generation{}) {
+        snapshots_.on_round_opened(round);
+    }
     live_.flush_events();
     journal_.write_news();
     if (node_.coordinates()) {

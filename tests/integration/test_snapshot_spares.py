@@ -1,5 +1,6 @@
 """Parts that only spares have, and snapshots of a job that waits for a node. Each host has a disk of its own."""
 import secrets
+import signal
 
 import pytest
 from harness.launching import PORT
@@ -18,6 +19,21 @@ def train(current):
     probe.idle()
 """
 PLAIN = SHARDS + "train(None)"
+AWAIT_GO = """
+Path("started").touch()
+while not Path("go").exists():
+    time.sleep(0.01)
+"""
+# Its only snapshot is late enough to be written to disk.
+NAMED_BY_COMMAND = """
+from ddlaunch._lifecycle import open_training
+probe = Probe()
+probe.snapshots = open_training("snapshots", None, "the model", disk_interval=1)
+if not probe.resume():
+    time.sleep(1.1)
+    assert probe.take_all(2)
+probe.idle()
+"""
 # The workers are idle, so the job would wait in vain for a last snapshot.
 QUICK = ["--shutdown-timeout=1", "--scale-up=at-checkpoint", "--scale-up-deadline=1"]
 
@@ -101,3 +117,30 @@ def test_a_launch_waits_for_the_parts_of_a_node_that_a_former_spare_has_displace
     wait_until(lambda: probes.lines_with("for further nodes"), probes.describe, 30)
     probes.add_spare(1)
     assert found(probes.next_round(2)) == {("disk", 2)}
+
+
+@pytest.mark.parametrize("has_worked", [False, in_release(True)])
+def test_a_spare_that_outlives_its_launch_does_not_disturb_the_next(probes, cluster, has_worked):
+    """The directory is shared. A spare that has worked also has an owner file."""
+    hosts, flags = cluster(3), ["--node-failure-limit=1"]
+    start_in_order(probes, hosts, AWAIT_GO + NAMED_BY_COMMAND, [0, 1], *flags)
+    (probes.folder / "go").touch()
+    notes = probes.next_round(2)
+    probes.add_spare(2)
+    if has_worked:
+        probes.kill_worker(notes, rank=1)
+    spare, workers = (probes.agents[1], [0, 2]) if has_worked else (probes.agents[2], [0, 1])
+    wait_until(lambda: parts_on_disk(probes.directory) == {2: {"rank0", "rank1"}}, probes.describe, 30)
+
+    spare.signal(signal.SIGSTOP)  # so that it is the last to find the new coordinator
+    probes.lose(*workers)
+    for name in ("go", "started"):
+        (probes.folder / name).unlink()
+    start_in_order(probes, hosts, AWAIT_GO + NAMED_BY_COMMAND, workers, *flags)
+    wait_until((probes.folder / "started").exists, probes.describe, 30)
+    waits = spare.err.count("as a spare")
+    spare.signal(signal.SIGCONT)
+    wait_until(lambda: spare.err.count("as a spare") > waits, spare.describe, 60)
+    (probes.folder / "go").touch()
+    assert {note["step"] for note in probes.next_round(2)} == {2}
+    assert not probes.lines_with("warning", "snapshots")

@@ -12,6 +12,7 @@ bool CheckpointMarks::merge(const wire::CheckpointMark& mark) {
     }
     marks_[mark.name] = mark;
     changed_.insert(mark.name);
+    newest_generation_ = std::max(newest_generation_, mark.generation);
     if (marks_.size() > kMaxMarks) {
         marks_.erase(std::ranges::min_element(marks_, {}, [](const auto& entry) {
             return std::tuple(entry.second.run == 0, entry.second.generation, entry.second.sequence);

@@ -1,6 +1,6 @@
 // The latest mark of each checkpoint directory that this agent has heard of (wire/checkpoint_mark.hpp).
 //
-// Owned by run::MarkRelay. Pure. Marks may come in any order and any number of times.
+// Owned by JobMemory. Pure. Marks may come in any order and any number of times.
 #pragma once
 
 #include <cstddef>
@@ -26,10 +26,14 @@ public:
     [[nodiscard]] wire::CheckpointMark find(std::uint64_t name) const;
     [[nodiscard]] std::string encode() const;  // empty if there is no mark
     [[nodiscard]] std::string take_news();     // the same for the marks that have changed since the last call
+    [[nodiscard]] std::uint64_t newest_generation() const {
+        return newest_generation_;
+    }
 
 private:
     std::map<std::uint64_t, wire::CheckpointMark> marks_;
     std::set<std::uint64_t> changed_;
+    std::uint64_t newest_generation_ = 0;
 };
 
 }  // namespace ddl::core

@@ -1,6 +1,6 @@
 // The latest note of each key that this agent has heard of (wire/job_note.hpp).
 //
-// Owned by run::NoteRelay. Pure. Notes may come in any order and any number of times.
+// Owned by JobMemory. Pure. Notes may come in any order and any number of times.
 #pragma once
 
 #include <cstddef>
@@ -30,6 +30,9 @@ public:
 
     [[nodiscard]] std::vector<wire::JobNote> with_prefix(std::string_view prefix) const;
     [[nodiscard]] SnapshotNeeds snapshot_needs() const;
+    [[nodiscard]] std::uint64_t newest_generation() const {
+        return keys_by_time_.empty() ? 0 : std::get<0>(*keys_by_time_.rbegin());
+    }
     [[nodiscard]] bool has_forgotten() const {
         return has_forgotten_;
     }

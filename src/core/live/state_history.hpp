@@ -34,6 +34,9 @@ public:
     [[nodiscard]] wire::JobNote note_of(const wire::ResumeNote& resume, std::int64_t now_ms) const;
 
     void on_note(const wire::JobNote& note, std::int64_t now_ms);  // it ignores the notes that are no events
+    void forget_events() {
+        events_.clear();
+    }
     void merge_into(std::vector<wire::JobEvent>& history) const;
 
 private:

@@ -270,6 +270,23 @@ SeriesEffects SeriesTable::on_stopping(Instant now) {
     return take_effects();
 }
 
+// An owner file would keep the new launch from its own training. If that launch has already removed the file, the
+// series can never be written again, so it makes way for a new one.
+SeriesEffects SeriesTable::on_other_launch() {
+    first_directories_.clear();
+    last_resumed_.reset();
+    for (auto& [key, series] : series_) {
+        series.finished = {};
+        if (series.is_taken_over) {
+            effects_.emplace_back(series_effect::ForgetSeries{key});
+        } else if (std::exchange(series.has_owner_file, false)) {
+            effects_.emplace_back(series_effect::ReleaseOwnership{key});
+        }
+    }
+    std::erase_if(series_, [](const auto& entry) { return entry.second.is_taken_over; });
+    return take_effects();
+}
+
 std::vector<SeriesKey> SeriesTable::unused_series_in_memory() const {
     std::vector<SeriesKey> keys;
     for (const auto& [key, series] : series_) {

@@ -8,6 +8,7 @@
 //   a training resumes          those that have finished retire, and those that two rounds have not used
 //   only other trainings poll   one that has been silent for long retires
 //   memory is short             those that the round has not used yet retire, one after the other
+//   another launch is joined    all keep their parts, but none stays owned or finished
 //   the job ends                finished ones are deleted if the job has succeeded; the others are written
 #pragma once
 
@@ -56,6 +57,10 @@ struct TakeOwnership {
 struct ReleaseOwnership {
     SeriesKey series;
 };
+// Close the parts, and end the job and the ownership, without any further call about them.
+struct ForgetSeries {
+    SeriesKey series;
+};
 // Tell other jobs through the owner file that this job is being stopped.
 struct AnnounceEnd {
     SeriesKey series;
@@ -65,9 +70,10 @@ struct CheckSignalPath {};
 
 }  // namespace series_effect
 
-using SeriesEffect = std::variant<series_effect::HoldPart, series_effect::SendPart, series_effect::StartJob,
-                                  series_effect::KillJob, series_effect::TakeOwnership, series_effect::ReleaseOwnership,
-                                  series_effect::AnnounceEnd, series_effect::CheckSignalPath, SnapshotKeeper::Warning>;
+using SeriesEffect =
+    std::variant<series_effect::HoldPart, series_effect::SendPart, series_effect::StartJob, series_effect::KillJob,
+                 series_effect::TakeOwnership, series_effect::ReleaseOwnership, series_effect::AnnounceEnd,
+                 series_effect::ForgetSeries, series_effect::CheckSignalPath, SnapshotKeeper::Warning>;
 using SeriesEffects = std::vector<SeriesEffect>;
 
 class SeriesTable {
@@ -102,6 +108,8 @@ public:
     [[nodiscard]] SeriesEffects on_notice(Duration left, Instant now);
     // This node is about to leave the job.
     [[nodiscard]] SeriesEffects on_stopping(Instant now);
+    // This node has outlived its launch, and has joined another.
+    [[nodiscard]] SeriesEffects on_other_launch();
     // Returns the series whose memory no worker of this round can give back. The caller retires them if it is short.
     [[nodiscard]] std::vector<SeriesKey> unused_series_in_memory() const;
     [[nodiscard]] SeriesEffects retire(const SeriesKey& key, Instant now);

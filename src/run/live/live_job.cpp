@@ -162,8 +162,8 @@ void LiveJob::on_message(core::Party from, control::Message message) {
     const Cases cases{
         [&](const control::Request& body) { on_request(from, message.id, body); },
         [&](const control::EventLine& body) { on_event_line(from, body); },
-        [&](const control::Marks& body) { parts_.snapshots.marks().on_marks(from, body.encoded); },
-        [&](const control::Notes& body) { parts_.snapshots.notes().on_notes(from, body.encoded); },
+        [&](const control::Marks& body) { parts_.snapshots.on_marks(from, body); },
+        [&](const control::Notes& body) { parts_.snapshots.on_notes(from, body); },
         [&](const control::CheckClient& body) { client_checks_.on_question(from, message.id, body); },
         [&](const control::ClientChecked& body) { client_checks_.on_answer(from, message.id, body); },
         [&](const control::ImportRecordWanted& body) { imports_.on_wanted(from, body); },

@@ -21,8 +21,8 @@ std::uint64_t name_within_job(std::uint64_t name, std::string_view working_direc
 
 }  // namespace
 
-MarkRelay::MarkRelay(net::Loop& loop, Send send, std::function<bool()> follows)
-    : send_(std::move(send)), follows_(std::move(follows)), pause_(loop) {
+MarkRelay::MarkRelay(net::Loop& loop, core::JobMemory& memory, Send send, std::function<bool()> follows)
+    : memory_(memory), send_(std::move(send)), follows_(std::move(follows)), pause_(loop) {
 }
 
 std::string MarkRelay::on_request(std::string_view request) {
@@ -31,27 +31,27 @@ std::string MarkRelay::on_request(std::string_view request) {
         return "";
     }
     mark->name = name_within_job(mark->name, request.substr(wire::kMarkBytes));
-    if (marks_.merge(*mark)) {
+    if (memory_.marks().merge(*mark)) {
         spread();
     }
-    return wire::encode_mark(marks_.find(mark->name));
+    return wire::encode_mark(memory_.marks().find(mark->name));
 }
 
 void MarkRelay::on_marks(core::Party from, std::string_view encoded) {
-    if (marks_.merge(encoded) && from != core::kRemoteCoordinator) {
+    if (memory_.marks().merge(encoded) && from != core::kRemoteCoordinator) {
         spread();
     } else if (from == core::kRemoteCoordinator) {
-        static_cast<void>(marks_.take_news());  // they need not go back
+        static_cast<void>(memory_.marks().take_news());  // they need not go back
     }
 }
 
 void MarkRelay::on_welcome() {
-    tell(core::kRemoteCoordinator, marks_.encode());
+    tell(core::kRemoteCoordinator, memory_.marks().encode());
 }
 
 void MarkRelay::on_node_ready(PeerId node) {
     nodes_.insert(node);
-    tell({core::Party::Way::kPort, node}, marks_.encode());
+    tell({core::Party::Way::kPort, node}, memory_.marks().encode());
 }
 
 void MarkRelay::on_node_gone(PeerId node) {
@@ -60,14 +60,14 @@ void MarkRelay::on_node_gone(PeerId node) {
 
 void MarkRelay::spread() {
     if (follows_()) {
-        tell(core::kRemoteCoordinator, marks_.take_news());
+        tell(core::kRemoteCoordinator, memory_.marks().take_news());
         return;
     }
     has_unsent_news_ = is_pausing_;
     if (std::exchange(is_pausing_, true)) {
         return;
     }
-    const std::string news = marks_.take_news();
+    const std::string news = memory_.marks().take_news();
     for (const PeerId node : nodes_) {
         tell({core::Party::Way::kPort, node}, news);
     }
@@ -81,7 +81,7 @@ void MarkRelay::spread() {
 
 void MarkRelay::tell(core::Party to, std::string encoded) {
     if (!encoded.empty()) {
-        send_(to, {control::Marks{std::move(encoded)}});
+        send_(to, {control::Marks{std::move(encoded), memory_.launch()}});
     }
 }
 

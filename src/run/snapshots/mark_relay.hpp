@@ -9,8 +9,8 @@
 #include <string>
 #include <string_view>
 
-#include "core/live/checkpoint_marks.hpp"
 #include "core/live/envelope.hpp"
+#include "core/live/job_memory.hpp"
 #include "net/loop.hpp"
 #include "net/timer.hpp"
 
@@ -21,7 +21,7 @@ public:
     using Send = std::function<void(core::Party, control::Message)>;
 
     // `follows`: whether another node coordinates.
-    MarkRelay(net::Loop& loop, Send send, std::function<bool()> follows);
+    MarkRelay(net::Loop& loop, core::JobMemory& memory, Send send, std::function<bool()> follows);
 
     // A worker's request without its magic. Returns the answer; empty: the request is damaged.
     [[nodiscard]] std::string on_request(std::string_view request);
@@ -35,9 +35,9 @@ private:
     void spread();
     void tell(core::Party to, std::string encoded);
 
+    core::JobMemory& memory_;
     Send send_;
     std::function<bool()> follows_;
-    core::CheckpointMarks marks_;
     std::set<PeerId> nodes_;  // that this one coordinates
     net::Timer pause_;
     bool is_pausing_ = false;

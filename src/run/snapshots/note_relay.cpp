@@ -17,9 +17,10 @@ std::int64_t note_time_ms() {
 
 }  // namespace
 
-NoteRelay::NoteRelay(std::string host, Send send, std::function<bool()> follows, Say say, NeedsChanged needs_changed,
-                     SparesCalled spares_called)
+NoteRelay::NoteRelay(std::string host, core::JobMemory& memory, Send send, std::function<bool()> follows, Say say,
+                     NeedsChanged needs_changed, SparesCalled spares_called)
     : history_(std::move(host)),
+      memory_(memory),
       send_(std::move(send)),
       follows_(std::move(follows)),
       say_(std::move(say)),
@@ -52,16 +53,16 @@ std::string NoteRelay::on_request(std::string_view request) {
             if (decoded->note.key == wire::kFaultHistoryKey) {
                 return wire::encode_fields(wire::NoteAnswer{{fault_history_}});
             }
-            return wire::encode_fields(wire::NoteAnswer{notes_.with_prefix(decoded->note.key)});
+            return wire::encode_fields(wire::NoteAnswer{memory_.notes().with_prefix(decoded->note.key)});
     }
     return "";
 }
 
 void NoteRelay::put(const wire::JobNote& note) {
-    const std::vector news{notes_.put(note)};
+    const std::vector news{memory_.notes().put(note)};
     spread(news);
     act_on(news);
-    if (notes_.has_forgotten() && !std::exchange(has_warned_, true)) {
+    if (memory_.notes().has_forgotten() && !std::exchange(has_warned_, true)) {
         say_(LogLevel::kWarning,
              "snapshots: this job has more trainings than it can remember, so a restart may repeat the earliest ones; "
              "divide them among several launches");
@@ -78,7 +79,7 @@ void NoteRelay::on_notes(core::Party from, std::string_view encoded) {
     std::vector<wire::JobNote> news;
     const wire::NoteAnswer received = wire::decode_fields<wire::NoteAnswer>(encoded).value_or(wire::NoteAnswer());
     for (const wire::JobNote& note : received.notes) {
-        if (notes_.merge(note)) {
+        if (memory_.notes().merge(note)) {
             news.push_back(note);
         }
     }
@@ -98,23 +99,38 @@ void NoteRelay::on_round(const wire::Assignment& round) {
 }
 
 void NoteRelay::on_welcome() {
-    tell(core::kRemoteCoordinator, notes_.with_prefix(""));
+    if (memory_.launch() != 0) {
+        tell_launch(core::kRemoteCoordinator);
+    }
+    tell(core::kRemoteCoordinator, memory_.notes().with_prefix(""));
 }
 
 void NoteRelay::on_node_ready(PeerId node) {
-    if (nodes_.insert(node).second) {
-        tell({core::Party::Way::kPort, node}, notes_.with_prefix(""));
+    if (!nodes_.insert(node).second) {
+        return;
     }
+    if (memory_.has_met_other_launch()) {
+        tell_launch({core::Party::Way::kPort, node});
+    }
+    tell({core::Party::Way::kPort, node}, memory_.notes().with_prefix(""));
 }
 
 void NoteRelay::on_node_gone(PeerId node) {
     nodes_.erase(node);
 }
 
+void NoteRelay::on_launch_replaced() {
+    history_.forget_events();
+    for (const PeerId node : nodes_) {
+        tell_launch({core::Party::Way::kPort, node});
+    }
+    update_needs();
+}
+
 std::vector<wire::ResumeNote> NoteRelay::resumes(std::uint64_t first_generation) const {
     std::vector<wire::ResumeNote> resumes;
     std::set<std::pair<std::uint64_t, std::string>> seen;  // the latest resume may also be the latest that differed
-    std::vector<wire::JobNote> notes = notes_.with_prefix(wire::kResumeNotePrefix);
+    std::vector<wire::JobNote> notes = memory_.notes().with_prefix(wire::kResumeNotePrefix);
     std::ranges::sort(notes, {}, &wire::JobNote::time);
     for (const wire::JobNote& note : notes) {
         const auto resume = wire::decode_fields<wire::ResumeNote>(note.text);
@@ -132,10 +148,13 @@ void NoteRelay::act_on(const std::vector<wire::JobNote>& news) {
     if (const auto call = std::ranges::find(news, wire::kSpareCallKey, &wire::JobNote::key); call != news.end()) {
         spares_called_(*call);
     }
-    if (std::ranges::none_of(news, [](const auto& note) { return note.key.starts_with(wire::kSizeNotePrefix); })) {
-        return;
+    if (std::ranges::any_of(news, [](const auto& note) { return note.key.starts_with(wire::kSizeNotePrefix); })) {
+        update_needs();
     }
-    if (core::SnapshotNeeds needs = notes_.snapshot_needs(); needs != needs_) {
+}
+
+void NoteRelay::update_needs() {
+    if (core::SnapshotNeeds needs = memory_.notes().snapshot_needs(); needs != needs_) {
         needs_ = std::move(needs);
         needs_changed_(needs_);
     }
@@ -151,11 +170,15 @@ void NoteRelay::spread(const std::vector<wire::JobNote>& news) {
     }
 }
 
+void NoteRelay::tell_launch(core::Party to) {
+    send_(to, {control::Notes{wire::encode_fields(wire::NoteAnswer{}), memory_.launch()}});
+}
+
 void NoteRelay::tell(core::Party to, const std::vector<wire::JobNote>& notes) {
     constexpr std::ptrdiff_t kNotesPerMessage = 256;  // at most 1 MiB
     for (auto next = notes.begin(); next != notes.end();) {
         const auto first = std::exchange(next, std::ranges::next(next, kNotesPerMessage, notes.end()));
-        send_(to, {control::Notes{wire::encode_fields(wire::NoteAnswer{{first, next}})}});
+        send_(to, {control::Notes{wire::encode_fields(wire::NoteAnswer{{first, next}}), memory_.launch()}});
     }
 }
 

@@ -12,7 +12,7 @@
 
 #include "base/log_level.hpp"
 #include "core/live/envelope.hpp"
-#include "core/live/job_notes.hpp"
+#include "core/live/job_memory.hpp"
 #include "core/live/state_history.hpp"
 #include "wire/agent_message.hpp"
 
@@ -26,8 +26,8 @@ public:
     using SparesCalled = std::function<void(const wire::JobNote&)>;
 
     // `follows`: whether another node coordinates.
-    NoteRelay(std::string host, Send send, std::function<bool()> follows, Say say, NeedsChanged needs_changed,
-              SparesCalled spares_called);
+    NoteRelay(std::string host, core::JobMemory& memory, Send send, std::function<bool()> follows, Say say,
+              NeedsChanged needs_changed, SparesCalled spares_called);
 
     // A worker's request without its magic. Returns the answer; empty: the request is damaged.
     [[nodiscard]] std::string on_request(std::string_view request);
@@ -39,6 +39,8 @@ public:
     void on_welcome();  // a coordinator has admitted this node
     void on_node_ready(PeerId node);
     void on_node_gone(PeerId node);
+    // The memory has just been emptied for another launch.
+    void on_launch_replaced();
 
     [[nodiscard]] std::vector<wire::ResumeNote> resumes(std::uint64_t first_generation = 0) const;  // earliest first
     [[nodiscard]] const core::StateHistory& history() const {
@@ -48,22 +50,24 @@ public:
         return needs_.takes_snapshots;
     }
     [[nodiscard]] bool has_note(std::string_view prefix) const {
-        return !notes_.with_prefix(prefix).empty();
+        return !memory_.notes().with_prefix(prefix).empty();
     }
 
 private:
     void act_on(const std::vector<wire::JobNote>& news);
+    void update_needs();
+    void tell_launch(core::Party to);
     void spread(const std::vector<wire::JobNote>& news);
     void tell(core::Party to, const std::vector<wire::JobNote>& notes);
 
     core::StateHistory history_;
+    core::JobMemory& memory_;
     Send send_;
     std::function<bool()> follows_;
     Say say_;
     NeedsChanged needs_changed_;
     SparesCalled spares_called_;
     core::SnapshotNeeds needs_;
-    core::JobNotes notes_;
     bool has_warned_ = false;
     wire::JobNote fault_history_;
     std::set<PeerId> nodes_;  // the nodes that this node coordinates

@@ -13,6 +13,7 @@
 #include "os/clock.hpp"
 #include "os/shared_memory.hpp"
 #include "os/unix_socket.hpp"
+#include "os/wall_clock.hpp"
 #include "os/write_all.hpp"
 #include "run/snapshots/signal_path.hpp"
 
@@ -59,8 +60,8 @@ SnapshotService::SnapshotService(Children& children, const plan::LaunchPlan& pla
       memory_(std::move(staging_directory)),
       memory_timer_(children.loop()),
       wait_timer_(children.loop()),
-      marks_(children.loop(), callbacks_.send, callbacks_.follows),
-      notes_(plan.node_name, callbacks_.send, callbacks_.follows, callbacks_.say, callbacks_.needs_changed,
+      marks_(children.loop(), job_memory_, callbacks_.send, callbacks_.follows),
+      notes_(plan.node_name, job_memory_, callbacks_.send, callbacks_.follows, callbacks_.say, callbacks_.needs_changed,
              [this](const wire::JobNote& call) { on_spares_called(call); }),
       spare_(children, plan, [this](const wire::JobNote& note) { notes_.put(note); }) {
 }
@@ -140,6 +141,41 @@ void SnapshotService::on_welcome() {
     notes_.on_welcome();
 }
 
+void SnapshotService::on_marks(core::Party from, const control::Marks& marks) {
+    if (admit(from, marks.launch)) {
+        marks_.on_marks(from, marks.encoded);
+    }
+}
+
+void SnapshotService::on_notes(core::Party from, const control::Notes& notes) {
+    if (admit(from, notes.launch)) {
+        notes_.on_notes(from, notes.encoded);
+    }
+}
+
+bool SnapshotService::admit(core::Party from, std::uint64_t launch) {
+    using Memory = core::JobMemory;
+    const Memory::Verdict verdict = job_memory_.admit(
+        launch, from == core::kRemoteCoordinator ? Memory::Sender::kCoordinator : Memory::Sender::kNode);
+    if (verdict == Memory::Verdict::kReplaced) {
+        on_launch_replaced();
+    }
+    return verdict != Memory::Verdict::kOtherLaunch;
+}
+
+void SnapshotService::on_round_opened(Generation round) {
+    const auto microseconds = os::wall_now().time_since_epoch() / std::chrono::microseconds(1);
+    if (job_memory_.on_round_opened(round.number(), static_cast<std::uint64_t>(microseconds))) {
+        on_launch_replaced();
+    }
+}
+
+void SnapshotService::on_launch_replaced() {
+    spare_.begin_round(0);
+    perform(table_.on_other_launch());
+    notes_.on_launch_replaced();
+}
+
 void SnapshotService::on_node_ready(PeerId node) {
     marks_.on_node_ready(node);
     notes_.on_node_ready(node);
@@ -207,6 +243,7 @@ os::Fd SnapshotService::perform(core::SeriesEffects effects, os::Fd passed) {
         [&](series_effect::KillJob& effect) { resources_of(effect.series).process.kill(); },
         [&](series_effect::TakeOwnership& effect) { take_ownership(effect, std::exchange(passed, {})); },
         [&](series_effect::ReleaseOwnership& effect) { resources_of(effect.series).owner.reset(); },
+        [&](series_effect::ForgetSeries& effect) { resources_.erase(effect.series); },
         [&](series_effect::AnnounceEnd& effect) {
             if (const std::optional<OwnerFile>& owner = resources_of(effect.series).owner) {
                 owner->announce_end();

@@ -53,6 +53,10 @@ public:
 
     // A coordinator has admitted this node.
     void on_welcome();
+    void on_marks(core::Party from, const control::Marks& marks);
+    void on_notes(core::Party from, const control::Notes& notes);
+    // The coordinator here has opened this round, and has not told any node yet. The call may be repeated.
+    void on_round_opened(Generation round);
     // These two are for the nodes that this node coordinates.
     void on_node_ready(PeerId node);
     void on_node_gone(PeerId node);
@@ -92,6 +96,8 @@ private:
     void take_ownership(const core::series_effect::TakeOwnership& effect, const os::Fd& lock);
     void warn_once(const std::string& line);
     void watch_memory();
+    [[nodiscard]] bool admit(core::Party from, std::uint64_t launch);
+    void on_launch_replaced();
     void on_spares_called(const wire::JobNote& call);
     void await_disk(int signals, const std::function<bool()>& hurry);
 
@@ -104,6 +110,7 @@ private:
     net::Timer memory_timer_;
     net::Timer wait_timer_;
     std::map<core::SeriesKey, Resources> resources_;
+    core::JobMemory job_memory_;
     MarkRelay marks_;
     NoteRelay notes_;
     SpareProcess spare_;

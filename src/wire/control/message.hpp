@@ -106,11 +106,14 @@ struct SetSize {
 struct EventLine {  // for --events; a coordinator that gathers none sends it back
     std::string line;
 };
+// In these two, `launch` says to which launch the contents belong (core/live/job_memory.hpp). Release 0.5.0 lacks it.
 struct Marks {
     std::string encoded;  // all checkpoint marks that the sender has
+    std::uint64_t launch = 0;
 };
 struct Notes {
     std::string encoded;  // a NoteAnswer with the workers' notes that are news (wire/job_note.hpp)
+    std::uint64_t launch = 0;
 };
 
 struct ImportRecordWanted {  // by a node that has had no round; answered only if there is another one

@@ -254,6 +254,23 @@ TEST_F(SeriesOfNode, ATrainingThatAnotherJobHasTakenOverIsNeitherWrittenNorDelet
     EXPECT_EQ(end(true), "");
 }
 
+TEST_F(SeriesOfNode, InAnotherLaunchATrainingKeepsItsPartsButIsNeitherOwnedNorFinished) {
+    train_and_finish("a");
+    log(table_.on_other_launch());
+    EXPECT_EQ(settle(), "release a; ");
+    EXPECT_EQ(open("a").value, 0U);
+    EXPECT_EQ(end(true), "write a; ");
+}
+
+TEST_F(SeriesOfNode, ANodeWritesAgainOnceItHasJoinedTheLaunchThatTookItsTrainingOver) {
+    train("a");
+    log(table_.on_taken_over({"a", kKey}, now_));
+    log(table_.on_other_launch());
+    EXPECT_EQ(open("a").value, 0U);
+    train("a");
+    EXPECT_EQ(end(false), "write a; ");
+}
+
 TEST_F(SeriesOfNode, SnapshotsInThePrivateDirectoryAreNeitherPreservedNorPromised) {
     train("/private/a");
     EXPECT_EQ(ask("/private/a", request::Preserve{at(1)}).code, Code::kRefused);
