@@ -144,3 +144,19 @@ def test_a_spare_that_outlives_its_launch_does_not_disturb_the_next(probes, clus
     (probes.folder / "go").touch()
     assert {note["step"] for note in probes.next_round(2)} == {2}
     assert not probes.lines_with("warning", "snapshots")
+
+
+def test_a_spare_gives_the_parts_of_an_earlier_launch_and_removes_them_at_the_success(probes, cluster):
+    hosts = probes.with_own_disks(cluster(2))
+    start_in_order(probes, hosts, holding(), [1], nodes=1)
+    probes.next_round(1)
+    probes.stop()
+    script = AWAIT_GO + "probe = Probe()\nassert probe.resume() == 2 and probe.take_all(3)\nprobe.snapshots.finish()"
+    start_in_order(probes, hosts, script, [0], nodes=1)
+    wait_until((probes.folder / "started").exists, probes.describe, 30)
+    probes.add_spare(1)
+    (probes.folder / "go").touch()
+    for agent in probes.agents:
+        agent.expect(0, 60)
+    assert not parts_on_disk(probes.folder / "disk-h1")
+    assert not list(probes.folder.glob("disk-*/*.record"))

@@ -19,9 +19,9 @@ namespace ddl::core {
 
 class JobNotes {
 public:
-    // Beyond this size the oldest notes are forgotten. A training takes less than 1.6 KB, so 10,000 of them fit.
+    // Beyond this size the oldest notes are forgotten. A training takes less than 1.8 KB, so 10,000 of them fit.
     // A node that joins gets all notes at once, and its connection can queue only about a third of this size.
-    static constexpr std::size_t kMaxBytes = std::size_t{16} << 20U;
+    static constexpr std::size_t kMaxBytes = std::size_t{18} << 20U;
 
     // Takes a note from a worker of this node, and returns it with its sequence number.
     wire::JobNote put(wire::JobNote note);

@@ -1,5 +1,6 @@
 #include "core/snapshots/series_table.hpp"
 
+#include <algorithm>
 #include <utility>
 
 #include "base/concat.hpp"
@@ -46,6 +47,7 @@ SeriesTable::Reply SeriesTable::on_request(const SeriesRequest& request, Instant
     } else if (series.missed_polls) {
         series.missed_polls = 0;
     }
+    series.last_generation = round_.generation;
     series.keeper.set_retiring(false);
     wire::PartAnswer answer = act(series, action, now);
     advance(series, now);
@@ -61,7 +63,7 @@ void SeriesTable::on_poll(const SeriesKey& key, Instant now) {
             own->second.keeper.set_retiring(false);
         }
     }
-    if (first_directories_.empty() || has_announced_end_ || now < next_poll_count_) {
+    if (first_series_.empty() || has_announced_end_ || now < next_poll_count_) {
         return;
     }
     next_poll_count_ = now + wire::kLongestMemoryPoll;
@@ -76,7 +78,7 @@ void SeriesTable::on_poll(const SeriesKey& key, Instant now) {
 
 wire::PartAnswer SeriesTable::open(const SeriesKey& key, wire::SeriesId id) {
     awaits_choice_ = false;
-    const std::string& directory = first_directories_.try_emplace(id, key.directory).first->second;
+    const std::string& directory = first_series_.try_emplace(id, key).first->second.directory;
     const auto series = series_.find({directory, key.training});
     if (series == series_.end() || !series->second.has_owner_file) {
         return {.text = directory};
@@ -110,7 +112,7 @@ wire::PartAnswer SeriesTable::act(Series& series, const SeriesRequest::Action& a
         [&](const request::Flush& asked) { keeper.flush(asked.snapshot, now); },
         [&](const request::Reject& asked) { keeper.reject(asked.snapshot); },
         [&](const request::Preserve& asked) { answer = preserve(series, asked.snapshot); },
-        [&](const request::Finish& asked) { series.finished = asked.snapshot; },
+        [&](const request::Finish& asked) { finish(series, asked.snapshot); },
         [&](const request::Observe& asked) { observe(series, asked); },
         [&](const request::Observed& asked) { answer.text = series.observations.of(asked.part); },
         [&](const request::Damaged& asked) { answer.code = asked.answer; },
@@ -132,6 +134,7 @@ wire::PartAnswer SeriesTable::resume(Series& series, Instant now) {
             "--resume has no effect, because the program uses a library of ddlaunch before 0.4.0"});
     }
     series.finished = {};
+    tell_job_of(series);
     last_resumed_ = series.key;
     last_resumed_at_ = now;
     // A script may train one model after the other, and each round may name another directory.
@@ -188,6 +191,25 @@ void SeriesTable::commit(Series& series, const request::Commit& commit) {
     if (!is_temporary(series.key.directory) && !std::exchange(has_checked_signal_path_, true)) {
         effects_.emplace_back(series_effect::CheckSignalPath{});
     }
+}
+
+void SeriesTable::finish(Series& series, const wire::SnapshotId& last) {
+    if (std::exchange(series.finished, last) != last) {
+        tell_job_of(series);
+    }
+}
+
+// A library of 0.3.0 gives its training no SeriesId, and only the nodes that finish it delete it.
+void SeriesTable::tell_job_of(const Series& series) {
+    const auto named =
+        std::ranges::find(first_series_, series.key, &std::pair<const wire::SeriesId, SeriesKey>::second);
+    if (round_.first_rank != 0 || named == first_series_.end() || is_temporary(series.key.directory)) {
+        return;
+    }
+    const std::string text =
+        series.finished ? concat({wire::to_text(series.finished), "\n", series.key.directory}) : "";
+    effects_.emplace_back(
+        series_effect::TellJob{{concat({kSeriesNotePrefix, std::to_string(named->first)}), text, round_.generation}});
 }
 
 wire::PartAnswer SeriesTable::preserve(Series& series, const wire::SnapshotId& id) const {
@@ -273,10 +295,11 @@ SeriesEffects SeriesTable::on_stopping(Instant now) {
 // An owner file would keep the new launch from its own training. If that launch has already removed the file, the
 // series can never be written again, so it makes way for a new one.
 SeriesEffects SeriesTable::on_other_launch() {
-    first_directories_.clear();
+    first_series_.clear();
     last_resumed_.reset();
     for (auto& [key, series] : series_) {
         series.finished = {};
+        series.last_generation = 0;
         if (series.is_taken_over) {
             effects_.emplace_back(series_effect::ForgetSeries{key});
         } else if (std::exchange(series.has_owner_file, false)) {
@@ -333,11 +356,35 @@ SeriesEffects SeriesTable::on_taken_over(const SeriesKey& key, Instant now) {
 
 // ---- the end ------------------------------------------------------------------------------------------------------
 
+// What this node's own workers have said in a round counts more than a note of that round.
+void SeriesTable::on_job_succeeded(std::vector<wire::JobNote> notes, Instant now) {
+    std::ranges::sort(notes, {}, &wire::JobNote::time);
+    for (const wire::JobNote& note : notes) {
+        std::string_view key = note.key;
+        std::uint64_t id = 0;
+        if (!wire::take_field(key, kSeriesNotePrefix, id)) {
+            continue;
+        }
+        const wire::SnapshotId finished = wire::snapshot_in_name(note.text).value_or(wire::SnapshotId());
+        if (const std::size_t line = note.text.find('\n'); finished && line != std::string::npos) {
+            first_series_.try_emplace(wire::SeriesId{id}, SeriesKey{note.text.substr(line + 1), finished.key});
+        }
+        if (const auto known = first_series_.find(wire::SeriesId{id}); known != first_series_.end()) {
+            Series& series = series_of(known->second, now);
+            series.finished = note.generation > series.last_generation ? finished : series.finished;
+        }
+        if (last_series() == nullptr || note.generation > last_series()->last_generation) {
+            has_job_finished_last_ = static_cast<bool>(finished);
+        }
+    }
+}
+
 // If the job has succeeded without this node, its parts are from the middle of the training. If the program
 // has left its last training unfinished, the next launch has to get past the earlier ones, so those stay too.
 SeriesEffects SeriesTable::end(bool has_job_succeeded, Instant now) {
     announce_end();
-    has_program_finished_ = has_job_succeeded && (last_series() == nullptr || last_series()->finished);
+    const bool is_last_finished = last_series() == nullptr || last_series()->finished;
+    has_program_finished_ = has_job_succeeded && has_job_finished_last_.value_or(is_last_finished);
     Series* remover = nullptr;  // its job removes the files of all trainings that have no job running
     DiskJob removal;
     for (auto& [key, series] : series_) {

@@ -17,6 +17,7 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <string_view>
 #include <variant>
 #include <vector>
 
@@ -24,8 +25,13 @@
 #include "core/snapshots/keeper.hpp"
 #include "core/snapshots/observations.hpp"
 #include "core/snapshots/series_request.hpp"
+#include "wire/job_note.hpp"
 
 namespace ddl::core {
+
+// The agent of rank 0 keeps a job note for each training, whose key ends with its SeriesId. The text is empty while the
+// training runs. After finish() it has two lines: the name of the last snapshot, and the directory.
+inline constexpr std::string_view kSeriesNotePrefix = "series/";
 
 namespace series_effect {
 
@@ -67,13 +73,17 @@ struct AnnounceEnd {
 };
 // The first snapshot counts that will outlive the job, so it now matters whether a stop signal reaches this agent.
 struct CheckSignalPath {};
+// Give this note to all agents of the job.
+struct TellJob {
+    wire::JobNote note;
+};
 
 }  // namespace series_effect
 
-using SeriesEffect =
-    std::variant<series_effect::HoldPart, series_effect::SendPart, series_effect::StartJob, series_effect::KillJob,
-                 series_effect::TakeOwnership, series_effect::ReleaseOwnership, series_effect::AnnounceEnd,
-                 series_effect::ForgetSeries, series_effect::CheckSignalPath, SnapshotKeeper::Warning>;
+using SeriesEffect = std::variant<series_effect::HoldPart, series_effect::SendPart, series_effect::StartJob,
+                                  series_effect::KillJob, series_effect::TakeOwnership, series_effect::ReleaseOwnership,
+                                  series_effect::AnnounceEnd, series_effect::ForgetSeries,
+                                  series_effect::CheckSignalPath, series_effect::TellJob, SnapshotKeeper::Warning>;
 using SeriesEffects = std::vector<SeriesEffect>;
 
 class SeriesTable {
@@ -120,6 +130,9 @@ public:
     // Another job has taken this one for dead, and has removed its owner file.
     [[nodiscard]] SeriesEffects on_taken_over(const SeriesKey& key, Instant now);
 
+    // Call it before end(), with the job's notes of kSeriesNotePrefix. They tell this node which trainings have
+    // finished in rounds that it has missed, so that a spare deletes its parts too.
+    void on_job_succeeded(std::vector<wire::JobNote> notes, Instant now);
     // The job is over for this node. The caller waits for the disk jobs as long as it likes, and then calls close().
     [[nodiscard]] SeriesEffects end(bool has_job_succeeded, Instant now);
     [[nodiscard]] SeriesEffects close(Instant now);
@@ -149,6 +162,8 @@ private:
         bool has_owner_file = false;
         // Another job owns the training now.
         bool is_taken_over = false;
+        // The generation of the last round whose workers have asked for this series.
+        std::uint64_t last_generation = 0;
         // The present round counts too, until a worker asks for this series.
         int unused_rounds = 0;
         // The present round has resumed the training.
@@ -170,6 +185,8 @@ private:
     [[nodiscard]] static wire::PartAnswer keep_on_disk(Series& series, const request::KeepOnDisk& keep, Instant now);
     [[nodiscard]] wire::PartAnswer preserve(Series& series, const wire::SnapshotId& id) const;
     void own(Series& series, const request::Own& own);
+    void finish(Series& series, const wire::SnapshotId& last);
+    void tell_job_of(const Series& series);
     void commit(Series& series, const request::Commit& commit);
     static void observe(Series& series, const request::Observe& observe);
 
@@ -181,8 +198,8 @@ private:
     Settings settings_;
     SnapshotKeeper::Round round_;
     std::map<SeriesKey, Series> series_;
-    // The directory that each training had first on this node.
-    std::map<wire::SeriesId, std::string> first_directories_;
+    // The series that each training had first on this node, although later rounds may name other directories.
+    std::map<wire::SeriesId, SeriesKey> first_series_;
     std::optional<SeriesKey> last_resumed_;
     Instant last_resumed_at_;
     Instant next_poll_count_;
@@ -192,6 +209,9 @@ private:
     // The workers of this node's last round have failed or were stopped.
     bool was_round_cut_short_ = false;
     bool has_announced_end_ = false;
+    // Whether the job's last training has finished. It is set only if this node has missed that training's last resume.
+    std::optional<bool> has_job_finished_last_;
+    // The job has succeeded, and its program has finished its last training.
     bool has_program_finished_ = false;
     SeriesEffects effects_;
 };

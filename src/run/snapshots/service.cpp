@@ -254,6 +254,7 @@ os::Fd SnapshotService::perform(core::SeriesEffects effects, os::Fd passed) {
                 callbacks_.warn({.text = warning, .is_about_job = true});
             }
         },
+        [&](series_effect::TellJob& effect) { notes_.put(effect.note); },
         [&](core::SnapshotKeeper::Warning& warning) { callbacks_.warn(warning); },
     };
     for (core::SeriesEffect& effect : effects) {
@@ -301,6 +302,9 @@ void SnapshotService::warn_once(const std::string& line) {
 // ---- the end ------------------------------------------------------------------------------------------------------
 
 void SnapshotService::finish(bool has_job_succeeded, int signals, const std::function<bool()>& hurry) {
+    if (has_job_succeeded) {
+        table_.on_job_succeeded(job_memory_.notes().with_prefix(core::kSeriesNotePrefix), os::now());
+    }
     perform(table_.end(has_job_succeeded, os::now()));
     await_disk(signals, hurry);
     perform(table_.close(os::now()));

@@ -26,7 +26,7 @@ TEST(JobNotes, ForgetsTheOldestBeyondItsLimit) {
     for (int training = 0; training < 11'000; ++training) {
         ASSERT_FALSE(training <= 10'000 && notes.has_forgotten());
         notes.put({"of/" + std::to_string(training), "replaced"});
-        notes.put({"of/" + std::to_string(training), std::string(1600, 'x')});
+        notes.put({"of/" + std::to_string(training), std::string(1800, 'x')});
     }
     EXPECT_TRUE(notes.has_forgotten());
     EXPECT_LE(wire::encode_fields(wire::NoteAnswer{notes.with_prefix("")}).size(), JobNotes::kMaxBytes + 8);

@@ -1,8 +1,10 @@
 #include <gmock/gmock.h>
 
 #include <csignal>
+#include <functional>
 
 #include "base/one_of.hpp"
+#include "core/live/job_notes.hpp"
 #include "core/snapshots/series_table.hpp"
 #include "wire/memory_advice.hpp"
 
@@ -49,6 +51,7 @@ protected:
                 log_ += "release " + effect.series.directory + "; ";
             },
             [this](const SnapshotKeeper::Warning& warning) { warnings_ += warning.text; },
+            [this](const series_effect::TellJob& effect) { notes_.put(effect.note); },
             [](const auto& /*other*/) {},
         };
         for (const SeriesEffect& effect : effects) {
@@ -96,8 +99,19 @@ protected:
         }
     }
     std::string end(bool has_job_succeeded) {
+        if (has_job_succeeded) {
+            table_.on_job_succeeded(notes_.with_prefix(kSeriesNotePrefix), now_);
+        }
         log(table_.end(has_job_succeeded, now_));
         return settle();
+    }
+    // Another node takes this one's place for a round, in which it does `work`.
+    void replace_node(const std::function<void()>& work) {
+        SeriesTable spare = std::exchange(table_, SeriesTable({}));
+        begin_round();
+        work();
+        settle();
+        table_ = std::move(spare);
     }
     void end_worker(bool is_signalled, int status, bool was_stopped) {
         WorkerEnded ended;
@@ -111,6 +125,7 @@ protected:
     std::uint64_t generation_ = 0;
     SeriesTable table_{{.limits = {30s}, .temporary_directory = "/private"}};
     std::vector<SeriesKey> running_;
+    JobNotes notes_;
     DiskJob last_job_;
     std::string log_;
     std::string warnings_;
@@ -246,6 +261,41 @@ TEST_F(SeriesOfNode, ANodeWritesNothingAfterASuccessWithoutIt) {
     EXPECT_EQ(end(true), "");
 }
 
+TEST_F(SeriesOfNode, ASpareDeletesWhatHasFinishedWithoutIt) {
+    train("a");
+    end_worker(true, SIGTERM, true);
+    replace_node([this] {
+        train_and_finish("a");
+        train_and_finish("b");
+    });
+    EXPECT_EQ(end(true), "remove a; with b; ");
+    EXPECT_EQ(last_job_.subject, at(1));
+}
+
+TEST_F(SeriesOfNode, ASpareDeletesInItsOwnDirectory) {
+    ask("own", request::Open{wire::SeriesId{std::hash<std::string>()("a")}});
+    ask("own", request::List{});
+    replace_node([this] { train_and_finish("a"); });
+    EXPECT_EQ(end(true), "remove own; ");
+}
+
+TEST_F(SeriesOfNode, ASpareDeletesNothingIfTheJobHasLeftItsLastTrainingUnfinished) {
+    train_and_finish("a");
+    end_worker(true, SIGTERM, true);
+    replace_node([this] { train("b"); });
+    EXPECT_EQ(end(true), "");
+}
+
+TEST_F(SeriesOfNode, ASpareKeepsATrainingThatTheJobHasTakenUpAgain) {
+    train_and_finish("a");
+    end_worker(true, SIGTERM, true);
+    replace_node([this] {
+        train("a");
+        train_and_finish("b");
+    });
+    EXPECT_EQ(end(true), "remove b; ");
+}
+
 TEST_F(SeriesOfNode, ATrainingThatAnotherJobHasTakenOverIsNeitherWrittenNorDeleted) {
     train_and_finish("a");
     log(table_.on_taken_over({"a", kKey}, now_));
@@ -256,6 +306,7 @@ TEST_F(SeriesOfNode, ATrainingThatAnotherJobHasTakenOverIsNeitherWrittenNorDelet
 
 TEST_F(SeriesOfNode, InAnotherLaunchATrainingKeepsItsPartsButIsNeitherOwnedNorFinished) {
     train_and_finish("a");
+    notes_ = {};
     log(table_.on_other_launch());
     EXPECT_EQ(settle(), "release a; ");
     EXPECT_EQ(open("a").value, 0U);
@@ -265,6 +316,7 @@ TEST_F(SeriesOfNode, InAnotherLaunchATrainingKeepsItsPartsButIsNeitherOwnedNorFi
 TEST_F(SeriesOfNode, ANodeWritesAgainOnceItHasJoinedTheLaunchThatTookItsTrainingOver) {
     train("a");
     log(table_.on_taken_over({"a", kKey}, now_));
+    notes_ = {};
     log(table_.on_other_launch());
     EXPECT_EQ(open("a").value, 0U);
     train("a");
