@@ -9,7 +9,8 @@ target_include_directories(takeover_test PRIVATE ${PROJECT_SOURCE_DIR}/tests)
 target_link_libraries(takeover_test PRIVATE ddl_core GTest::gtest_main)
 ddl_test_code(takeover_test)
 
-add_executable(snapshot_test snapshot_test.cpp snapshot_world.cpp snapshot_world_disks.cpp snapshot_world_workers.cpp)
+add_executable(snapshot_test snapshot_test.cpp snapshot_world.cpp snapshot_world_disks.cpp snapshot_world_spares.cpp
+  snapshot_world_workers.cpp)
 target_include_directories(snapshot_test PRIVATE ${PROJECT_SOURCE_DIR}/tests)
 target_link_libraries(snapshot_test PRIVATE ddlaunch::worker_static ddl_core GTest::gtest_main)
 ddl_test_code(snapshot_test)

@@ -28,8 +28,8 @@ std::uint64_t layout_of(std::uint64_t seed) {
     return kLayouts[seed % kLayouts.size()];
 }
 
-std::optional<Violation> violation_in_history(SnapshotWorld&& world) try {
-    world.suffer_at_random();
+std::optional<Violation> violation_in_history(SnapshotWorld&& world, std::size_t kinds = kFaultsWithoutSpares) try {
+    world.suffer_at_random(kinds);
     world.check_that_snapshots_go_on();
     return std::nullopt;
 } catch (const Violation& violation) {
@@ -50,23 +50,39 @@ void expect_few_excuses(const SnapshotCounts& counts) {
     EXPECT_LT(counts.drops_excused_by_write, counts.drops / 300);
     EXPECT_LT(counts.drops_excused_by_copy, counts.drops / 3000);
     EXPECT_LT(counts.excused_removals, counts.removals / 50);
+    EXPECT_LT(counts.rounds_excused_by_restart, counts.checked_rounds / 50);
 }
 
-TEST(SnapshotSimulation, RandomFaultsBreakNoInvariant) {
-    const Seeds seeds = chosen_seeds();
+SnapshotCounts play_histories(const Seeds& seeds, std::size_t kinds) {
     SnapshotCounts counts;
     for (std::uint64_t seed = seeds.first; seed < seeds.first + seeds.count; ++seed) {
         if (const auto violation =
-                violation_in_history({seed, layout_of(seed), Without::kNothing, seeds.count == 1, counts})) {
+                violation_in_history({seed, layout_of(seed), Without::kNothing, seeds.count == 1, counts}, kinds)) {
             ADD_FAILURE() << "DDLAUNCH_SIM_SEED=" << seed << ": " << violation->what();
         }
     }
     std::cout << counts.drops << " drops checked, " << counts.drops_excused_by_write << " excused by a failed write, "
               << counts.drops_excused_by_copy << " by a failed copy; " << counts.removals << " removals checked, "
-              << counts.excused_removals << " excused\n";
+              << counts.excused_removals << " excused; " << counts.checked_rounds << " rounds checked, "
+              << counts.rounds_excused_by_restart << " excused as restarts that lacked nothing; " << counts.successes
+              << " successes checked\n";
     if (seeds.count >= 200) {
         expect_every_layout(counts);
         expect_few_excuses(counts);
+    }
+    return counts;
+}
+
+TEST(SnapshotSimulation, RandomFaultsBreakNoInvariant) {
+    play_histories(chosen_seeds(), kFaultsWithoutSpares);
+}
+
+TEST(SnapshotSimulation, SparesAndFurtherLaunchesBreakNoInvariant) {
+    const Seeds seeds = chosen_seeds();
+    const SnapshotCounts counts = play_histories(seeds, kAllSnapshotFaults);
+    if (seeds.count >= 200) {
+        EXPECT_GT(counts.reads_from_spares, 0U);
+        EXPECT_GT(counts.successes, 0U);
     }
 }
 

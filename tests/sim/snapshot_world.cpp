@@ -127,6 +127,8 @@ void SnapshotWorld::perform(Host& host, const core::SeriesEffects& effects) {
             start_job(host, start->job);
         } else if (const auto* const sent = std::get_if<effect::SendPart>(&one); sent != nullptr && sent->is_dropped) {
             drop_and_check(host, sent->part);
+        } else if (const auto* const told = std::get_if<effect::TellJob>(&one)) {
+            notes_.put(told->note);
         } else if (std::holds_alternative<effect::KillJob>(one) && without_ != Without::kCancelOnDrop) {
             print(host.name + " cancels its job");
             end_job(host, "killed");
@@ -149,31 +151,27 @@ std::vector<state::ResumeTask> SnapshotWorld::plan() {
     std::vector<state::ResumeOffer> offers;
     for (std::uint64_t node = 0; node < nodes_.size(); ++node) {
         offers.resize(offers.size() + ranks_per_node_, {node, {}});
-        std::set<wire::PartName> in_memory;
-        std::set<wire::PartName> on_disk;
-        for (const auto& [name, content] : nodes_[node]->memory) {
-            in_memory.insert(name);
-        }
-        for (const auto& [name, file] : disk_of(*nodes_[node])) {
-            if (file.content) {
-                on_disk.insert(name);
-            }
-        }
-        state::ResumeOffer& first = offers[node * ranks_per_node_];
-        first.in_memory = state::ranges_of(in_memory);
-        first.on_disk = state::ranges_of(on_disk);
-        first.mark = mark_;
+        offers[node * ranks_per_node_] = offer_of(*nodes_[node], node);
+        offers[node * ranks_per_node_].mark = mark_;
     }
     const wire::SnapshotId next{.generation = generation_,
                                 .nonce = generation_ << 16U,
                                 .world_size = offers.size(),
+                                .key = series_.training,
                                 .lineage = wire::LineageId{1}};
     // Only a program with a checkpoint of its own trains in a round that is too small for its shards.
-    return state::plan_resume(offers, {.directory = "snapshots",
-                                       .any_world_size = has(Layout::kAnyWorldSize),
-                                       .next = next,
-                                       .uses_pieces = has(Layout::kHasPieces),
-                                       .has_own_checkpoint = true});
+    state::ResumeRules rules{.directory = "snapshots",
+                             .any_world_size = has(Layout::kAnyWorldSize),
+                             .next = next,
+                             .uses_pieces = has(Layout::kHasPieces),
+                             .has_own_checkpoint = true};
+    std::set<const Host*> asked;
+    const auto more = [this, &asked, deadline = now_ + state::kWaitForAbsentNodes](state::SpareNeed need) {
+        return more_spares(need, deadline, asked);
+    };
+    std::vector<state::ResumeTask> tasks = state::plan_resume_with_spares(offers, rules, more);
+    spare_offers_ = rules.spares;
+    return tasks;
 }
 
 void SnapshotWorld::start_round() {
@@ -195,6 +193,7 @@ void SnapshotWorld::start_round() {
         run_until(300, [this] { return !is_any_disk_busy(); });
         tasks = plan();
     }
+    check_choice(tasks.front().chosen);
     load(tasks);
     is_training_ = true;
     for (std::size_t rank = 0; rank < ranks_.size(); ++rank) {
@@ -207,6 +206,7 @@ void SnapshotWorld::load(const std::vector<state::ResumeTask>& tasks) {
     const state::ResumeTask& common = tasks.front();
     print("resume from " + wire::to_text(common.chosen));
     counted_ = common.chosen;
+    have_counted_.insert(counted_);
     failed_.erase(counted_);  // one node's replicated part is enough
     step_ = counted_.step;
     mark_ = {.generation = generation_, .training = 1, .run = common.next.run, .step = step_};
@@ -245,7 +245,10 @@ void SnapshotWorld::load(const std::vector<state::ResumeTask>& tasks) {
 }
 
 SnapshotWorld::Content SnapshotWorld::read(const state::PartSource& source) {
-    Host& from = *nodes_.at(source.rank / ranks_per_node_);
+    const bool is_at_spare = source.rank >= state::kFirstSpare;
+    counts_.reads_from_spares += is_at_spare ? 1U : 0U;
+    Host& from = is_at_spare ? hosts_.at(spare_offers_.at(source.rank - state::kFirstSpare).node)
+                             : *nodes_.at(source.rank / ranks_per_node_);
     std::optional<Content> content;
     if (source.is_on_disk && disk_of(from).contains(source.part)) {
         content = disk_of(from).at(source.part).content;
@@ -319,10 +322,15 @@ bool SnapshotWorld::does_write_fit() const {
 void SnapshotWorld::stop_job() {
     const std::uint64_t promised = does_write_fit() ? counted_.step : 0;
     const Instant kill_at = now_ + duration_of(notice_seconds_);
+    for (Host* const spare : spares_) {
+        perform(*spare, spare->table->on_stopping(now_));
+        perform(*spare, spare->table->end(false, now_));
+    }
+    ++launches_;
     give_notice(nodes_);
     run_until(seconds(kill_at - now_));
     const std::uint64_t on_disk = best_step(false);
-    for (Host* const host : nodes_) {
+    for (Host* const host : present_hosts()) {
         const std::string line = host->table->closing_line();
         const bool promises = without_ == Without::kCautiousLine ? !line.empty() : line.find("are in") != line.npos;
         if (promises && std::stoull(line.substr(line.find("step ") + 5)) > on_disk) {
@@ -335,16 +343,16 @@ void SnapshotWorld::stop_job() {
         throw Violation(Invariant::kStopKeepsSnapshot, "step " + std::to_string(promised) + " is not on disk");
     }
     mark_ = {};
-    start_round();
+    notes_ = {};
 }
 
 // A leaving rank may have to finish one copy, and then hands on two parts.
-void SnapshotWorld::let_neighbours_leave() {
+void SnapshotWorld::let_neighbours_leave(std::size_t count) {
     const bool do_copies_fit = is_undisturbed() && nodes_.size() > 2 &&
                                3 * (node_bytes_ - replicated_bytes_) / link_speed_ < notice_seconds_ / 2;
     const std::uint64_t promised = do_copies_fit || (is_disk_shared_ && does_write_fit()) ? counted_.step : 0;
     const std::size_t first = below(nodes_.size());
-    const std::set<std::size_t> places{first, (first + 1) % nodes_.size()};
+    const std::set<std::size_t> places{first, (first + count - 1) % nodes_.size()};
     std::vector<Host*> leavers;
     for (const std::size_t place : places) {
         leavers.push_back(nodes_[place]);
@@ -352,7 +360,7 @@ void SnapshotWorld::let_neighbours_leave() {
     }
     give_notice(leavers);
     for (const std::size_t place : places) {
-        nodes_[place] = &new_host();
+        nodes_[place] = &take_replacement();
     }
     start_round();
     if (counted_.step < promised) {
@@ -376,12 +384,13 @@ void SnapshotWorld::suffer(SnapshotFault fault) {
                 start_round();
                 run_events(static_cast<int>(below(150)));
             }
-            nodes_.insert(nodes_.begin() + static_cast<std::ptrdiff_t>(below(nodes_.size() + 1)), &new_host());
+            nodes_.insert(nodes_.begin() + static_cast<std::ptrdiff_t>(below(nodes_.size() + 1)), &take_replacement());
             return start_round();
         case SnapshotFault::kStop:
-            return stop_job();
+            stop_job();
+            return start_round();
         case SnapshotFault::kNeighboursLeave:
-            return let_neighbours_leave();
+            return let_neighbours_leave(2);
         case SnapshotFault::kFullDisk:
             host.disk_full_until = until;
             return;
@@ -391,13 +400,31 @@ void SnapshotWorld::suffer(SnapshotFault fault) {
         case SnapshotFault::kBrokenLink:
             host.link_broken_until = until;
             return;
+        case SnapshotFault::kSpareArrives:
+            return add_spare();
+        case SnapshotFault::kExcludeNode:
+            return exclude(*place);
+        case SnapshotFault::kDrain:
+            return let_neighbours_leave(1);
+        case SnapshotFault::kRelaunchInAnyOrder:
+            stop_job();
+            return launch_in_any_order(present_hosts());
+        case SnapshotFault::kSparesOutliveWorkers:
+            return let_spares_outlive_workers();
+        case SnapshotFault::kSucceedAndRunAgain:
+            succeed();
+            return launch_in_any_order(present_hosts());
     }
 }
 
-void SnapshotWorld::suffer_at_random() {
-    for (int faults = 0; faults < 4; ++faults) {
+void SnapshotWorld::suffer_at_random(std::size_t kinds) {
+    const bool has_spares = kinds > kFaultsWithoutSpares;
+    for (std::size_t spares = has_spares ? below(4) : 0; spares > 0; --spares) {
+        add_spare();
+    }
+    for (int faults = 0; faults < (has_spares ? 6 : 4); ++faults) {
         run_events(static_cast<int>(below(4) == 0 ? below(20) : below(400)));
-        suffer(static_cast<SnapshotFault>(below(kSnapshotFaults)));
+        suffer(static_cast<SnapshotFault>(below(kinds)));
     }
 }
 

@@ -1,8 +1,9 @@
 // A job that takes snapshots of 10 to 600 GB a node, in simulated time.
 //
 // The decisions are the product's: state::Committer for each rank, core::SeriesTable for each agent, and
-// plan_resume() for each round. This file stands in for what is around them: the store's votes, links, disks, signals.
-// A part has no bytes, only a number that says from which state it was taken. A broken invariant throws Violation.
+// plan_resume_with_spares() for each round. This file stands in for what is around them: the store's votes, links,
+// disks, signals. A part has no bytes, only a number that says from which state it was taken. A broken invariant throws
+// Violation.
 #pragma once
 
 #include <cstdint>
@@ -16,19 +17,22 @@
 #include <string>
 #include <vector>
 
+#include "core/live/job_notes.hpp"
 #include "core/snapshots/series_table.hpp"
 #include "state/engine/committer.hpp"
 
 namespace ddl::sim {
 
 enum class Invariant : std::uint8_t {
-    kNoMixedState,         // all ranks resume from parts of one state
-    kNothingGivenUp,       // no drop and no removal makes the job lose steps, now or when one node fails
-    kStopKeepsSnapshot,    // if a write fits into the notice, the snapshot that counted at the notice is on disk
-    kLeaversKeepSnapshot,  // the same for nodes that leave, if a write to a shared disk or a copy fits
-    kLinesAreTrue,         // a snapshot is whole on disk if a line or the status says so
-    kMemoryIsBounded,      // a node holds two snapshots, except before a stop
-    kSnapshotsGoOn,        // a job without further faults takes snapshots
+    kNoMixedState,          // all ranks resume from parts of one state
+    kNothingGivenUp,        // no drop and no removal makes the job lose steps, now or when one node fails
+    kStopKeepsSnapshot,     // if a write fits into the notice, the snapshot that counted at the notice is on disk
+    kLeaversKeepSnapshot,   // the same for nodes that leave, if a write to a shared disk or a copy fits
+    kLinesAreTrue,          // a snapshot is whole on disk if a line or the status says so
+    kMemoryIsBounded,       // a node holds two snapshots, except before a stop
+    kSnapshotsGoOn,         // a job without further faults takes snapshots
+    kNothingPassedOver,     // a round resumes the furthest snapshot of which its nodes and spares hold all parts
+    kSuccessLeavesNothing,  // no node that is present at a training's success keeps a file of it
 };
 
 struct Violation : std::runtime_error {
@@ -60,8 +64,16 @@ enum class SnapshotFault : std::uint8_t {
     kFullDisk,
     kHungDisk,
     kBrokenLink,
+    // These involve spares, or further launches.
+    kSpareArrives,
+    kExcludeNode,
+    kDrain,
+    kRelaunchInAnyOrder,
+    kSparesOutliveWorkers,
+    kSucceedAndRunAgain,
 };
-inline constexpr int kSnapshotFaults = 8;
+inline constexpr std::size_t kFaultsWithoutSpares = 8;
+inline constexpr std::size_t kAllSnapshotFaults = 14;
 
 // What histories have exercised, and how often a fault has excused the loss of steps.
 struct SnapshotCounts {
@@ -71,6 +83,11 @@ struct SnapshotCounts {
     std::uint64_t removals = 0;  // of one snapshot's files from one disk; each is checked
     std::uint64_t excused_removals = 0;
     std::uint64_t range_reads = 0;
+    std::uint64_t reads_from_spares = 0;
+    std::uint64_t checked_rounds = 0;
+    // A restart that lacks nothing does not call the spares, so it misses a further snapshot that only they know of.
+    std::uint64_t rounds_excused_by_restart = 0;
+    std::uint64_t successes = 0;
     // The key is the layout that the Committer has given to the snapshot.
     std::map<std::uint64_t, std::uint64_t> resumes;
     std::map<std::uint64_t, std::uint64_t> resumes_at_another_size;
@@ -83,7 +100,8 @@ public:
 
     void run_events(int count);
     void suffer(SnapshotFault fault);
-    void suffer_at_random();
+    // Chooses among the first `kinds` kinds of faults.
+    void suffer_at_random(std::size_t kinds);
     void check_that_snapshots_go_on();
 
 private:
@@ -149,7 +167,19 @@ private:
     void read_ranges(const state::ResumeTask& common);
     void give_notice(const std::vector<Host*>& leavers);
     void stop_job();
-    void let_neighbours_leave();
+    void let_neighbours_leave(std::size_t count);
+
+    // Spares and launches.
+    [[nodiscard]] std::vector<Host*> present_hosts() const;
+    [[nodiscard]] state::ResumeOffer offer_of(Host& host, std::uint64_t node);
+    [[nodiscard]] std::vector<state::ResumeOffer> more_spares(state::SpareNeed need, Instant deadline,
+                                                              std::set<const Host*>& asked);
+    Host& take_replacement();
+    void add_spare();
+    void exclude(Host*& node);
+    void launch_in_any_order(std::vector<Host*> hosts);
+    void let_spares_outlive_workers();
+    void succeed();
 
     // Workers.
     void pace();
@@ -179,6 +209,8 @@ private:
     void write_some(Host& host);
 
     // Invariants.
+    [[nodiscard]] std::vector<wire::SnapshotId> whole_snapshots(bool counts_memory, const Host* lost = nullptr);
+    void check_choice(const wire::SnapshotId& chosen);
     [[nodiscard]] std::uint64_t best_step(bool counts_memory, const Host* lost = nullptr);
     [[nodiscard]] Safety safety();
     void drop_and_check(Host& host, const wire::PartName& name);
@@ -206,6 +238,11 @@ private:
     core::SeriesKey series_{"snapshots"};
     std::deque<Host> hosts_;
     std::vector<Host*> nodes_;  // of the round
+    std::vector<Host*> spares_;
+    // The offers of spares that the round's plan has used. The node of each is an index into hosts_.
+    std::vector<state::ResumeOffer> spare_offers_;
+    std::uint64_t launches_ = 0;
+    core::JobNotes notes_;
     Directory shared_disk_;
     std::vector<Rank> ranks_;
     std::uint64_t generation_ = 0;
@@ -217,6 +254,7 @@ private:
     std::set<wire::SnapshotId> failed_;         // a rank could not seal its part of these
     std::set<wire::SnapshotId> failed_copies_;  // a broken link has kept a part of these from its second holder
     wire::SnapshotId counted_;                  // the newest snapshot that counts
+    std::set<wire::SnapshotId> have_counted_;
     wire::CheckpointMark mark_;
     bool is_training_ = false;
 };

@@ -48,6 +48,10 @@ bool SnapshotWorld::is_undisturbed() const {
 }
 
 void SnapshotWorld::start_job(Host& host, const core::DiskJob& job) {
+    if (job.kind == core::DiskJob::Kind::kRemove) {
+        std::erase_if(disk_of(host), [&job](const auto& file) { return core::is_obsolete(job, file.first.snapshot); });
+        return end_job(host, "");
+    }
     if (job.is_cleanup()) {
         remove_obsolete_files(host, job);
         return end_job(host, "");
@@ -153,30 +157,75 @@ void SnapshotWorld::write_some(Host& host) {
     end_job(host, "");
 }
 
-std::uint64_t SnapshotWorld::best_step(bool counts_memory, const Host* lost) {
+// Returns the snapshots of the present training of which the nodes and spares have all parts. No round looks to the
+// spares for a snapshot that has never counted.
+std::vector<wire::SnapshotId> SnapshotWorld::whole_snapshots(bool counts_memory, const Host* lost) {
     std::map<wire::SnapshotId, std::uint64_t> found;  // a bit for each part
-    const auto add_files = [&found](const Directory& directory) {
-        for (const auto& [name, file] : directory) {
-            found[name.snapshot] |= file.content ? 1U << name.index : 0;
+    const auto add_parts = [this, &found, counts_memory](const Host& host, bool is_spare) {
+        const auto add = [this, &found, is_spare](const wire::PartName& name, bool is_there) {
+            if (is_there && (!is_spare || have_counted_.contains(name.snapshot))) {
+                found[name.snapshot] |= 1U << name.index;
+            }
+        };
+        for (const auto& [name, file] : host.own_disk) {
+            add(name, file.content.has_value());
+        }
+        for (const auto& [name, content] : host.memory) {
+            add(name, counts_memory);
         }
     };
-    add_files(shared_disk_);
-    for (const Host* const host : nodes_) {
+    for (const auto& [name, file] : shared_disk_) {
+        found[name.snapshot] |= file.content ? 1U << name.index : 0;
+    }
+    for (const Host* const host : present_hosts()) {
         if (host != lost) {
-            add_files(host->own_disk);
-            for (const auto& [name, content] : host->memory) {
-                found[name.snapshot] |= counts_memory ? 1U << name.index : 0;
-            }
+            add_parts(*host, std::ranges::count(spares_, host) > 0);
         }
     }
-    std::uint64_t best = 0;
+    std::vector<wire::SnapshotId> whole;
     for (const auto& [id, parts] : found) {
         const std::uint64_t all_parts =
             (has(Layout::kHasOwnParts) ? id.world_size : 0) + (has(Layout::kHasReplicatedPart) ? 1 : 0);
         const bool is_whole = static_cast<std::uint64_t>(std::popcount(parts)) == all_parts;
-        best = is_whole && !failed_.contains(id) ? std::max(best, id.step) : best;
+        if (is_whole && !failed_.contains(id) && id.key == series_.training) {
+            whole.push_back(id);
+        }
+    }
+    return whole;
+}
+
+std::uint64_t SnapshotWorld::best_step(bool counts_memory, const Host* lost) {
+    std::uint64_t best = 0;
+    for (const wire::SnapshotId& id : whole_snapshots(counts_memory, lost)) {
+        best = std::max(best, id.step);
     }
     return best;
+}
+
+// A snapshot is owed if it has ever counted, and loads at this round's size.
+void SnapshotWorld::check_choice(const wire::SnapshotId& chosen) {
+    ++counts_.checked_rounds;
+    const bool loads_at_any_size = has(Layout::kAnyWorldSize) || !has(Layout::kHasOwnParts);
+    for (const wire::SnapshotId& id : whole_snapshots(true)) {
+        const bool fits = loads_at_any_size || id.world_size == nodes_.size() * ranks_per_node_;
+        if (id.step <= chosen.step || !fits || !have_counted_.contains(id)) {
+            continue;
+        }
+        const auto is_its_part = [&id](const auto& entry) {
+            return entry.first.snapshot == id;
+        };
+        const bool is_known_to_round = std::ranges::any_of(nodes_, [this, &is_its_part](Host* host) {
+            return std::ranges::any_of(host->memory, is_its_part) ||
+                   std::ranges::any_of(disk_of(*host), [&is_its_part](const auto& file) {
+                       return is_its_part(file) && file.second.content;
+                   });
+        });
+        if (mark_.training == 0 || chosen.step < mark_.step || is_known_to_round) {
+            throw Violation(Invariant::kNothingPassedOver, "the round passes over " + wire::to_text(id));
+        }
+        ++counts_.rounds_excused_by_restart;
+        return;
+    }
 }
 
 // While nodes leave they take no copies, so the loss of a further node may then cost steps.

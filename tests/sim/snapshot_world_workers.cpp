@@ -120,6 +120,7 @@ void SnapshotWorld::commit(std::size_t rank, const Committer::Commit& order) {
     print(one.host->name + " commits " + wire::to_text(order.id) + " on terms " +
           std::to_string(to_number(order.terms)));
     counted_ = order.id;
+    have_counted_.insert(order.id);
     mark_.step = order.id.step;
     ask(*one.host, core::request::KeepOnDisk{one.committer.on_disk(), one.committer.older_on_disk()});
     ask(*one.host, core::request::Commit{order.id, order.terms});
