@@ -52,7 +52,7 @@ probe.train()
 
 
 def test_the_user_is_told_once_when_notes_are_forgotten(probes):
-    probes.launch(NOTES + "put_notes(4500, 3800)", ranks=1).expect(0, 60)
+    probes.launch(NOTES + "put_notes(5000, 3800)", ranks=1).expect(0, 60)
     assert len(probes.lines_with("more trainings than")) == 1
 
 
