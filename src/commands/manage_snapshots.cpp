@@ -144,7 +144,8 @@ std::string line_of_names(std::string_view heading, std::vector<std::string> nam
     return names.empty() ? "" : concat({heading, printable(join(names, ", ")), "\n"});
 }
 
-int export_and_report(const std::string& directory, const wire::SnapshotId& id, const std::string& output) {
+int export_and_report(const std::string& directory, const wire::SnapshotId& id, const state::TrainingFiles& files,
+                      const std::string& output) {
     const std::string step = std::to_string(id.step);
     const Result<ExportSummary> summary = export_snapshot(directory, id, output);
     if (!summary) {
@@ -153,6 +154,9 @@ int export_and_report(const std::string& directory, const wire::SnapshotId& id, 
     }
     return print(
         concat({"Wrote ", counted_text(summary->tensors, "tensor"), " of step ", step, " to ", printable(output), "\n",
+                is_marked_as_rejected(id, files)
+                    ? "This snapshot is rejected: the program has failed to load it, so a resume passes over it.\n"
+                    : "",
                 line_of_names("Not joined, since each rank has its own, which may be only a part (see rankN.NAME): ",
                               summary->unjoined),
                 line_of_names("Left out, since only checksums of these frozen weights were kept: ",
@@ -263,7 +267,7 @@ public:
             report_fault(run::filled("step {} has only {}", {id.step, completeness(id, missing)}));
             return 1;
         }
-        return export_and_report(path_, id, output);
+        return export_and_report(path_, id, trainings_[id.key], output);
     }
 
     [[nodiscard]] int export_newest(const std::string& output) {
@@ -287,7 +291,7 @@ public:
             if (stored.missing > 0) {
                 report_fault(run::filled("step {} has only {}", {id.step, completeness(id, stored.missing)}));
             } else if (is_one_step_ || !is_abandoned(id, record)) {
-                return export_and_report(path_, id, output);
+                return export_and_report(path_, id, files, output);
             }
         }
         report_fault("none is complete; with a disk on each node, copy their files into one directory");
