@@ -5,6 +5,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -45,6 +46,8 @@ struct HostFacts {
     // Whether the kernel would not execute that file. Exact and slow: asked only of a file that looks wrong.
     std::function<bool(const std::string& path)> refuses_to_execute;
     std::function<Result<SecretFile>(const std::string& path)> read_secret;  // of a token file
+    // Prints `line` if the result still lives after a few seconds, as when a file server hangs. It may be unset.
+    std::function<std::shared_ptr<void>(const std::string& line)> say_if_slow;
     // A platform's list of nodes, and what a command of the platform prints ("" if it fails). Unset: not known.
     std::function<Result<std::string>(const std::string& path)> read_file;
     std::function<std::string(const std::vector<std::string>& command)> answer_of;

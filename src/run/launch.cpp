@@ -39,6 +39,7 @@
 #include "run/output/termination_message.hpp"
 #include "run/own_address.hpp"
 #include "run/program_file.hpp"
+#include "run/slow_notice.hpp"
 #include "run/slurm_addresses.hpp"
 #include "run/unable.hpp"
 #include "run/worker_keys.hpp"
@@ -251,6 +252,9 @@ plan::HostFacts host_facts(const std::string& invoked_as) {
     facts.probe = probe;
     facts.refuses_to_execute = os::kernel_refuses;
     facts.read_secret = read_secret;
+    facts.say_if_slow = [](const std::string& line) {
+        return std::make_shared<SlowNotice>("ddlaunch: warning: " + line + "\n");
+    };
     facts.read_file = read_small_file;
     facts.answer_of = [](const std::vector<std::string>& command) {
         return answer_of(command, kPlatformLimit);

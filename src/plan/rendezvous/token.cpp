@@ -21,6 +21,12 @@ Result<Token> checked_token(Token token) {
     return token;
 }
 
+std::shared_ptr<void> name_a_long_wait(const std::string& path, const HostFacts& host) {
+    const std::string line = "waiting for the token file " + printable(path) + ", which does not answer; " +
+                             kTokenVariable + " can give the token instead";
+    return host.say_if_slow ? host.say_if_slow(line) : nullptr;
+}
+
 Result<Token> read_token(const std::string& path, const std::string& source, bool is_standard, const HostFacts& host) {
     const Result<SecretFile> secret = host.read_secret(path);
     if (!secret) {
@@ -33,6 +39,7 @@ Result<Token> read_token(const std::string& path, const std::string& source, boo
 
 Result<Token> find_token(const std::optional<std::string>& file, const HostFacts& host) {
     if (file) {
+        const std::shared_ptr<void> wait = name_a_long_wait(*file, host);
         return read_token(*file, "--token-file " + *file, false, host);
     }
     const Lookup variable = lookup(host.environment, kTokenVariable);
@@ -45,6 +52,7 @@ Result<Token> find_token_or_standard(const std::optional<std::string>& file, con
         return named;
     }
     const std::string path = standard_token_path(host);
+    const std::shared_ptr<void> wait = name_a_long_wait(path, host);
     return !path.empty() && host.probe(path).exists ? read_token(path, path, true, host) : Token();
 }
 
