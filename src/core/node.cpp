@@ -153,7 +153,13 @@ void Node::on_agent_event(const AgentEvent& event) {
         (checked != nullptr && agent_.leaves_for(checked->fault)) || std::holds_alternative<NodeCheckFailed>(event)) {
         to_election(LeavingJob{});
     }
-    to_agent(event);
+    if (signal != nullptr && coordinator_) {
+        SignalCame with_round = *signal;
+        with_round.coordinated_round = coordinator_->round_without_own_workers();
+        to_agent(with_round);
+    } else {
+        to_agent(event);
+    }
 }
 
 void Node::on_port_said(PeerId id, const wire::Message& message) {

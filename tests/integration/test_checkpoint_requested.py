@@ -1,12 +1,13 @@
 """checkpoint_requested(): before nodes leave or join, all ranks write a checkpoint, all after the same step."""
 import json
+import os
 import signal
 import time
 
 import pytest
 
 from harness.fixtures import program
-from harness.procfs import read
+from harness.procfs import children, read
 from harness.waiting import TIME_SCALE, wait_until
 
 
@@ -45,11 +46,19 @@ def probe(notes):
     return ["--no-python", path, notes.path]
 
 
+def workers(agent_pid):
+    return [pid for pid in children(agent_pid) if read(f"/proc/{pid}/comm").startswith(b"checkpoint")]
+
+
+def has_all_pages(running, index):
+    return read(f"/proc/{running.agents[index].pid}/maps").count(b"ddlaunch-progress") == running.workers
+
+
 def wait_until_agents_know(running, notes):
     """An agent that has not yet read its workers' greetings leaves without a checkpoint."""
     notes.of("entered", 4)
-    wait_until(lambda: all(read(f"/proc/{agent.pid}/maps").count(b"ddlaunch-progress") == running.workers
-                           for agent in running.agents.values()), "the agents have their workers' progress pages")
+    wait_until(lambda: all(has_all_pages(running, index) for index in running.agents),
+               "the agents have their workers' progress pages")
 
 
 def test_before_a_node_leaves(job, probe, notes):
@@ -74,6 +83,20 @@ def test_before_all_leave(job, probe, notes):
     notes.checkpoint(4)
     for agent in running.agents.values():
         agent.expect(66, 30)
+
+
+def test_before_a_coordinator_without_workers_leaves(job, probe, notes):
+    """A failure on h0 makes the spare take its ranks, but h0 still coordinates. Its leaving ends the round."""
+    running = job(3, "2", "--node-failure-limit=1", program=[*probe, "9"], agents=2)
+    notes.of("entered", 4)
+    running.start(2).wait_for_text("as a spare")
+    os.kill(workers(running.agents[0].pid)[0], signal.SIGKILL)
+    notes.of("entered", 4, generation=2)
+    assert not workers(running.agents[0].pid), running.said()
+    wait_until(lambda: all(has_all_pages(running, index) for index in (1, 2)), running.said)
+    running.agents[0].signal(signal.SIGTERM)
+    assert len({line["step"] for line in notes.of("checkpoint", 4, generation=2).values()}) == 1
+    running.agents[0].expect(66, 20)
 
 
 def test_before_a_node_joins(job, probe, notes):

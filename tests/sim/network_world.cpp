@@ -131,6 +131,7 @@ void World::start(int slot) {
     terms.lease = settings_.lease;
     terms.interruption = settings_.interruption;
     terms.takeover = settings_.takeover;
+    terms.node_failure_limit = settings_.node_failure_limit;
     settings.agent.node.name = host_name(slot);
     settings.agent.node.incarnation = process.incarnation;
     settings.agent.node.workers = 2;
@@ -203,7 +204,8 @@ void World::resume(int slot) {
 
 void World::terminate(int slot) {
     say(slot, "gets SIGTERM");
-    deliver(slot, processes_[static_cast<std::size_t>(slot)].incarnation, core::AgentEvent(core::SignalCame{SIGTERM}));
+    deliver(slot, processes_[static_cast<std::size_t>(slot)].incarnation,
+            core::AgentEvent(core::SignalCame{SIGTERM, settings_.saves && works(slot)}));
 }
 
 void World::restart(int slot) {

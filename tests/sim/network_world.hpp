@@ -37,6 +37,8 @@ struct WorldSettings {
     bool takeover = true;
     bool stays = false;    // workers can stay when their round is broken; some don't answer
     int old_release = -1;  // this host says that it does not know revisions
+    bool saves = false;    // workers ask before each step whether to save, and do so
+    int node_failure_limit = 0;
 };
 
 class World {
@@ -73,6 +75,9 @@ public:
     [[nodiscard]] int workers_stopped() const {  // told to end, ever
         return workers_stopped_;
     }
+    [[nodiscard]] int workers_stopped_unsaved() const {  // told to end before they had saved, ever
+        return workers_stopped_unsaved_;
+    }
     [[nodiscard]] bool has_paused_workers(int slot) const;
     [[nodiscard]] int coordinators() const;
     [[nodiscard]] std::optional<int> coordinator() const;        // the first of them
@@ -96,6 +101,7 @@ private:
         bool stopped = false;
         bool killed = false;
         bool released = false;  // its process lives, but nothing of a round is in it
+        bool has_saved = false;
     };
     struct Process {
         std::unique_ptr<core::Node> node;
@@ -224,6 +230,7 @@ private:
     bool logging_;
     bool finishing_ = false;
     int workers_stopped_ = 0;
+    int workers_stopped_unsaved_ = 0;
     std::string violation_;
     std::deque<std::string> log_;
 

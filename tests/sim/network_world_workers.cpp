@@ -215,6 +215,7 @@ void World::perform(int slot, const core::BreakRound& effect) {
         Worker& worker = process.workers.at(static_cast<std::size_t>(local));
         worker.stopped = true;
         ++workers_stopped_;
+        workers_stopped_unsaved_ += worker.has_saved ? 0 : 1;
         const int kind = below(10);
         if (kind == 0) {
             continue;
@@ -234,13 +235,25 @@ void World::perform(int slot, const core::BreakRound& effect) {
     }
 }
 
-// These workers never ask (unit/core/step_agreement_random_test has some that do).
+// These workers accept the first step that is proposed. unit/core/step_agreement_random_test has some that do not.
 void World::perform(int slot, const core::OrderSteps& effect) {
     const Process& process = processes_[static_cast<std::size_t>(slot)];
-    wire::StepReport unable;
-    unable.generation = effect.order.generation;
-    unable.number = effect.order.number;
-    deliver(slot, process.incarnation, core::AgentEvent(core::StepsHeard{unable}));
+    const wire::StepOrder& order = effect.order;
+    if (order.action == wire::StepAction::kAsk || order.action == wire::StepAction::kPropose) {
+        const wire::StepReport report{order.generation, order.number, settings_.saves, 0, settings_.saves};
+        at(now_, [this, slot, report, incarnation = process.incarnation] {
+            deliver(slot, incarnation, core::AgentEvent(core::StepsHeard{report}));
+        });
+    }
+    for (int local = 0; order.action == wire::StepAction::kAgree && local < std::ssize(process.workers); ++local) {
+        at(now_ + milliseconds(below(1000)), [this, slot, local, order, incarnation = process.incarnation] {
+            Process& same = processes_[static_cast<std::size_t>(slot)];
+            if (same.node && same.incarnation == incarnation && same.generation == order.generation) {
+                same.workers.at(static_cast<std::size_t>(local)).has_saved = true;
+                deliver(slot, incarnation, core::AgentEvent(core::WorkerPassedStep{local, order.generation.number()}));
+            }
+        });
+    }
 }
 
 void World::perform(int slot, const core::SignalWorkers& effect) {
@@ -249,6 +262,7 @@ void World::perform(int slot, const core::SignalWorkers& effect) {
         Worker& worker = process.workers.at(static_cast<std::size_t>(local));
         worker.stopped = true;
         ++workers_stopped_;
+        workers_stopped_unsaved_ += worker.has_saved ? 0 : 1;
         const bool kill = effect.signal == SIGKILL;
         worker.killed = worker.killed || kill;
         if (worker.running && (kill || !process.ignores_term)) {

@@ -1,5 +1,6 @@
 // Two nodes and their spares, by seed: the job survives any one loss, and spares that go away cost it nothing.
 
+#include <algorithm>
 #include <cstdint>
 #include <functional>
 #include <vector>
@@ -63,6 +64,33 @@ TEST(Spares, AnyOneOfThreeIsLostAndReturnsAgainAndAgain) {
             world.run(seconds(15));
         }
     });
+}
+
+// Failures on one host make the spare take its place. If that host coordinates, it goes on doing so without workers.
+TEST(Spares, APlannedStopKeepsTheLastStepWhicheverNodesHaveWorkers) {
+    int idle_coordinators = 0;
+    with_a_spare({.saves = true, .node_failure_limit = 2}, [&idle_coordinators](World& world) {
+        for (int failure = 0, slot = world.below(2), failures = world.below(4); failure < failures; ++failure) {
+            world.end_worker(slot, 1);
+            world.run(seconds(10));
+        }
+        ASSERT_EQ(world.running_nodes(), 2);
+        idle_coordinators += world.works(world.coordinator().value_or(0)) ? 0 : 1;
+        const int unsaved = world.workers_stopped_unsaved();
+        std::vector<int> slots{0, 1, 2};
+        std::ranges::shuffle(slots, world.random());
+        slots.resize(world.below(2) == 0 ? 1 : slots.size());  // a drain, or a stop of all
+        for (const int slot : slots) {
+            world.terminate(slot);
+            world.run(std::chrono::milliseconds(world.below(2) * world.below(100)));
+        }
+        world.run(seconds(4));
+        EXPECT_EQ(world.workers_stopped_unsaved(), unsaved) << testing::PrintToString(world.log());
+        for (const int slot : slots) {
+            EXPECT_FALSE(world.alive(slot)) << "it does not wait for its timeout";
+        }
+    });
+    EXPECT_TRUE(idle_coordinators > 0 || chosen_seeds().count < 200) << "The histories must include that case.";
 }
 
 TEST(Spares, TheVotePassesToTheNextSpareWhileTheWorkersRun) {

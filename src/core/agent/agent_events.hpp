@@ -139,6 +139,8 @@ struct SignalCame {
     bool asks = false;        // every worker asks before each step whether to write a checkpoint
     bool by_command = false;  // nobody has sent one: it stands for `ddlaunch stop` or `drain`
     SignalCatcher catcher = SignalCatcher::kNone;
+    // Node sets this to the running round if this node coordinates it without having workers in it.
+    std::optional<Generation> coordinated_round{};
 };
 struct ProgressSeen {
     wire::RoundProgress progress;

@@ -21,13 +21,15 @@ LastCheckpoint::LastCheckpoint(const AgentContext& context) {
 }
 
 bool LastCheckpoint::ask(AgentContext& context, const LocalRound& round, const SignalCame& event, Duration grace) {
-    if (!event.asks || event.signal != SIGTERM || !round.runs() || grace == Duration::zero()) {
+    const bool may_save = event.coordinated_round || (event.asks && round.runs());
+    if (!may_save || event.signal != SIGTERM || grace == Duration::zero()) {
         return false;
     }
     const Duration left = grace - context.settings.shutdown_timeout / kEndingPart;
     wait_until_ = context.now + left;
     catcher_ = event.catcher;
-    context.send(wire::CheckpointWish{round.generation(), left});
+    generation_ = event.coordinated_round.value_or(round.generation());
+    context.send(wire::CheckpointWish{generation_, left});
     const std::string text = "this node leaves when all workers have saved their state, or in " +
                              std::to_string(static_cast<int>(seconds(left))) + " s";
     if (context.settings.stops_in_one_line() || event.by_command) {
@@ -72,10 +74,10 @@ bool LastCheckpoint::on_time(AgentContext& context, const LocalRound& round) {
 }
 
 bool LastCheckpoint::on_order(AgentContext& context, const LocalRound& round, const wire::StepOrder& order) {
+    if (order.action == wire::StepAction::kDone) {
+        return order.generation == generation_;
+    }
     if (round.runs() && order.generation == round.generation()) {
-        if (order.action == wire::StepAction::kDone) {
-            return true;
-        }
         passed_.clear();
         context.emit(OrderSteps{order});
     } else if (order.action == wire::StepAction::kAsk || order.action == wire::StepAction::kPropose) {

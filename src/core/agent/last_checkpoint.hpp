@@ -4,7 +4,7 @@
 // the program has no handler, and shortly before the scheduler's time limit. The coordinator finds the
 // step (core/rounds/step_agreement); this class carries its orders to the workers and their answers back. After a
 // SIGTERM the agent puts off leaving until the checkpoint is written, but keeps a sixth of the shutdown timeout for
-// ending the workers.
+// ending the workers. A coordinator without workers waits in the same way, because the round ends when it leaves.
 #pragma once
 
 #include <set>
@@ -42,6 +42,7 @@ public:
 
 private:
     std::optional<Instant> wait_until_;
+    Generation generation_;  // of the checkpoint that was last waited for
     SignalCatcher catcher_ = SignalCatcher::kNone;
     std::optional<Instant> announce_end_at_;
     std::set<int> passed_;  // local ranks that have stopped at the agreed step

@@ -2,11 +2,10 @@
 
 #include <algorithm>
 #include <set>
+#include <utility>
 
 namespace ddl::core {
 namespace {
-
-constexpr wire::StepOrder kStepsDone{{}, 0, wire::StepAction::kDone};
 
 void order_steps(Job& job, wire::StepOrder order) {
     order.generation = job.generation;
@@ -26,6 +25,22 @@ void Checkpoint::request(Job& job, Instant until) {
     }
 }
 
+void Checkpoint::request_for_idle_node(Job& job, Instant until) {
+    idle_node_waits_ = true;
+    request(job, until);
+}
+
+void Checkpoint::release_idle_node(Job& job) {
+    if (std::exchange(idle_node_waits_, false)) {
+        job.send(PeerId::kLocal, wire::StepOrder{job.generation, 0, wire::StepAction::kDone});
+    }
+}
+
+void Checkpoint::tell_that_it_is_over(Job& job) {
+    order_steps(job, {.action = wire::StepAction::kDone});
+    release_idle_node(job);
+}
+
 void Checkpoint::rehearse(Job& job, Instant until) {
     rehearsal_until_ = until;
     request(job, Instant::max());
@@ -41,7 +56,7 @@ Checkpoint::Outcome Checkpoint::on_report(Job& job, PeerId id, const wire::StepR
 
 Checkpoint::Outcome Checkpoint::on_written(Job& job) {
     if (steps_ && steps_->phase() == StepAgreement::Phase::kAgreed) {
-        order_steps(job, kStepsDone);
+        tell_that_it_is_over(job);
     }
     return Outcome::kWritten;
 }
@@ -65,7 +80,7 @@ Checkpoint::Outcome Checkpoint::proceed(Job& job) {
         return Outcome::kNone;
     }
     steps_.reset();
-    order_steps(job, kStepsDone);
+    tell_that_it_is_over(job);
     return phase == StepAgreement::Phase::kPassed ? Outcome::kWritten : Outcome::kFailed;
 }
 

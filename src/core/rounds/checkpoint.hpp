@@ -16,7 +16,10 @@ class Checkpoint {
 public:
     enum class Outcome : std::uint8_t { kNone, kWritten, kFailed };
 
-    void request(Job& job, Instant until);   // the round ends then in any case
+    void request(Job& job, Instant until);  // the round ends then in any case
+    // The coordinator's own node has no workers in this round, and waits for the checkpoint before it leaves.
+    void request_for_idle_node(Job& job, Instant until);
+    void release_idle_node(Job& job);        // The checkpoint is over, or the round ends without it.
     void rehearse(Job& job, Instant until);  // the same for `ddlaunch restart`; a further call moves its limit
     [[nodiscard]] Outcome on_report(Job& job, PeerId id, const wire::StepReport& report);
     [[nodiscard]] Outcome on_written(Job& job);  // a worker says so, asked or not
@@ -30,10 +33,12 @@ public:
 
 private:
     Outcome proceed(Job& job);
+    void tell_that_it_is_over(Job& job);
 
     std::optional<StepAgreement> steps_;
     Instant until_{};
     std::optional<Instant> rehearsal_until_;
+    bool idle_node_waits_ = false;
 };
 
 }  // namespace ddl::core

@@ -109,6 +109,12 @@ RoundInProgress Coordinator::round_in_progress() const {
     return {is<Gathering>() ? Generation{} : job_.generation};
 }
 
+std::optional<Generation> Coordinator::round_without_own_workers() const {
+    const bool is_idle =
+        is<Running>() && job_.roster.contains(PeerId::kLocal) && !job_.roster.at(PeerId::kLocal).member;
+    return is_idle ? std::optional(job_.generation) : std::nullopt;
+}
+
 Overview Coordinator::overview(Instant now) const {
     constexpr std::array<wire::JobState, std::variant_size_v<Phase>> kStates = {
         wire::JobState::kGathering, wire::JobState::kRunning, wire::JobState::kStopping, wire::JobState::kOver,
@@ -252,6 +258,8 @@ bool Coordinator::on_round_report(PeerId id, const wire::Message& message) {
         advance();
     } else if (const auto* wish = std::get_if<wire::CheckpointWish>(&message); counts(wish)) {
         round->checkpoint.request(job_, job_.now + std::max(wish->left, Duration::zero()));
+    } else if (wish != nullptr && id == PeerId::kLocal && wish->generation == round_without_own_workers()) {
+        round->checkpoint.request_for_idle_node(job_, job_.now + wish->left);
     } else if (const auto* steps = std::get_if<wire::StepReport>(&message); counts(steps)) {
         round->restart.on_report(job_, round->checkpoint, *steps);
         round->growth.on_checkpoint(job_, round->checkpoint.on_report(job_, id, *steps));
@@ -931,7 +939,8 @@ void Coordinator::tell_spare(PeerId id) {
 }
 
 void Coordinator::stop_round(StopReason reason, const std::string& why, bool trace, int signal) {
-    if (const auto* round = in<Running>()) {
+    if (auto* round = in<Running>()) {
+        round->checkpoint.release_idle_node(job_);
         const bool ends_processes = round->restart.is_requested();
         phase_.emplace<Stopping>(Stopping{job_.now + job_.settings.farewell_timeout});
         notice_at_ = job_.now + kNoticeInterval;

@@ -62,6 +62,7 @@ public:
     [[nodiscard]] std::optional<Instant> next_deadline() const;
     [[nodiscard]] LeadsIn standing() const;
     [[nodiscard]] RoundInProgress round_in_progress() const;
+    [[nodiscard]] std::optional<Generation> round_without_own_workers() const;  // if such a round is running
     [[nodiscard]] Overview overview(Instant now) const;
     [[nodiscard]] std::optional<PeerId> member_at(const std::string& address) const;  // of the last round
     [[nodiscard]] const std::vector<wire::JobEvent>& news() const {                   // of the last step
