@@ -22,8 +22,7 @@ Result<Token> checked_token(Token token) {
 }
 
 std::shared_ptr<void> name_a_long_wait(const std::string& path, const HostFacts& host) {
-    const std::string line = "waiting for the token file " + printable(path) + ", which does not answer; " +
-                             kTokenVariable + " can give the token instead";
+    const std::string line = "waiting for the token file " + printable(path) + ", whose file system does not answer";
     return host.say_if_slow ? host.say_if_slow(line) : nullptr;
 }
 
