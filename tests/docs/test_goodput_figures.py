@@ -123,7 +123,7 @@ def test_the_projection_has_the_published_times_between_faults():
 
 
 def test_the_projection_has_the_rule_of_the_library():
-    """tests/unit/worker/pacing_test.cpp reads the same file."""
+    """tests/unit/state/pacing_test.cpp reads the same file."""
     for line in (ROOT / "tests/data/snapshot_intervals.txt").read_text().splitlines()[1:]:
         *facts, interval = map(float, line.split())
         assert projection.default_interval(*facts) == pytest.approx(interval, abs=0.01), line

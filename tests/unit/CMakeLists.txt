@@ -1,6 +1,6 @@
-set(layers base wire plan core os net stacks run commands cli worker)
+set(layers base wire plan core os net stacks run commands cli worker state)
 if(DDLAUNCH_SANITIZE STREQUAL "thread")
-  set(layers os net run worker)
+  set(layers os net run worker state)
 endif()
 foreach(layer ${layers})
   if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${layer}/CMakeLists.txt)

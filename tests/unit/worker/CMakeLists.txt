@@ -1,19 +1,11 @@
 find_package(nlohmann_json REQUIRED)
 
 ddl_unit_test(worker_test
-  SOURCES box_test.cpp buffer_test.cpp collectives_test.cpp committer_test.cpp exchange_test.cpp group_test.cpp
-          holder_choice_test.cpp leftovers_test.cpp load_plan_test.cpp named_state_test.cpp overlap_test.cpp
-          pacing_test.cpp part_reader_test.cpp piece_finder_test.cpp resume_plan_test.cpp route_test.cpp
-          sampler_test.cpp snapshot_format_test.cpp store_limits_test.cpp store_recorded_test.cpp store_test.cpp
-          stream_test.cpp training_arguments_test.cpp training_choice_test.cpp training_lifecycle_test.cpp
-          training_record_test.cpp resume_check_test.cpp
+  SOURCES collectives_test.cpp group_test.cpp result_checks_test.cpp route_test.cpp store_limits_test.cpp
+          store_recorded_test.cpp store_test.cpp stream_test.cpp
   LINKS ddlaunch::worker_static ddl_core Threads::Threads nlohmann_json::nlohmann_json)
 
 # The other tests change the environment or the library's global state, or need options of their own.
-ddl_unit_test(state_test
-  SOURCES load_choice_test.cpp result_checks_test.cpp state_test.cpp
-  LINKS ddlaunch::worker_static ddl_core)
-ddl_unit_test(part_transfer_test SOURCES part_transfer_test.cpp LINKS ddlaunch::worker_static ddl_base Threads::Threads)
 ddl_unit_test(world_test SOURCES world_test.cpp LINKS ddlaunch::worker_static)
 ddl_unit_test(elastic_test SOURCES elastic_test.cpp LINKS ddlaunch::worker_static ddl_wire Threads::Threads)
 ddl_unit_test(progress_calls_test SOURCES progress_test.cpp LINKS ddlaunch::worker_static ddl_wire Threads::Threads)
