@@ -15,8 +15,8 @@ target_include_directories(snapshot_test PRIVATE ${PROJECT_SOURCE_DIR}/tests)
 target_link_libraries(snapshot_test PRIVATE ddlaunch::worker_static ddl_core GTest::gtest_main)
 ddl_test_code(snapshot_test)
 
-add_executable(lifecycle_test lifecycle_history.cpp lifecycle_job.cpp lifecycle_oracle.cpp lifecycle_program.cpp
-  lifecycle_sweep_test.cpp lifecycle_test.cpp)
+add_executable(lifecycle_test lifecycle_call.cpp lifecycle_history.cpp lifecycle_job.cpp lifecycle_oracle.cpp
+  lifecycle_program.cpp lifecycle_storage.cpp lifecycle_sweep_test.cpp lifecycle_test.cpp)
 target_include_directories(lifecycle_test PRIVATE ${PROJECT_SOURCE_DIR}/tests)
 target_link_libraries(lifecycle_test PRIVATE ddlaunch::worker_static ddl_wire GTest::gtest_main)
 ddl_test_code(lifecycle_test)

@@ -195,7 +195,6 @@ state::ChoiceRequest TrainingHistory::request_for(const Task& task, const Weight
     return {.description = description,
             .directory = directory,
             .mode = launch.mode,
-            .launch = launch.id,
             .call = {.profile = state::profile_of_call(facts, description, directory, world_size),
                      .has_loaded_checkpoint = weights.step > 0},
             .digest_of = [](const std::string&) { return std::string(); },

@@ -3,6 +3,7 @@
 // The last launch has no fault. If the program has then finished, one more job of a chain follows.
 #pragma once
 
+#include "sim/lifecycle_call.hpp"
 #include "sim/lifecycle_oracle.hpp"
 
 namespace ddl::sim {

@@ -1,8 +1,6 @@
-// The disks, agents and ranks around the Lifecycle.
+// The disks and agents of a simulated job, and the ranks of its present round.
 //
-// The decisions are the product's: Lifecycle, TrainingTracker, choose_training() and plan_resume(). OpenCall drives
-// them as TrainingLead, TrainingStart and OpenTraining do. Records and notes are kept in their real encodings. Each
-// node has one rank, and a snapshot that counts is on disk at once; snapshot_world.hpp simulates how it gets there.
+// A snapshot that counts is on disk at once; snapshot_world.hpp simulates how it gets there.
 #pragma once
 
 #include <optional>
@@ -41,12 +39,18 @@ struct Refused {
     bool waits_for_nodes = false;
 };
 
+// One training's files on one disk.
+struct Files {
+    std::string record{};
+    std::string finished_record{};
+    std::set<wire::PartName> parts{};
+
+    [[nodiscard]] bool has_record() const {
+        return !record.empty() || !finished_record.empty();
+    }
+};
+
 struct TrainingJob {
-    struct Files {
-        std::string record{};
-        bool is_finished = false;
-        std::set<wire::PartName> parts{};
-    };
     using Disk = std::map<Place, Files>;
     // What the agents remember until the launch ends.
     struct Agents {
@@ -79,48 +83,6 @@ struct TrainingJob {
     void tell(const std::vector<state::UserLine>& lines);
     void pass(const char* point);  // throws Killed when the time has come
     void on_success();             // the agents remove the snapshots of a program that has finished
-};
-
-// One call of the program, from its opening. Each function may throw Killed or Refused.
-class OpenCall {
-public:
-    OpenCall(TrainingJob& job, state::ChoiceRequest request) : job_(job), request_(std::move(request)) {
-    }
-
-    [[nodiscard]] bool choose();  // false: the training has finished, so the process exits with 0
-    [[nodiscard]] wire::SnapshotId resume(std::uint64_t checkpoint_step);
-    void begin_snapshot();
-    void commit_snapshot(const SnapshotContent& content);
-    void finish();
-    void leave();
-    void apply_effects();
-
-    [[nodiscard]] state::Lifecycle& lifecycle() {
-        return lifecycle_;
-    }
-    [[nodiscard]] const Place& place() const {
-        return place_;
-    }
-
-private:
-    [[nodiscard]] state::TrainingTracker& tracker() {
-        return *lifecycle_.tracker();
-    }
-    [[nodiscard]] std::vector<state::TrainingNote> notes() const;
-    [[nodiscard]] std::optional<state::TrainingRecord> record_on(std::size_t host, const Place& place) const;
-    [[nodiscard]] std::vector<state::StoredTraining> stored_on(std::size_t host, const std::string& directory);
-    [[nodiscard]] std::string directory_before_requeue();
-    [[nodiscard]] bool choose_among_records();
-    void write(std::size_t host, const Place& place, const state::TrainingRecord& record);
-    void put_mark(std::uint64_t step);
-
-    TrainingJob& job_;
-    state::ChoiceRequest request_;
-    state::Lifecycle lifecycle_;
-    Place place_;
-    wire::SnapshotId next_;
-    state::TrainingRecord record_copy_;
-    Hosts hosts_with_copy_;
 };
 
 }  // namespace ddl::sim

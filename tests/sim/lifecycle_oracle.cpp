@@ -23,7 +23,7 @@ std::string LifecycleOracle::all_records() const {
     std::string text;
     for (const auto& [host, disk] : job_.disks) {
         for (const auto& [place, files] : disk) {
-            text += files.record;
+            text += files.record + files.finished_record;
         }
     }
     return text;
@@ -33,7 +33,7 @@ void LifecycleOracle::on_launch() {
     ++counts_.launches;
     std::erase_if(trainings_, [this](const auto& training) {
         return std::ranges::all_of(job_.disks,
-                                   [&training](auto& disk) { return disk.second[training.first].record.empty(); });
+                                   [&training](auto& disk) { return !disk.second[training.first].has_record(); });
     });
     trainings_before_ = trainings_;
     records_before_ = all_records();

@@ -5,7 +5,7 @@
 
 #include <algorithm>
 
-#include "sim/lifecycle_job.hpp"
+#include "sim/lifecycle_call.hpp"
 #include "sim/seeds.hpp"
 
 namespace ddl::sim {
@@ -45,7 +45,6 @@ private:
     [[nodiscard]] state::ChoiceRequest request() {
         state::ChoiceRequest request{.description = {.named_by = state::NamedBy::kCommand},
                                      .directory = "/out",
-                                     .launch = job.launch.id,
                                      .call = {.profile = {std::vector<std::uint64_t>(state::kTraitCount), 1}},
                                      .origin = {.fresh_state = 1 + variables_["SEED"]}};
         for (const auto& [name, value] : variables_) {
@@ -53,9 +52,6 @@ private:
         }
         request.digest_of_variable = [this](const std::string& name) {
             return variables_[name];
-        };
-        request.comparable_step = [this](wire::TrainingKey) {
-            return job.dice.one_in(5) ? std::nullopt : std::optional(job.dice.below(kStepsOfTraining));
         };
         return request;
     }

@@ -60,25 +60,27 @@ struct ExitNote {
 
 }  // namespace
 
-LaunchNotes::LaunchNotes(const std::string& agent_socket) : lock_(lock_launch(agent_socket)) {
+LaunchNotes lock_launch_notes(const std::string& agent_socket) {
+    LaunchNotes notes{lock_launch(agent_socket)};
     const auto kept = worker::notes_with_prefix(kOpenedNotePrefix);
-    are_kept_by_agent_ = kept.has_value();
+    notes.are_kept_by_agent = kept.has_value();
     if (!kept) {
         const std::lock_guard guard(notes_of_process_mutex);
         for (const auto& [series, note] : notes_of_process) {
-            notes_.push_back(note);
+            notes.all.push_back(note);
         }
-        return;
+        return notes;
     }
     for (const wire::JobNote& note : *kept) {
         if (auto decoded = wire::decode_fields<TrainingNote>(note.text)) {
-            notes_.push_back(std::move(*decoded));
+            notes.all.push_back(std::move(*decoded));
         }
     }
+    return notes;
 }
 
-void LaunchNotes::put(std::uint64_t generation, const TrainingNote& note) const {
-    if (are_kept_by_agent_) {
+void put_launch_note(const LaunchNotes& notes, std::uint64_t generation, const TrainingNote& note) {
+    if (notes.are_kept_by_agent) {
         worker::put_note(generation, concat({kOpenedNotePrefix, std::to_string(note.series)}),
                          wire::encode_fields(note));
     } else {

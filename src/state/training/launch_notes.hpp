@@ -1,6 +1,6 @@
 // Reads and writes the notes in which a launch remembers its trainings (wire/job_note.hpp).
 //
-// For TrainingLead. While an object lives, no other thread or process of this node has one, so that trainings which
+// For NodeStorage. While a LaunchNotes lives, no other thread or process of this node has one, so that trainings which
 // open at the same moment learn of each other. An agent of 0.3.0 keeps no notes, and the process then keeps them.
 #pragma once
 
@@ -14,23 +14,14 @@
 
 namespace ddl::state {
 
-class LaunchNotes {
-public:
-    explicit LaunchNotes(const std::string& agent_socket);  // waits for its turn
-
-    [[nodiscard]] bool are_kept_by_agent() const {
-        return are_kept_by_agent_;
-    }
-    [[nodiscard]] const std::vector<TrainingNote>& all() const {  // as they were when this object was made
-        return notes_;
-    }
-    void put(std::uint64_t generation, const TrainingNote& note) const;
-
-private:
-    os::Fd lock_;
-    std::vector<TrainingNote> notes_;
-    bool are_kept_by_agent_ = false;
+struct LaunchNotes {
+    os::Fd lock{};
+    bool are_kept_by_agent = false;
+    std::vector<TrainingNote> all{};  // as they were when the lock was taken
 };
+
+[[nodiscard]] LaunchNotes lock_launch_notes(const std::string& agent_socket);  // waits for its turn
+void put_launch_note(const LaunchNotes& notes, std::uint64_t generation, const TrainingNote& note);
 
 // A record's remarks, for a restart that comes before the record is written.
 void note_remarks(std::uint64_t generation, wire::SeriesId series, const std::string& remarks);

@@ -1,33 +1,20 @@
 #include "state/training/lead.hpp"
 
-#include <glob.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
 #include <chrono>
-#include <system_error>
 #include <utility>
 
 #include "base/concat.hpp"
-#include "os/durable_file.hpp"
 #include "state/format/checksum.hpp"
-#include "state/training/arguments.hpp"
-#include "state/training/directory.hpp"
+#include "state/io/io.hpp"
+#include "state/training/launch_facts.hpp"
 #include "worker/planned_stop.hpp"
 
 namespace ddl::state {
 namespace {
-
-// The first round draws the id. It travels as a checkpoint mark, which agents of every release pass on. Older agents
-// forget their oldest marks, so each opening renews it.
-wire::LaunchId id_of_launch(std::uint64_t generation) {
-    const AgentMemory marks("/ddlaunch/launch", generation);
-    const std::uint64_t known = marks.get_mark({}).training;
-    const wire::LaunchId id{known != 0 ? known : random_word() | 1U};
-    marks.put_mark({.generation = generation, .sequence = UINT64_MAX, .training = id});
-    return id;
-}
 
 // Describes a training whose key shows that it is this call's.
 StoredTraining without_record(const ChoiceRequest& request, wire::TrainingKey key) {
@@ -36,100 +23,69 @@ StoredTraining without_record(const ChoiceRequest& request, wire::TrainingKey ke
     return training;
 }
 
-// The other existing paths that differ from this one only in a timestamp.
-std::vector<std::string> paths_at_other_times(const std::string& path) {
-    std::vector<std::string> paths;
-    glob_t found{};
-    if (::glob(without_timestamps(path).c_str(), GLOB_NOESCAPE, nullptr, &found) == 0) {
-        paths.assign(found.gl_pathv, found.gl_pathv + found.gl_pathc);
-    }
-    ::globfree(&found);
-    std::erase(paths, path);
-    return paths;
-}
-
-std::uint64_t unix_milliseconds() {
-    return static_cast<std::uint64_t>(std::chrono::system_clock::now().time_since_epoch() /
-                                      std::chrono::milliseconds(1));
-}
-
 }  // namespace
 
-TrainingLead::TrainingLead(Lifecycle& lifecycle, const SnapshotSession& session, const ProgramFacts& program)
+TrainingLead::TrainingLead(Lifecycle& lifecycle, TrainingStorage& storage, Call call)
     : lifecycle_(lifecycle),
-      session_(session),
-      legacy_identity_(program.legacy_identity),
-      request_{.description = describe_launch(program, session.options.identity),
-               .directory = session.agent.directory(),
-               .mode = parse_resume_mode(resume_flag_of_launch()),
-               .ignores_other_tasks = are_array_tasks_separate(),
-               .call = {.has_loaded_checkpoint = program.has_loaded_checkpoint,
-                        .has_outlived_round = session.world.state_source == 0},
-               .is_byte_interface = !program.is_named_by_command,
-               .digest_of = digest_of_file,
-               .names_a_path = names_a_path,
-               .digest_of_variable = digest_of_variable,
-               .comparable_step = [this](wire::TrainingKey key) {
-                   return comparable_step(request_.directory, key);
-               }} {
-    if (request_.description.named_by == NamedBy::kCommand) {
-        request_.origin = origin_of_call(program);
-    }
-    request_.call.profile =
-        profile_of_call(program, request_.description, request_.directory, session.world.world_size);
+      storage_(storage),
+      generation_(call.generation),
+      has_other_nodes_(call.has_other_nodes),
+      named_directory_(call.request.directory),
+      legacy_identity_(std::move(call.legacy_identity)),
+      request_(std::move(call.request)) {
+    request_.comparable_step = [this](wire::TrainingKey key) {
+        return storage_.comparable_step(request_.directory, key);
+    };
 }
 
 TrainingDecision TrainingLead::decide(const std::optional<std::vector<StoredTraining>>& of_other_nodes) {
-    const ddlaunch::World& world = session_.world;
-    const LaunchNotes notes(session_.agent.socket());
-    request_.launch = id_of_launch(world.generation);
-    const bool is_restart = lifecycle_.open(request_, world.generation, notes.all()).is_restart();
+    const LaunchNotes notes = storage_.lock_notes();
+    request_.launch = storage_.launch_id();
+    const bool is_restart = lifecycle_.open(request_, generation_, notes.all).is_restart();
     if (is_restart) {
         restart();
     } else {
         if (std::string earlier = directory_before_requeue(); !earlier.empty()) {
             request_.directory = std::move(earlier);
-            lifecycle_.open(request_, world.generation, notes.all());
+            lifecycle_.open(request_, generation_, notes.all);
         }
         Result<std::vector<StoredTraining>> stored = read_stored(request_.directory);
         if (!stored) {
             return {.error =
                         stored.error().message + "; restore or remove that file, or start anew with --resume=never"};
         }
-        if (world.local_world_size < world.world_size && tracker().needs_records_of_other_nodes(*stored)) {
+        if (has_other_nodes_ && tracker().needs_records_of_other_nodes(*stored)) {
             if (!of_other_nodes) {
                 return {.needs_records = true};
             }
             tracker().add_records_of_other_nodes(*stored, *of_other_nodes);
         }
-        TrainingDecision end = choose_and_claim(std::move(*stored), notes.are_kept_by_agent());
+        TrainingDecision end = choose_and_claim(std::move(*stored), notes.are_kept_by_agent);
         if (end.is_finished || !end.error.empty()) {
             return end;
         }
     }
     apply_effects(notes);
     const TrainingNote& note = tracker().note();
-    const bool lists_for_others = is_restart && world.local_world_size < world.world_size;
     return {.key = note.history.key,
             .launch = request_.launch,
             .series = note.series,
-            .first_directory = note.directory != session_.agent.directory() ? note.directory : "",
-            .is_on_probation = tracker().probation().has_value(),
-            .owner_file = lists_for_others ? find_owner_file(note.directory, note.history.key, request_.launch) : ""};
+            .first_directory = note.directory != named_directory_ ? note.directory : "",
+            .is_on_probation = tracker().probation().has_value()};
 }
 
 // The record may be missing: the launch has taken no snapshot yet, or rank 0 is now on a node with a disk of its own.
 void TrainingLead::restart() {
     const TrainingNote& note = tracker().note();
-    const Result<TrainingRecord> record = read_training_record(record_path(note.directory, note.history.key));
+    const Result<TrainingRecord> record = storage_.read_record(record_path(note.directory, note.history.key));
     if (!record && !record.error().is_missing) {
         warn_once_per_process("snapshots: " + record.error().message);
     }
     TrainingRecord earlier = record.value_or(TrainingRecord());
     if (earlier.history.launch != request_.launch) {
-        earlier.remarks = noted_remarks(note.series).value_or(earlier.remarks);
+        earlier.remarks = storage_.remarks(note.series).value_or(earlier.remarks);
     }
-    if (note.profile.was_left && has_noted_exit(note.series)) {
+    if (note.profile.was_left && storage_.has_exited(note.series)) {
         tracker().on_exit_after_leave();
     }
     tracker().continue_restarted(earlier, read_stored(note.directory).value_or(std::vector<StoredTraining>()));
@@ -142,19 +98,23 @@ std::string TrainingLead::directory_before_requeue() const {
         return "";
     }
     std::vector<std::string> found;
-    for (const std::string& directory : paths_at_other_times(request_.directory)) {
+    for (const std::string& directory : storage_.directories_at_other_times(request_.directory)) {
         if (has_requeued_training(read_stored(directory).value_or(std::vector<StoredTraining>()),
                                   tracker().request())) {
             found.push_back(directory);
         }
     }
-    const auto here = list_trainings(request_.directory);
+    const auto here = storage_.list(request_.directory);
     return found.size() == 1 && here && here->empty() ? found.front() : "";
 }
 
 // Snapshots without a record are listed too if the rule of release 0.3.0 makes them this training's.
 Result<std::vector<StoredTraining>> TrainingLead::read_stored(const std::string& directory) const {
-    TrainingsByKey trainings = list_or_warn(directory);
+    Result<TrainingsByKey> listing = storage_.list(directory);
+    if (!listing) {
+        warn_once_per_process("snapshots: " + listing.error().message);
+    }
+    TrainingsByKey trainings = listing ? std::move(*listing) : TrainingsByKey();
     std::optional<wire::TrainingKey> legacy_key;
     if (request_.is_byte_interface) {
         legacy_key = wire::TrainingKey{checksum_of(request_.description.identity)};
@@ -172,13 +132,7 @@ Result<std::vector<StoredTraining>> TrainingLead::read_stored(const std::string&
         StoredTraining training = without_record(tracker().request(), key);
         training.is_finished = files.is_finished;
         if (!files.record.empty()) {
-            const std::string path = concat({directory, "/", files.record});
-            Result<TrainingRecord> record = read_training_record(path);
-            if (!record) {  // on NFS a read fails while another job replaces the file
-                record = ::access(path.c_str(), R_OK) != 0 && errno == EACCES
-                             ? TrainingRecord{{.named_by = NamedBy::kIdentity, .identity = "(another user's)"}}
-                             : read_training_record(path);
-            }
+            Result<TrainingRecord> record = read_listed_record(concat({directory, "/", files.record}));
             if (!record && (record.error().is_missing || request_.mode.kind == ResumeMode::Kind::kNever)) {
                 continue;
             }
@@ -196,6 +150,17 @@ Result<std::vector<StoredTraining>> TrainingLead::read_stored(const std::string&
     return stored;
 }
 
+// On NFS a read fails while another job replaces the file, so it is tried twice.
+Result<TrainingRecord> TrainingLead::read_listed_record(const std::string& path) const {
+    if (Result<TrainingRecord> record = storage_.read_record(path)) {
+        return record;
+    }
+    if (::access(path.c_str(), R_OK) != 0 && errno == EACCES) {
+        return TrainingRecord{{.named_by = NamedBy::kIdentity, .identity = "(another user's)"}};
+    }
+    return storage_.read_record(path);
+}
+
 // Whether a training has a living owner shows only when it is claimed. The choice is then made again.
 TrainingDecision TrainingLead::choose_and_claim(std::vector<StoredTraining> stored, bool has_owners) {
     for (;;) {
@@ -207,11 +172,11 @@ TrainingDecision TrainingLead::choose_and_claim(std::vector<StoredTraining> stor
             return {.error = choice.lines.front().text};
         }
         if (choice.kind == TrainingChoice::Kind::kFinished) {
-            tell_of_snapshots(LogLevel::kInfo, choice.lines.front().text);
+            storage_.tell(choice.lines.front());
             return {.is_finished = true};
         }
-        const wire::TrainingKey key = tracker().key_for(choice, stored, wire::TrainingKey{random_word()});
-        if (auto claim = has_owners ? claim_training(request_.directory, key, request_.launch) : OwnerClaim()) {
+        const wire::TrainingKey key = tracker().key_for(choice, stored, storage_.random_key());
+        if (auto claim = has_owners ? storage_.claim(request_.directory, key, request_.launch) : OwnerClaim()) {
             claim_ = std::move(*claim);
             tracker().accept(choice, stored, key);
             return {};
@@ -226,7 +191,7 @@ TrainingDecision TrainingLead::choose_and_claim(std::vector<StoredTraining> stor
 }
 
 void TrainingLead::on_resumed(const ResumeTask& task) {
-    tracker().on_resumed(task, unix_milliseconds());
+    tracker().on_resumed(task, storage_.unix_milliseconds());
     save();
 }
 
@@ -250,7 +215,7 @@ void TrainingLead::on_module(SourceFile module) {
 }
 
 void TrainingLead::set_remarks(std::string remarks) {
-    note_remarks(session_.world.generation, tracker().note().series, remarks);
+    storage_.put_remarks(tracker().note().series, remarks);
     tracker().set_remarks(std::move(remarks));
     save();
 }
@@ -259,41 +224,38 @@ void TrainingLead::save_failed_probation(const Probation& probation) {
     for (const std::string& name : probation.variables) {  // a trainer may not have read it yet
         tracker().on_variable(name);
     }
-    write_training_record(request_.directory,
-                          tracker().record_after_probation(wire::TrainingKey{random_word()}, unix_milliseconds()));
+    storage_.write_record(request_.directory,
+                          tracker().record_after_probation(storage_.random_key(), storage_.unix_milliseconds()));
 }
 
 void TrainingLead::save() {
     if (tracker().has_effects()) {
-        apply_effects(LaunchNotes(session_.agent.socket()));
+        apply_effects(storage_.lock_notes());
     }
 }
 
 // The notes come last, since they say that the records are written.
 void TrainingLead::apply_effects(const LaunchNotes& notes) {
-    const TrainingTracker::Effects effects = tracker().take_effects(notes.all());
+    const TrainingTracker::Effects effects = tracker().take_effects(notes.all);
     for (const UserLine& line : effects.lines) {
-        tell_of_snapshots(line.level, line.text);
+        storage_.tell(line);
     }
     for (const TrainingNote& other : effects.to_amend) {
-        if (const auto record = read_training_record(record_path(other.directory, other.history.key))) {
-            write_training_record(other.directory, tracker().amended(*record, other));
+        if (const auto record = storage_.read_record(record_path(other.directory, other.history.key))) {
+            storage_.write_record(other.directory, tracker().amended(*record, other));
         } else if (!record.error().is_missing) {
             warn_once_per_process("snapshots: " + record.error().message);
         }
     }
     const std::string& directory = tracker().note().directory;
     if (effects.writes_record) {
-        is_record_unwritten_ = !write_training_record(directory, tracker().record());
+        is_record_unwritten_ = !storage_.write_record(directory, tracker().record());
     }
     for (const wire::TrainingKey key : effects.superseded) {
-        if (const int error = os::remove_file(record_path(directory, key, wire::kFinishedSuffix))) {
-            warn_once_per_process(concat({"snapshots: cannot remove the record of a finished training from ", directory,
-                                          ": ", std::generic_category().message(error)}));
-        }
+        storage_.remove_finished_record(directory, key);
     }
     for (const TrainingNote& note : effects.notes) {
-        notes.put(session_.world.generation, note);
+        storage_.put_note(notes, note);
     }
 }
 
@@ -302,7 +264,7 @@ void TrainingLead::apply_effects(const LaunchNotes& notes) {
 void TrainingLead::retry_record() {
     if (is_record_unwritten_ && (next_retry_.passed() || worker::is_stop_near())) {
         const worker::Deadline slow(std::chrono::seconds(1));
-        is_record_unwritten_ = !write_training_record(tracker().note().directory, tracker().record());
+        is_record_unwritten_ = !storage_.write_record(tracker().note().directory, tracker().record());
         next_retry_ = worker::Deadline(std::chrono::minutes(slow.passed() ? 5 : 0));
     }
 }

@@ -1,17 +1,15 @@
 // Rank 0's input and output for its Lifecycle: it reads notes and records, claims the training, and writes both.
 //
-// Owned by TrainingStart on rank 0, and called from the training thread. The calls block on the disk and the agent.
+// Owned by TrainingStart on rank 0, and called from the training thread. It reaches the disk and the agent through a
+// TrainingStorage, on which its calls block. The simulation of trainings runs this class too.
 #pragma once
 
 #include <optional>
 #include <string>
 #include <vector>
 
-#include "state/engine/session.hpp"
-#include "state/training/launch_facts.hpp"
-#include "state/training/launch_notes.hpp"
 #include "state/training/lifecycle.hpp"
-#include "state/training/ownership.hpp"
+#include "state/training/storage.hpp"
 #include "worker/deadline.hpp"
 
 namespace ddl::state {
@@ -33,7 +31,14 @@ struct TrainingDecision {
 
 class TrainingLead {
 public:
-    TrainingLead(Lifecycle& lifecycle, const SnapshotSession& session, const ProgramFacts& program);
+    struct Call {
+        ChoiceRequest request{};  // The lead fills in `launch` and `comparable_step`.
+        std::uint64_t generation = 0;
+        bool has_other_nodes = false;
+        std::string legacy_identity{};  // as in ProgramFacts
+    };
+
+    TrainingLead(Lifecycle& lifecycle, TrainingStorage& storage, Call call);
 
     // Claims the training, and tells the user about it. `of_other_nodes` is nullopt until they have been asked.
     [[nodiscard]] TrainingDecision decide(const std::optional<std::vector<StoredTraining>>& of_other_nodes);
@@ -56,13 +61,17 @@ public:
 
 private:
     [[nodiscard]] Result<std::vector<StoredTraining>> read_stored(const std::string& directory) const;
+    [[nodiscard]] Result<TrainingRecord> read_listed_record(const std::string& path) const;
     [[nodiscard]] std::string directory_before_requeue() const;
     void restart();
     [[nodiscard]] TrainingDecision choose_and_claim(std::vector<StoredTraining> stored, bool has_owners);
     void apply_effects(const LaunchNotes& notes);
 
     Lifecycle& lifecycle_;
-    const SnapshotSession& session_;
+    TrainingStorage& storage_;
+    const std::uint64_t generation_;
+    const bool has_other_nodes_;
+    const std::string named_directory_;
     const std::string legacy_identity_;
     ChoiceRequest request_;
     OwnerClaim claim_;

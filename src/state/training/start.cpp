@@ -65,16 +65,10 @@ std::uint64_t listing_of(const std::string& directory) {
     return names.value();
 }
 
-std::vector<OfferedRecord> records_to_offer(const std::string& directory, std::uint64_t listing_of_lead) {
+std::vector<OfferedRecord> records_to_offer(TrainingStorage& storage, const std::string& directory) {
     std::vector<OfferedRecord> records;
-    if (listing_of(directory) == listing_of_lead) {
-        return records;
-    }
-    for (const auto& [key, files] : list_or_warn(directory)) {
-        if (const auto record = read_training_record(concat({directory, "/", files.record}))) {
-            const std::set<std::uint64_t> steps = files.steps();
-            records.push_back({encode_training_record(*record), files.is_finished, {steps.begin(), steps.end()}});
-        }
+    for (const StoredTraining& one : trainings_to_offer(storage, directory)) {
+        records.push_back({encode_training_record(one.record), one.is_finished, {one.steps.begin(), one.steps.end()}});
     }
     return records;
 }
@@ -95,6 +89,25 @@ std::vector<StoredTraining> trainings_in_offers(const std::vector<std::string>& 
     return trainings;
 }
 
+TrainingLead::Call describe_call(const SnapshotSession& session, const ProgramFacts& program) {
+    const ddlaunch::World& world = session.world;
+    ChoiceRequest request{
+        .description = describe_launch(program, session.options.identity),
+        .directory = session.agent.directory(),
+        .mode = parse_resume_mode(resume_flag_of_launch()),
+        .ignores_other_tasks = are_array_tasks_separate(),
+        .call = {.has_loaded_checkpoint = program.has_loaded_checkpoint, .has_outlived_round = world.state_source == 0},
+        .is_byte_interface = !program.is_named_by_command,
+        .digest_of = digest_of_file,
+        .names_a_path = names_a_path,
+        .digest_of_variable = digest_of_variable};
+    if (request.description.named_by == NamedBy::kCommand) {
+        request.origin = origin_of_call(program);
+    }
+    request.call.profile = profile_of_call(program, request.description, request.directory, world.world_size);
+    return {std::move(request), world.generation, world.local_world_size < world.world_size, program.legacy_identity};
+}
+
 std::optional<AgentParts::Answer> open_series(SnapshotSession& session, const TrainingDecision& decision) {
     const std::string& named = decision.first_directory.empty() ? session.agent.directory() : decision.first_directory;
     session.use_training(named, decision.key);
@@ -105,9 +118,9 @@ std::optional<AgentParts::Answer> open_series(SnapshotSession& session, const Tr
 
 TrainingStart::TrainingStart(Lifecycle& lifecycle, SnapshotSession& session, const ProgramFacts& program,
                              const std::optional<ddlaunch::Store>& store, const WaitLimit& limit)
-    : session_(session) {
+    : session_(session), storage_(session.agent.socket(), session.world.generation) {
     if (session.world.rank == 0) {
-        lead_.emplace(lifecycle, session, program);
+        lead_.emplace(lifecycle, storage_, describe_call(session, program));
     }
     agree(store, limit);
     if (decision_.needs_records) {
@@ -131,8 +144,9 @@ TrainingStart::TrainingStart(Lifecycle& lifecycle, SnapshotSession& session, con
 void TrainingStart::agree(const std::optional<ddlaunch::Store>& store, const WaitLimit& limit) {
     const bool has_records = decision_.needs_records;
     TrainingOffer offer{random_word()};
-    if (has_records && !lead_ && is_first_on_node(session_.world) && session_.world.node < kOfferingNodes) {
-        offer.records = records_to_offer(session_.agent.directory(), decision_.listing);
+    if (has_records && !lead_ && is_first_on_node(session_.world) && session_.world.node < kOfferingNodes &&
+        listing_of(session_.agent.directory()) != decision_.listing) {
+        offer.records = records_to_offer(storage_, session_.agent.directory());
     }
     const std::string nonce = wire::encode_words({offer.nonce});
     const auto decide = [this, has_records](std::vector<std::string> offers) {
@@ -147,6 +161,9 @@ void TrainingStart::agree(const std::optional<ddlaunch::Store>& store, const Wai
             // An agent keeps the first directory that it is given, and the ranks of this node may name different ones.
             // It must keep rank 0's, which gets the record and the owner file.
             static_cast<void>(open_series(session_, decision));
+            if (lead_->tracker().is_restart() && session_.world.local_world_size < session_.world.world_size) {
+                decision.owner_file = find_owner_file(session_.agent.directory(), decision.key, decision.launch);
+            }
         }
         const std::string encoded = wire::encode_fields(decision);
         for (std::string& answer : offers) {
@@ -226,34 +243,18 @@ void TrainingStart::commit(const ResumeTask& task, std::optional<ddlaunch::Store
     if (lead_ || !is_first_on_node(world)) {
         return;
     }
-    if (text = store->get(kRecordInStore); checksum_of(text) == checksum) {
-        record_copy_ = decode_training_record(text).value_or(TrainingRecord());
-        session_.on_commit = [this] {
-            copy_record();
+    text = store->get(kRecordInStore);
+    if (auto record = decode_training_record(text); record && checksum_of(text) == checksum) {
+        RecordCopy& copy = record_copy_.emplace(storage_, directory, std::move(*record));
+        session_.on_commit = [&copy] {
+            copy.on_commit();
         };
     }
 }
 
-// Rank 0 has written the record before this snapshot, so in a shared directory no other node has to.
-void TrainingStart::copy_record() {
-    if (std::exchange(has_looked_for_record_, true)) {
-        return;
-    }
-    const std::string& directory = session_.agent.directory();
-    const auto present = read_training_record(record_path(directory, decision_.key));
-    if (!present || present->history.launch != decision_.launch) {
-        has_copied_record_ = write_training_record(directory, record_copy_);
-        has_looked_for_record_ = has_copied_record_;  // otherwise the next snapshot tries again
-    }
-}
-
 void TrainingStart::on_finish() {
-    if (has_copied_record_) {
-        // NFS may have hidden rank 0's record at first, whose later changes must stay.
-        record_copy_ =
-            read_training_record(record_path(session_.agent.directory(), decision_.key)).value_or(record_copy_);
-        record_copy_.history.has_ended = true;
-        write_training_record(session_.agent.directory(), record_copy_);
+    if (record_copy_) {
+        record_copy_->on_finish();
     }
 }
 

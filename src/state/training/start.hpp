@@ -9,7 +9,10 @@
 
 #include "state/engine/resume_plan.hpp"
 #include "state/engine/session.hpp"
+#include "state/training/launch_facts.hpp"
 #include "state/training/lead.hpp"
+#include "state/training/node_storage.hpp"
+#include "state/training/record_copy.hpp"
 #include "wire/job_note.hpp"
 
 namespace ddl::state {
@@ -45,16 +48,14 @@ public:
 private:
     void agree(const std::optional<ddlaunch::Store>& store, const WaitLimit& limit);
     void join_series();
-    void copy_record();  // in the copier's thread
     void put_resume_note(const char* kind) const;
 
     SnapshotSession& session_;
+    NodeStorage storage_;
     std::optional<TrainingLead> lead_;
     TrainingDecision decision_;
     wire::ResumeNote resume_;
-    TrainingRecord record_copy_;
-    bool has_looked_for_record_ = false;
-    bool has_copied_record_ = false;
+    std::optional<RecordCopy> record_copy_;
 };
 
 }  // namespace ddl::state

@@ -1,0 +1,97 @@
+#include "state/training/node_storage.hpp"
+
+#include <glob.h>
+
+#include <chrono>
+#include <system_error>
+
+#include "base/concat.hpp"
+#include "os/durable_file.hpp"
+#include "state/engine/session.hpp"
+#include "state/training/arguments.hpp"
+
+namespace ddl::state {
+
+// The first round draws the id. It travels as a checkpoint mark, which agents of every release pass on. Older agents
+// forget their oldest marks, so each opening renews it.
+wire::LaunchId NodeStorage::launch_id() {
+    const AgentMemory marks("/ddlaunch/launch", generation_);
+    const std::uint64_t known = marks.get_mark({}).training;
+    const wire::LaunchId id{known != 0 ? known : random_word() | 1U};
+    marks.put_mark({.generation = generation_, .sequence = UINT64_MAX, .training = id});
+    return id;
+}
+
+LaunchNotes NodeStorage::lock_notes() {
+    return lock_launch_notes(agent_socket_);
+}
+
+void NodeStorage::put_note(const LaunchNotes& notes, const TrainingNote& note) {
+    put_launch_note(notes, generation_, note);
+}
+
+void NodeStorage::put_remarks(wire::SeriesId series, const std::string& remarks) {
+    note_remarks(generation_, series, remarks);
+}
+
+std::optional<std::string> NodeStorage::remarks(wire::SeriesId series) {
+    return noted_remarks(series);
+}
+
+bool NodeStorage::has_exited(wire::SeriesId series) {
+    return has_noted_exit(series);
+}
+
+void NodeStorage::tell(const UserLine& line) {
+    tell_of_snapshots(line.level, line.text);
+}
+
+Result<TrainingsByKey> NodeStorage::list(const std::string& directory) {
+    return list_trainings(directory);
+}
+
+std::vector<std::string> NodeStorage::directories_at_other_times(const std::string& directory) {
+    std::vector<std::string> paths;
+    glob_t found{};
+    if (::glob(without_timestamps(directory).c_str(), GLOB_NOESCAPE, nullptr, &found) == 0) {
+        paths.assign(found.gl_pathv, found.gl_pathv + found.gl_pathc);
+    }
+    ::globfree(&found);
+    std::erase(paths, directory);
+    return paths;
+}
+
+Result<TrainingRecord> NodeStorage::read_record(const std::string& path) {
+    return read_training_record(path);
+}
+
+bool NodeStorage::write_record(const std::string& directory, const TrainingRecord& record) {
+    return write_training_record(directory, record);
+}
+
+void NodeStorage::remove_finished_record(const std::string& directory, wire::TrainingKey key) {
+    if (const int error = os::remove_file(record_path(directory, key, wire::kFinishedSuffix))) {
+        warn_once_per_process(concat({"snapshots: cannot remove the record of a finished training from ", directory,
+                                      ": ", std::generic_category().message(error)}));
+    }
+}
+
+std::optional<std::uint64_t> NodeStorage::comparable_step(const std::string& directory, wire::TrainingKey key) {
+    return state::comparable_step(directory, key);
+}
+
+std::optional<OwnerClaim> NodeStorage::claim(const std::string& directory, wire::TrainingKey key,
+                                             wire::LaunchId launch) {
+    return claim_training(directory, key, launch);
+}
+
+std::uint64_t NodeStorage::unix_milliseconds() {
+    return static_cast<std::uint64_t>(std::chrono::system_clock::now().time_since_epoch() /
+                                      std::chrono::milliseconds(1));
+}
+
+wire::TrainingKey NodeStorage::random_key() {
+    return wire::TrainingKey{random_word()};
+}
+
+}  // namespace ddl::state

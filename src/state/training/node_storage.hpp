@@ -1,0 +1,41 @@
+// The real disk and agent of this process's node, behind the interface of storage.hpp.
+//
+// Owned by TrainingStart on every rank. It has no state that changes, so the copier's thread may use it too.
+#pragma once
+
+#include "state/training/storage.hpp"
+
+namespace ddl::state {
+
+class NodeStorage final : public TrainingStorage {
+public:
+    NodeStorage(std::string agent_socket, std::uint64_t generation)
+        : agent_socket_(std::move(agent_socket)), generation_(generation) {
+    }
+
+    wire::LaunchId launch_id() override;
+    LaunchNotes lock_notes() override;
+    void put_note(const LaunchNotes& notes, const TrainingNote& note) override;
+    void put_remarks(wire::SeriesId series, const std::string& remarks) override;
+    std::optional<std::string> remarks(wire::SeriesId series) override;
+    bool has_exited(wire::SeriesId series) override;
+    void tell(const UserLine& line) override;
+
+    Result<TrainingsByKey> list(const std::string& directory) override;
+    std::vector<std::string> directories_at_other_times(const std::string& directory) override;
+    Result<TrainingRecord> read_record(const std::string& path) override;
+    bool write_record(const std::string& directory, const TrainingRecord& record) override;
+    void remove_finished_record(const std::string& directory, wire::TrainingKey key) override;
+    std::optional<std::uint64_t> comparable_step(const std::string& directory, wire::TrainingKey key) override;
+    std::optional<OwnerClaim> claim(const std::string& directory, wire::TrainingKey key,
+                                    wire::LaunchId launch) override;
+
+    std::uint64_t unix_milliseconds() override;
+    wire::TrainingKey random_key() override;
+
+private:
+    const std::string agent_socket_;
+    const std::uint64_t generation_;
+};
+
+}  // namespace ddl::state

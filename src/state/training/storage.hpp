@@ -1,0 +1,47 @@
+// The disk and the agent, as the code that chooses and records a training sees them.
+//
+// TrainingStart owns a NodeStorage (node_storage.hpp), and the simulation of trainings has one in memory. An
+// implementation decides nothing. Its calls may block, and the copier's thread also reads and writes records.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "state/training/directory.hpp"
+#include "state/training/launch_notes.hpp"
+#include "state/training/ownership.hpp"
+
+namespace ddl::state {
+
+class TrainingStorage {
+public:
+    virtual ~TrainingStorage() = default;
+
+    // The agent. launch_notes.hpp explains the notes.
+    [[nodiscard]] virtual wire::LaunchId launch_id() = 0;
+    [[nodiscard]] virtual LaunchNotes lock_notes() = 0;
+    virtual void put_note(const LaunchNotes& notes, const TrainingNote& note) = 0;
+    virtual void put_remarks(wire::SeriesId series, const std::string& remarks) = 0;
+    [[nodiscard]] virtual std::optional<std::string> remarks(wire::SeriesId series) = 0;
+    [[nodiscard]] virtual bool has_exited(wire::SeriesId series) = 0;
+    virtual void tell(const UserLine& line) = 0;
+
+    // This node's disk. directory.hpp and ownership.hpp have the contracts.
+    [[nodiscard]] virtual Result<TrainingsByKey> list(const std::string& directory) = 0;
+    // Returns the other existing paths that differ from `directory` only in a timestamp.
+    [[nodiscard]] virtual std::vector<std::string> directories_at_other_times(const std::string& directory) = 0;
+    [[nodiscard]] virtual Result<TrainingRecord> read_record(const std::string& path) = 0;
+    virtual bool write_record(const std::string& directory, const TrainingRecord& record) = 0;
+    virtual void remove_finished_record(const std::string& directory, wire::TrainingKey key) = 0;
+    [[nodiscard]] virtual std::optional<std::uint64_t> comparable_step(const std::string& directory,
+                                                                       wire::TrainingKey key) = 0;
+    [[nodiscard]] virtual std::optional<OwnerClaim> claim(const std::string& directory, wire::TrainingKey key,
+                                                          wire::LaunchId launch) = 0;
+
+    [[nodiscard]] virtual std::uint64_t unix_milliseconds() = 0;
+    [[nodiscard]] virtual wire::TrainingKey random_key() = 0;
+};
+
+}  // namespace ddl::state

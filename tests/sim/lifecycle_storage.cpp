@@ -1,0 +1,95 @@
+#include "sim/lifecycle_storage.hpp"
+
+#include "base/concat.hpp"
+#include "state/training/arguments.hpp"
+#include "wire/word_codec.hpp"
+
+namespace ddl::sim {
+
+wire::LaunchId SimulatedStorage::launch_id() {
+    return job_.launch.id;
+}
+
+state::LaunchNotes SimulatedStorage::lock_notes() {
+    state::LaunchNotes notes{.are_kept_by_agent = true};
+    for (const auto& [series, text] : job_.agents.notes) {
+        notes.all.push_back(wire::decode_fields<state::TrainingNote>(text).value());
+    }
+    return notes;
+}
+
+void SimulatedStorage::put_note(const state::LaunchNotes& /*notes*/, const state::TrainingNote& note) {
+    if (std::exchange(has_unnoted_record_, false)) {
+        job_.pass("between a record and its note");
+    }
+    job_.agents.notes[note.series] = wire::encode_fields(note);
+}
+
+bool SimulatedStorage::has_exited(wire::SeriesId /*series*/) {
+    return false;
+}
+
+void SimulatedStorage::tell(const state::UserLine& line) {
+    job_.tell({line});
+}
+
+Result<state::TrainingsByKey> SimulatedStorage::list(const std::string& directory) {
+    state::TrainingsByKey trainings;
+    for (const auto& [place, files] : job_.disk_of(host_)) {
+        if (place.first != directory || (!files.has_record() && files.parts.empty())) {
+            continue;
+        }
+        state::TrainingFiles& listed = trainings[place.second];
+        listed.parts.assign(files.parts.begin(), files.parts.end());
+        if (files.has_record()) {
+            listed.is_finished = files.record.empty();
+            listed.record = concat(
+                {wire::training_name(place.second), listed.is_finished ? wire::kFinishedSuffix : wire::kRecordSuffix});
+        }
+    }
+    return trainings;
+}
+
+std::vector<std::string> SimulatedStorage::directories_at_other_times(const std::string& directory) {
+    std::set<std::string> found;
+    for (const auto& [place, files] : job_.disk_of(host_)) {
+        if (place.first != directory &&
+            state::without_timestamps(place.first) == state::without_timestamps(directory)) {
+            found.insert(place.first);
+        }
+    }
+    return {found.begin(), found.end()};
+}
+
+Result<state::TrainingRecord> SimulatedStorage::read_record(const std::string& path) {
+    const std::size_t slash = path.rfind('/');
+    const wire::TrainingKey key = wire::training_in_name(path.substr(slash + 1)).value_or(wire::TrainingKey());
+    const Files& files = job_.disk_of(host_)[{path.substr(0, slash), key}];
+    const std::string& text = path.ends_with(wire::kFinishedSuffix) ? files.finished_record : files.record;
+    if (text.empty()) {
+        return unexpected(Error{path + " is missing", true});
+    }
+    return state::decode_training_record(text);
+}
+
+bool SimulatedStorage::write_record(const std::string& directory, const state::TrainingRecord& record) {
+    job_.disk_of(host_)[{directory, record.history.key}].record = state::encode_training_record(record);
+    has_unnoted_record_ = true;
+    return true;
+}
+
+void SimulatedStorage::remove_finished_record(const std::string& directory, wire::TrainingKey key) {
+    job_.disk_of(host_)[{directory, key}].finished_record.clear();
+}
+
+std::optional<std::uint64_t> SimulatedStorage::comparable_step(const std::string& /*directory*/,
+                                                               wire::TrainingKey /*key*/) {
+    return job_.dice.one_in(5) ? std::nullopt : std::optional(job_.dice.below(kStepsOfTraining));
+}
+
+std::optional<state::OwnerClaim> SimulatedStorage::claim(const std::string& /*directory*/, wire::TrainingKey /*key*/,
+                                                         wire::LaunchId /*launch*/) {
+    return state::OwnerClaim();
+}
+
+}  // namespace ddl::sim
