@@ -1,8 +1,10 @@
 """Which training a launch continues, who owns it, the ways back, and `ddlaunch snapshots`.
 
 The program is described as under resumable(), but needs no PyTorch."""
+import functools
 import json
 import os
+import shutil
 import signal
 import subprocess
 from pathlib import Path
@@ -133,6 +135,26 @@ def test_a_finished_training_is_remembered_and_ends_a_chain(project):
     assert "finished" in project.command("list", "snapshots").out
     assert project.launch(THEN="snapshots.finish()") == [0] and "had finished" in project.job.err
     assert len(project.files()) == 1
+
+
+def test_a_node_that_has_missed_the_end_does_not_bring_the_training_back(tmp_path, ddlaunch, run, loopback_port):
+    meeting = ["--nnodes=2", "--master-addr=127.0.0.1", f"--master-port={loopback_port}"]
+    nodes = []
+    for folder in (tmp_path / "first", tmp_path / "second"):
+        folder.mkdir()
+        nodes.append(Project(folder, ddlaunch, functools.partial(run, cwd=folder)))
+
+    def launch(**env):
+        jobs = [node.start(*meeting, f"--node-rank={rank}", arguments=[], **env) for rank, node in enumerate(nodes)]
+        return {int(job.expect(0, 60).out.split()[0]) for job in jobs}
+
+    assert launch() == {0}
+    for node in reversed(nodes):  # a node also has copies of another's parts
+        shutil.copytree(node.directory, tmp_path / "before the end", dirs_exist_ok=True)
+    assert launch(THEN="snapshots.finish()") == {10}
+    shutil.rmtree(nodes[0].directory)
+    shutil.move(tmp_path / "before the end", nodes[0].directory)
+    assert [launch(), launch()] == [{0}, {10}]
 
 
 def test_a_cpp_program_ends_at_once_after_its_training_has_finished(run, ddlaunch):

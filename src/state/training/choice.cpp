@@ -110,12 +110,7 @@ public:
         }
         if (choice_.kind == TrainingChoice::Kind::kNew) {
             inherit_distinctions();
-            for (const StoredTraining* match : matches_) {
-                // A preserved snapshot needs its training's record.
-                if (match->is_finished && is_own_task(*match) && match->steps.empty()) {
-                    choice_.superseded.push_back(match->record.history.key);
-                }
-            }
+            follow_finished_matches();
         }
         if (choice_.kind == TrainingChoice::Kind::kNew || choice_.kind == TrainingChoice::Kind::kContinue) {
             name_what_is_passed_over();
@@ -358,6 +353,18 @@ private:
         });
         const bool would_lose_all = !has_same_arguments(*similar.front()) && !request_.call.has_loaded_checkpoint;
         return has_rival || would_lose_all ? similar.front() : nullptr;
+    }
+
+    void follow_finished_matches() {
+        for (const StoredTraining* match : matches_) {
+            if (!match->is_finished || !is_own_task(*match)) {
+                continue;
+            }
+            choice_.predecessor = choice_.predecessor != 0 ? choice_.predecessor : match->record.history.key;
+            if (match->steps.empty()) {  // a preserved snapshot needs its training's record
+                choice_.superseded.push_back(match->record.history.key);
+            }
+        }
     }
 
     // A new trial of a search is no sole training, although it is this launch's first.

@@ -82,8 +82,10 @@ struct TrainingChoice {
     bool goes_back = false;                       // the launch goes back to the step that --resume names
     bool has_twin = false;                        // with kNew: see TrainingHistory
     std::vector<wire::TrainingKey> superseded{};  // the keys of finished trainings whose place the new one takes
-    std::vector<UserLine> lines{};                // the messages; with kRefused, only the error
-    std::optional<Probation> probation{};         // with kRefused: it has failed already
+    // With kNew, the latest finished training that this call would otherwise have continued; 0: there is none.
+    wire::TrainingKey predecessor{};
+    std::vector<UserLine> lines{};         // the messages; with kRefused, only the error
+    std::optional<Probation> probation{};  // with kRefused: it has failed already
 };
 
 [[nodiscard]] TrainingChoice choose_training(const std::vector<StoredTraining>& stored, const ChoiceRequest& request);

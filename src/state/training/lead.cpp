@@ -49,15 +49,15 @@ TrainingDecision TrainingLead::decide(const std::optional<std::vector<StoredTrai
             request_.directory = std::move(earlier);
             lifecycle_.open(request_, generation_, notes.all);
         }
+        if (has_other_nodes_ && !of_other_nodes) {
+            return {.needs_records = true};
+        }
         Result<std::vector<StoredTraining>> stored = read_stored(request_.directory);
         if (!stored) {
             return {.error =
                         stored.error().message + "; restore or remove that file, or start anew with --resume=never"};
         }
-        if (has_other_nodes_ && tracker().needs_records_of_other_nodes(*stored)) {
-            if (!of_other_nodes) {
-                return {.needs_records = true};
-            }
+        if (of_other_nodes) {
             tracker().add_records_of_other_nodes(*stored, *of_other_nodes);
         }
         TrainingDecision end = choose_and_claim(std::move(*stored), notes.are_kept_by_agent);

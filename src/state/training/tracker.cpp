@@ -18,6 +18,21 @@ bool is_same_command(const Profile& one, const Profile& other) {
     return (differing_traits(one, other) & trait_set(Trait::kArguments)) == 0;
 }
 
+// A node that was replaced has missed the end of its training, but its copy may have a later time than a finished one,
+// because copies are written only once in a launch. A finished training goes on only in a later launch.
+bool is_later_copy(const StoredTraining& one, const StoredTraining& other) {
+    if (one.is_finished != other.is_finished) {
+        const TrainingHistory& finished = (one.is_finished ? one : other).record.history;
+        const TrainingHistory& open = (one.is_finished ? other : one).record.history;
+        const bool has_gone_on = open.launch != finished.launch && open.used_at > finished.used_at && !open.has_ended;
+        return one.is_finished != has_gone_on;
+    }
+    const auto recency = [](const TrainingRecord& record) {
+        return std::tuple(record.history.used_at, record.history.has_ended, record.profile.distinctions.size());
+    };
+    return recency(one.record) > recency(other.record);
+}
+
 }  // namespace
 
 TrainingTracker::TrainingTracker(ChoiceRequest request, std::uint64_t generation, std::vector<TrainingNote> launch)
@@ -101,26 +116,18 @@ void TrainingTracker::continue_restarted(const TrainingRecord& earlier, const st
     has_effects_ = true;
 }
 
-// This node may have missed a training's siblings. If the launch's first training has found nothing anywhere, its later
-// ones do not ask.
-bool TrainingTracker::needs_records_of_other_nodes(const std::vector<StoredTraining>& stored) const {
-    return !request_.is_byte_interface && request_.mode.kind != ResumeMode::Kind::kNever &&
-           (launch_.empty() || std::ranges::any_of(launch_, &TrainingNote::is_inherited)) &&
-           (!request_.call.has_identity || choose_training(stored, request_).continued == nullptr);
-}
-
 void TrainingTracker::add_records_of_other_nodes(std::vector<StoredTraining>& stored,
-                                                 const std::vector<StoredTraining>& copies) const {
-    const auto recency = [](const StoredTraining& one) {
-        const TrainingHistory& history = one.record.history;
-        return std::tuple(history.used_at, one.is_finished, history.has_ended, one.record.profile.distinctions.size());
-    };
+                                                 const std::vector<StoredTraining>& copies) {
+    has_separate_disks_ = !copies.empty();
     for (const StoredTraining& copy : copies) {
         const wire::TrainingKey key = copy.record.history.key;
         const auto known = std::ranges::find(stored, key, [](const auto& one) { return one.record.history.key; });
         if (known != stored.end()) {
-            *known = !known->is_finished && recency(copy) > recency(*known) ? copy : *known;
-            if (known->is_finished && copy.is_finished) {  // only other nodes may have a preserved snapshot
+            std::set<std::uint64_t> steps = known->steps;
+            const bool are_alike = known->is_finished == copy.is_finished;
+            *known = is_later_copy(copy, *known) ? copy : *known;
+            if (are_alike) {  // a node that has missed the end still has snapshots that the job has removed
+                known->steps.merge(steps);
                 known->steps.insert(copy.steps.begin(), copy.steps.end());
             }
         } else if (!is_of_this_launch(key)) {
@@ -131,6 +138,7 @@ void TrainingTracker::add_records_of_other_nodes(std::vector<StoredTraining>& st
 
 // Where it is free, a new key follows from the description. So jobs that start at the same moment notice each other,
 // and a launch finds the parts on a node that joins it later. Siblings may have one description, so theirs are random.
+// A finished training's key is never used again, because a node that has missed its end still has its parts.
 wire::TrainingKey TrainingTracker::key_for(const TrainingChoice& choice, const std::vector<StoredTraining>& stored,
                                            wire::TrainingKey random) const {
     if (choice.continued != nullptr) {
@@ -148,12 +156,10 @@ wire::TrainingKey TrainingTracker::key_for(const TrainingChoice& choice, const s
         }
     }
     const bool is_released_rule = request_.is_byte_interface && stable.array_task.empty();
-    const wire::TrainingKey key =
-        wire::TrainingKey{checksum_of(is_released_rule ? stable.identity : encode_training_record({stable}))};
-    const bool is_superseded = std::ranges::count(choice.superseded, key) > 0;
-    const bool is_taken = std::ranges::any_of(stored, [key, is_superseded](const StoredTraining& one) {
-        return one.record.history.key == key && !is_superseded;
-    });
+    const std::string text = is_released_rule ? stable.identity : encode_training_record({stable});
+    const wire::TrainingKey key{
+        checksum_of(choice.predecessor == 0 ? text : concat({text, "\n", wire::training_name(choice.predecessor)}))};
+    const bool is_taken = std::ranges::count(stored, key, [](const auto& one) { return one.record.history.key; }) > 0;
     const bool has_siblings = !request_.call.siblings.empty() || !choice.profile.distinctions.empty();
     return is_taken || has_siblings || is_of_this_launch(key) || request_.mode.kind == ResumeMode::Kind::kNever ? random
                                                                                                                 : key;
@@ -164,11 +170,15 @@ void TrainingTracker::accept(const TrainingChoice& choice, const std::vector<Sto
     lines_ = choice.lines;
     goes_back_ = choice.goes_back;
     probation_ = choice.probation;
-    superseded_ = choice.superseded;
+    // On separate disks, only a finished record shows that the copy on a replaced node is out of date.
+    if (!has_separate_disks_ || choice.continued != nullptr) {
+        superseded_ = choice.superseded;
+    }
     note_.series = wire::SeriesId{checksum_of(concat({note_.directory, "\n", std::to_string(key)}))};
     note_.is_inherited = choice.continued != nullptr;
     note_.is_record_stale = note_.is_inherited;
-    note_.is_key_unique = superseded_.empty() && request_.description.named_by != NamedBy::kDirectory;
+    note_.is_key_unique =
+        std::ranges::count(superseded_, key) == 0 && request_.description.named_by != NamedBy::kDirectory;
     if (choice.continued != nullptr) {
         record_.history = choice.continued->record.history;
         record_.history.has_ended = record_.history.has_ended && !goes_back_;

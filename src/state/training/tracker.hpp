@@ -58,9 +58,7 @@ public:
     // For a restart. `earlier` is the training's record, or has only its remarks if this node has none.
     void continue_restarted(const TrainingRecord& earlier, const std::vector<StoredTraining>& stored);
     // Otherwise, records may be on other nodes' own disks. Several nodes may have a copy of one record.
-    [[nodiscard]] bool needs_records_of_other_nodes(const std::vector<StoredTraining>& stored) const;
-    void add_records_of_other_nodes(std::vector<StoredTraining>& stored,
-                                    const std::vector<StoredTraining>& copies) const;
+    void add_records_of_other_nodes(std::vector<StoredTraining>& stored, const std::vector<StoredTraining>& copies);
     // The caller then passes request() to choose_training(), claims the key, and accepts the choice.
     [[nodiscard]] const ChoiceRequest& request() const {
         return request_;
@@ -137,8 +135,9 @@ private:
     bool goes_back_ = false;
     bool is_of_release_0_3_ = false;
     bool is_directory_used_by_others_ = false;
-    bool is_introduced_ = false;  // the other trainings have been compared with this one
-    bool has_progress_ = false;   // this call has taken a snapshot or finished its training
+    bool has_separate_disks_ = false;  // other nodes have offered records, so they do not see this directory
+    bool is_introduced_ = false;       // the other trainings have been compared with this one
+    bool has_progress_ = false;        // this call has taken a snapshot or finished its training
     bool has_resumed_ = false;
     bool is_record_due_ = true;
     bool has_effects_ = false;
