@@ -148,7 +148,7 @@ def test_a_spare_that_outlives_its_launch_does_not_disturb_the_next(probes, clus
 
 def test_a_spare_gives_the_parts_of_an_earlier_launch_and_removes_them_at_the_success(probes, cluster):
     hosts = probes.with_own_disks(cluster(2))
-    start_in_order(probes, hosts, holding(), [1], nodes=1)
+    start_in_order(probes, hosts, holding(), [1], "--resume=never", nodes=1)  # only the record knows its random key
     probes.next_round(1)
     probes.stop()
     script = AWAIT_GO + "probe = Probe()\nassert probe.resume() == 2 and probe.take_all(3)\nprobe.snapshots.finish()"

@@ -42,7 +42,7 @@ LAYERS = {
                 libraries={"asio", "openssl@tls.cpp"}),
     "stacks": Layer({"base", "wire", "core", "os"}, {"worker/quiet_thread.hpp"}, posix=True),
     "run": Layer({"base", "wire", "plan", "core", "os", "net", "stacks", "ddlaunch"},
-                {"state/engine/spare_server.hpp"}, posix=True,
+                {"state/engine/spare_server.hpp", "state/training/record_offer.hpp"}, posix=True,
                 libraries={"nlohmann@event_log.cpp", "nlohmann@report*.cpp", "nlohmann@error_file.cpp",
                            "nlohmann@job_record.cpp", "nlohmann@result_merge.cpp", "spdlog@*1"}),
     "commands": Layer({"base", "wire", "plan", "core", "os", "net", "run", "ddlaunch"},

@@ -8,8 +8,7 @@ OpenCall::OpenCall(TrainingJob& job, state::ChoiceRequest request) : job_(job), 
     for (const std::size_t host : job.hosts) {
         storages_.emplace_back(job, host);
     }
-    lead_.emplace(lifecycle_, storages_.front(),
-                  state::TrainingLead::Call{std::move(request), job.generation, job.hosts.size() > 1});
+    lead_.emplace(lifecycle_, storages_.front(), state::TrainingLead::Call{std::move(request), job.generation});
 }
 
 // A node that shares rank 0's directory offers nothing.

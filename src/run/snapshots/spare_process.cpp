@@ -7,6 +7,7 @@
 #include "base/concat.hpp"
 #include "os/unix_socket.hpp"
 #include "plan/worker_environment.hpp"
+#include "state/training/record_offer.hpp"
 
 namespace ddl::run {
 namespace {
@@ -17,9 +18,10 @@ void run_spare_server(const plan::LaunchPlan& plan, const state::SpareParts& par
     for (const plan::Variable& variable : plan::worker_environment(plan, {}, {})) {
         ::setenv(variable.name.c_str(), variable.value.c_str(), 1);
     }
-    state::serve_as_spare(parts, call, [&socket](const std::string& contact) {
+    const auto announce = [&socket](const std::string& contact) {
         static_cast<void>(os::send_whole(socket.get(), contact));
-    });
+    };
+    state::serve_as_spare(parts, call, announce, state::answer_for_records);
 } catch (const std::exception& error) {
     static_cast<void>(os::send_whole(socket.get(), error.what()));
 }

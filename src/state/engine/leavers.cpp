@@ -24,6 +24,7 @@ constexpr std::chrono::milliseconds kWriterIsDeadAfter(5000);
 constexpr std::chrono::milliseconds kLongestGapBetweenJobs(700);
 constexpr std::chrono::milliseconds kLookAtNotes(10);
 constexpr std::chrono::milliseconds kSpareTimeout(10000);
+constexpr std::size_t kMaxSparesWithRecords = 32;
 // A coordinator of 0.4.0 never counts its spares, and must not hold up each launch for long.
 constexpr std::chrono::milliseconds kRoutineCountTimeout(2000);
 
@@ -131,6 +132,23 @@ std::vector<ResumeOffer> SpareSearch::fetch_new_offers(const worker::Deadline& d
         }
     }
     return offers;
+}
+
+std::vector<std::string> ask_spares_for_records(const SnapshotSession& session,
+                                                const std::function<std::string()>& request, const WaitLimit& limit) {
+    const worker::Deadline deadline(limit.timeout / 2);  // the other ranks wait meanwhile
+    call_spares(session.world, true, limit);
+    std::string text;
+    std::vector<std::string> answers;
+    for (const wire::JobNote& note : notes_of_round(session.world, wire::kSpareContactPrefix)) {
+        const std::optional<ResumeOffer> spare = decode_resume_offer(note.text);
+        if (spare && answers.size() < kMaxSparesWithRecords) {
+            text = text.empty() ? request() : text;
+            const WaitLimit shortly{limit.round, std::min(kSpareTimeout, deadline.left())};
+            answers.push_back(fetch_records(session, spare->contact, text, shortly));
+        }
+    }
+    return answers;
 }
 
 std::optional<wire::SnapshotId> snapshot_of_unfinished_file(std::string_view name) {

@@ -33,6 +33,12 @@ private:
     std::set<std::string> asked_;
 };
 
+// Returns the spares' answers to the request, which is made only if the job has any. A spare that cannot be asked is
+// left out in silence, because the resume then warns of it.
+[[nodiscard]] std::vector<std::string> ask_spares_for_records(const SnapshotSession& session,
+                                                              const std::function<std::string()>& request,
+                                                              const WaitLimit& limit);
+
 // Returns when no unfinished file of this training has changed for some seconds, or at the limit's timeout.
 void await_writes_of_leavers(const SnapshotSession& session, const WaitLimit& limit);
 

@@ -23,6 +23,7 @@ namespace {
 // reason why the part is not held. Before that, kSendIt asks for the bytes, and the last answer may interrupt them.
 // A call for ranges goes on as byte_ranges.hpp says. kOffer names a training, and gets a size and a ResumeOffer.
 // The caller then sends its directory, and gets a second offer with the files there. A spare of 0.5.0 hangs up instead.
+// kRecords is followed by a counted request, and gets a counted answer. A spare of 0.5.0 hangs up on that too.
 enum class PartCall : char {
     kCopy = 'c',
     kSurplusCopy = 's',
@@ -30,7 +31,8 @@ enum class PartCall : char {
     kFromDisk = 'd',
     kRangesFromMemory = 'M',
     kRangesFromDisk = 'D',
-    kOffer = 'o'
+    kOffer = 'o',
+    kRecords = 'r'
 };
 constexpr std::size_t kPartTextBytes = 256;
 constexpr std::uint64_t kMaxOfferBytes = 16U << 20U;
@@ -253,8 +255,8 @@ void serve_callers(RankListener& listener, const std::atomic<bool>& is_closing,
     }
 }
 
-void answer_as_spare(ByteStream& caller, const OpenPart& open, const ListParts& list,
-                     const AddDirectory& add_directory) {
+void answer_as_spare(ByteStream& caller, const OpenPart& open, const ListParts& list, const AddDirectory& add_directory,
+                     const OfferRecords& offer_records) {
     const WaitLimit limit;
     const std::string request = receive_text(caller, limit);
     const auto call = static_cast<PartCall>(request.at(0));
@@ -265,9 +267,23 @@ void answer_as_spare(ByteStream& caller, const OpenPart& open, const ListParts& 
             send_counted(caller, encode_resume_offer({.contact = {}, .on_disk = add_directory(key, *directory)}),
                          limit);
         }
+    } else if (call == PartCall::kRecords) {
+        send_counted(caller, offer_records(receive_counted(caller, limit).value_or("")), limit);
     } else if (const auto name = wire::parse_part_name(request.substr(1))) {
         serve_read(caller, call, *name, open, limit);
     }
+}
+
+std::string fetch_records(const SnapshotSession& session, const Contact& spare, const std::string& request,
+                          const WaitLimit& limit) {
+    std::string answer;
+    static_cast<void>(try_connection([&session, &spare, &request, &limit, &answer] {
+        ByteStream server = call_holder(session.world, session.tls_key, spare, kFirstSpare, limit, OnRefusal::kFail);
+        send_text(server, {static_cast<char>(PartCall::kRecords)}, limit);
+        send_counted(server, request, limit);
+        answer = receive_counted(server, limit).value_or("");
+    }));
+    return answer;
 }
 
 Result<ResumeOffer> fetch_offer(const SnapshotSession& session, const Contact& spare, const WaitLimit& limit) {

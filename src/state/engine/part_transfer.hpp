@@ -28,9 +28,15 @@ using ListParts = std::function<ResumeOffer(wire::TrainingKey)>;
 // Makes a spare serve the training's files in this directory. Returns them, unless the spare has served them before.
 using AddDirectory = std::function<std::vector<PartRange>(wire::TrainingKey, const std::string&)>;
 
+// Answers the request of fetch_records(). Only the folder `training` knows what the two texts mean.
+using OfferRecords = std::function<std::string(const std::string&)>;
+
 // A spare serves reads as a PartServer does, and also tells which parts of a training it has.
-void answer_as_spare(ByteStream& caller, const OpenPart& open, const ListParts& list,
-                     const AddDirectory& add_directory);
+void answer_as_spare(ByteStream& caller, const OpenPart& open, const ListParts& list, const AddDirectory& add_directory,
+                     const OfferRecords& offer_records);
+// Returns the spare's answer, or "" if it gives none.
+[[nodiscard]] std::string fetch_records(const SnapshotSession& session, const Contact& spare,
+                                        const std::string& request, const WaitLimit& limit);
 [[nodiscard]] Result<ResumeOffer> fetch_offer(const SnapshotSession& session, const Contact& spare,
                                               const WaitLimit& limit);
 

@@ -75,7 +75,7 @@ private:
 }  // namespace
 
 void serve_as_spare(const SpareParts& parts, const wire::SpareCall& call,
-                    const std::function<void(const std::string&)>& announce) {
+                    const std::function<void(const std::string&)>& announce, const OfferRecords& offer_records) {
     ddlaunch::World world;  // the listener must expect callers from other nodes
     world.world_size = 2;
     world.local_world_size = 1;
@@ -85,9 +85,9 @@ void serve_as_spare(const SpareParts& parts, const wire::SpareCall& call,
     announce(encode_resume_offer({.contact = listener.contact()}));
     const std::atomic<bool> is_closing = false;
     SpareStock stock(parts);
-    serve_callers(listener, is_closing, [&stock](ByteStream& caller) {
+    serve_callers(listener, is_closing, [&stock, &offer_records](ByteStream& caller) {
         answer_as_spare(caller, std::bind_front(&SpareStock::open, &stock), std::bind_front(&SpareStock::list, &stock),
-                        std::bind_front(&SpareStock::add_directory, &stock));
+                        std::bind_front(&SpareStock::add_directory, &stock), offer_records);
     });
 }
 

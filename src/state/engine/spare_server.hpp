@@ -22,8 +22,9 @@ struct SpareParts {
 };
 
 // Calls `announce` with the text of this spare's note, and serves until the process is killed. Throws if it cannot
-// listen.
+// listen. `offer_records` is answer_for_records() of ../training/record_offer.hpp.
 void serve_as_spare(const SpareParts& parts, const wire::SpareCall& call,
-                    const std::function<void(const std::string&)>& announce);
+                    const std::function<void(const std::string&)>& announce,
+                    const std::function<std::string(const std::string&)>& offer_records);
 
 }  // namespace ddl::state

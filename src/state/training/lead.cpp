@@ -29,7 +29,6 @@ TrainingLead::TrainingLead(Lifecycle& lifecycle, TrainingStorage& storage, Call 
     : lifecycle_(lifecycle),
       storage_(storage),
       generation_(call.generation),
-      has_other_nodes_(call.has_other_nodes),
       named_directory_(call.request.directory),
       legacy_identity_(std::move(call.legacy_identity)),
       request_(std::move(call.request)) {
@@ -44,22 +43,19 @@ TrainingDecision TrainingLead::decide(const std::optional<std::vector<StoredTrai
     const bool is_restart = lifecycle_.open(request_, generation_, notes.all).is_restart();
     if (is_restart) {
         restart();
+    } else if (!of_other_nodes) {
+        return {.needs_records = true};
     } else {
         if (std::string earlier = directory_before_requeue(); !earlier.empty()) {
             request_.directory = std::move(earlier);
             lifecycle_.open(request_, generation_, notes.all);
-        }
-        if (has_other_nodes_ && !of_other_nodes) {
-            return {.needs_records = true};
         }
         Result<std::vector<StoredTraining>> stored = read_stored(request_.directory);
         if (!stored) {
             return {.error =
                         stored.error().message + "; restore or remove that file, or start anew with --resume=never"};
         }
-        if (of_other_nodes) {
-            tracker().add_records_of_other_nodes(*stored, *of_other_nodes);
-        }
+        tracker().add_records_of_other_nodes(*stored, *of_other_nodes);
         TrainingDecision end = choose_and_claim(std::move(*stored), notes.are_kept_by_agent);
         if (end.is_finished || !end.error.empty()) {
             return end;

@@ -34,13 +34,13 @@ public:
     struct Call {
         ChoiceRequest request{};  // The lead fills in `launch` and `comparable_step`.
         std::uint64_t generation = 0;
-        bool has_other_nodes = false;
         std::string legacy_identity{};  // as in ProgramFacts
     };
 
     TrainingLead(Lifecycle& lifecycle, TrainingStorage& storage, Call call);
 
-    // Claims the training, and tells the user about it. `of_other_nodes` is nullopt until they have been asked.
+    // Claims the training, and tells the user about it. `of_other_nodes` has the records of the other ranks' nodes
+    // and of the spares, and is nullopt until they have been asked.
     [[nodiscard]] TrainingDecision decide(const std::optional<std::vector<StoredTraining>>& of_other_nodes);
     [[nodiscard]] OwnerClaim take_claim() {  // without a name if decide() had no need to make one
         return std::move(claim_);
@@ -70,7 +70,6 @@ private:
     Lifecycle& lifecycle_;
     TrainingStorage& storage_;
     const std::uint64_t generation_;
-    const bool has_other_nodes_;
     const std::string named_directory_;
     const std::string legacy_identity_;
     ChoiceRequest request_;

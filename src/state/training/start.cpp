@@ -1,7 +1,6 @@
 #include "state/training/start.hpp"
 
 #include <fcntl.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -9,23 +8,18 @@
 
 #include "base/concat.hpp"
 #include "ddlaunch/report.hpp"
+#include "state/engine/leavers.hpp"
 #include "state/format/checksum.hpp"
 #include "state/peers/agreement.hpp"
 #include "state/peers/exchange.hpp"
 #include "state/training/directory.hpp"
+#include "state/training/record_offer.hpp"
 #include "worker/agent_notes.hpp"
 
 namespace ddl::state {
 
 DDL_FIELDS(TrainingDecision, key, launch, series, first_directory, is_finished, needs_records, listing, resume_flag,
            error, is_on_probation, owner_file)
-
-struct OfferedRecord {
-    std::string text{};
-    bool is_finished = false;
-    std::vector<std::uint64_t> steps{};
-};
-DDL_FIELDS(OfferedRecord, text, is_finished, steps)
 
 struct TrainingOffer {
     static constexpr std::uint64_t kProtocol = 0x346C6F636F746F72;  // no offer of an earlier release has this word
@@ -52,27 +46,6 @@ constexpr char kProtocolInStore[] = "ddlaunch/snapshot-protocol2";  // set by ra
     throw ddlaunch::CheckpointError(error);
 }
 
-// A digest of the records' names and times. Nodes that share a directory get the same.
-std::uint64_t listing_of(const std::string& directory) {
-    Checksum names;
-    for (const auto& [key, files] : list_or_warn(directory)) {
-        struct stat facts {};
-        if (!files.record.empty() && ::stat(concat({directory, "/", files.record}).c_str(), &facts) == 0) {
-            names.add(
-                concat({files.record, std::to_string(facts.st_mtim.tv_sec), std::to_string(facts.st_mtim.tv_nsec)}));
-        }
-    }
-    return names.value();
-}
-
-std::vector<OfferedRecord> records_to_offer(TrainingStorage& storage, const std::string& directory) {
-    std::vector<OfferedRecord> records;
-    for (const StoredTraining& one : trainings_to_offer(storage, directory)) {
-        records.push_back({encode_training_record(one.record), one.is_finished, {one.steps.begin(), one.steps.end()}});
-    }
-    return records;
-}
-
 std::vector<StoredTraining> trainings_in_offers(const std::vector<std::string>& offers) {
     std::vector<StoredTraining> trainings;
     for (std::size_t rank = 0; rank < offers.size(); ++rank) {
@@ -80,13 +53,17 @@ std::vector<StoredTraining> trainings_in_offers(const std::vector<std::string>& 
         if (!offer || offer->protocol != TrainingOffer::kProtocol) {
             refuse_other_library(rank);
         }
-        for (const auto& [text, is_finished, steps] : offer->records) {
-            if (const auto record = decode_training_record(text)) {
-                trainings.push_back({*record, is_finished, {steps.begin(), steps.end()}});
-            }
-        }
+        add_offered_records(trainings, offer->records);
     }
     return trainings;
+}
+
+void add_records_of_spares(std::vector<StoredTraining>& trainings, const SnapshotSession& session,
+                           const WaitLimit& limit) {
+    const auto request = std::bind_front(request_for_records, session.agent.directory());
+    for (const std::string& answer : ask_spares_for_records(session, request, limit)) {
+        add_offered_records(trainings, records_in_answer(answer));
+    }
 }
 
 TrainingLead::Call describe_call(const SnapshotSession& session, const ProgramFacts& program) {
@@ -105,7 +82,7 @@ TrainingLead::Call describe_call(const SnapshotSession& session, const ProgramFa
         request.origin = origin_of_call(program);
     }
     request.call.profile = profile_of_call(program, request.description, request.directory, world.world_size);
-    return {std::move(request), world.generation, world.local_world_size < world.world_size, program.legacy_identity};
+    return {std::move(request), world.generation, program.legacy_identity};
 }
 
 std::optional<AgentParts::Answer> open_series(SnapshotSession& session, const TrainingDecision& decision) {
@@ -144,24 +121,27 @@ TrainingStart::TrainingStart(Lifecycle& lifecycle, SnapshotSession& session, con
 void TrainingStart::agree(const std::optional<ddlaunch::Store>& store, const WaitLimit& limit) {
     const bool has_records = decision_.needs_records;
     TrainingOffer offer{random_word()};
-    if (has_records && !lead_ && is_first_on_node(session_.world) && session_.world.node < kOfferingNodes &&
-        listing_of(session_.agent.directory()) != decision_.listing) {
-        offer.records = records_to_offer(storage_, session_.agent.directory());
+    if (has_records && !lead_ && is_first_on_node(session_.world) && session_.world.node < kOfferingNodes) {
+        offer.records = records_to_offer(session_.agent.directory(), decision_.listing);
     }
     const std::string nonce = wire::encode_words({offer.nonce});
-    const auto decide = [this, has_records](std::vector<std::string> offers) {
-        const std::vector<StoredTraining> offered = trainings_in_offers(offers);
+    const auto decide = [this, has_records, &limit](std::vector<std::string> offers) {
+        const bool has_other_nodes = session_.world.local_world_size < session_.world.world_size;
+        std::vector<StoredTraining> offered = trainings_in_offers(offers);
+        if (has_records) {
+            add_records_of_spares(offered, session_, limit);
+        }
         TrainingDecision decision = lead_->decide(has_records ? std::optional(offered) : std::nullopt);
         decision.resume_flag = resume_flag_of_launch();
         if (!decision.error.empty()) {
             ddlaunch::do_not_retry("snapshots: " + decision.error);
         } else if (decision.needs_records) {
-            decision.listing = listing_of(session_.agent.directory());
+            decision.listing = has_other_nodes ? listing_of(session_.agent.directory()) : 0;
         } else if (!decision.is_finished) {
             // An agent keeps the first directory that it is given, and the ranks of this node may name different ones.
             // It must keep rank 0's, which gets the record and the owner file.
             static_cast<void>(open_series(session_, decision));
-            if (lead_->tracker().is_restart() && session_.world.local_world_size < session_.world.world_size) {
+            if (lead_->tracker().is_restart() && has_other_nodes) {
                 decision.owner_file = find_owner_file(session_.agent.directory(), decision.key, decision.launch);
             }
         }
