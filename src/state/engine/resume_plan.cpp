@@ -253,7 +253,13 @@ private:
         const auto is_foreign = [lineage](const auto& entry) {
             return entry.first.lineage != lineage;
         };
-        const bool may_change_lineage = rules_.is_key_unique && (job_.training == 0 || !rules_.has_ended);
+        const auto is_own_and_loadable = [this, lineage](const auto& entry) {
+            return entry.first.lineage == lineage && can_load(entry.first, entry.second);
+        };
+        // A training that has ended keeps its result. If that is lost, another start is better than step 0.
+        const bool keeps_result =
+            job_.training != 0 && rules_.has_ended && std::ranges::any_of(catalogue_, is_own_and_loadable);
+        const bool may_change_lineage = rules_.is_key_unique && !keeps_result;
         const bool has_foreign = !may_change_lineage && std::erase_if(catalogue_, is_foreign) > 0;
         if (has_foreign || (job_.training == 0 && std::ranges::any_of(offers_, &ResumeOffer::sees_other_key))) {
             say({"snapshots of another training in ", rules_.directory, " are left alone"});

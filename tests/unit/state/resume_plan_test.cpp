@@ -510,6 +510,17 @@ TEST_F(OutOfReach, AJobThatLosesNodesGoesOnAndTakesTheSnapshotUpLater) {
     EXPECT_THAT(plan().warnings, ElementsAre());
 }
 
+TEST_F(OutOfReach, AnEndedTrainingThatHasLostItsResultTakesUpAnotherStart) {
+    offers_ = nodes_of(2);
+    train_to(200);
+    for (ResumeOffer& offer : offers_) {
+        offer.in_memory = offer.on_disk = {};
+    }
+    put_on_shared_disk(offers_, far_);
+    rules_.has_ended = true;
+    EXPECT_EQ(plan().chosen, far_);
+}
+
 TEST_F(OutOfReach, AfterAStartOnFreshNodesTheFurtherLineageWins) {
     for (const std::uint64_t step : {5U, 200U}) {
         offers_ = nodes_of(2);
