@@ -80,7 +80,7 @@ SnapshotId OpenCall::resume(std::uint64_t checkpoint_step) {
     job_.pass("during the resume");
     lead_->on_resumed(task);
     for (std::size_t rank = 1; rank < storages_.size(); ++rank) {
-        record_copies_.emplace_back(storages_[rank], place_.first, tracker.record());
+        record_copies_.emplace_back(storages_[rank], place_.first, tracker.record(), false);
     }
     lifecycle_.on_resumed({.has_snapshot = static_cast<bool>(task.chosen),
                            .is_explicit = tracker.request().mode.is_explicit(),

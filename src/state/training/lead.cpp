@@ -44,12 +44,10 @@ TrainingDecision TrainingLead::decide(const std::optional<std::vector<StoredTrai
     if (is_restart) {
         restart();
     } else if (!of_other_nodes) {
-        return {.needs_records = true};
+        const std::string earlier = directory_before_requeue();
+        request_.directory = earlier.empty() ? request_.directory : earlier;
+        return {.first_directory = earlier, .needs_records = true};
     } else {
-        if (std::string earlier = directory_before_requeue(); !earlier.empty()) {
-            request_.directory = std::move(earlier);
-            lifecycle_.open(request_, generation_, notes.all);
-        }
         Result<std::vector<StoredTraining>> stored = read_stored(request_.directory);
         if (!stored) {
             return {.error =

@@ -11,16 +11,19 @@ void RecordCopy::on_commit() {
     }
     const auto present = storage_.read_record(record_path(directory_, record_.history.key));
     if (!present || present->history.launch != record_.history.launch) {
-        has_copied_ = storage_.write_record(directory_, record_);
-        has_looked_ = has_copied_;  // otherwise the next snapshot tries again
+        has_looked_ = storage_.write_record(directory_, record_);  // otherwise the next snapshot tries again
+        has_own_disk_ = has_own_disk_ || has_looked_;
     }
 }
 
+// A copy that lacks the end would pass for an interrupted training, which the program's next call may continue.
 void RecordCopy::on_finish() {
-    if (has_copied_) {
-        // NFS may have hidden rank 0's record at first, whose later changes must stay.
-        record_ = storage_.read_record(record_path(directory_, record_.history.key)).value_or(record_);
-        record_.history.has_ended = true;
+    if (!has_own_disk_) {
+        return;
+    }
+    // NFS may have hidden rank 0's record at first, whose later changes must stay.
+    record_ = storage_.read_record(record_path(directory_, record_.history.key)).value_or(record_);
+    if (!std::exchange(record_.history.has_ended, true)) {
         storage_.write_record(directory_, record_);
     }
 }

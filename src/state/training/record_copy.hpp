@@ -13,9 +13,9 @@ namespace ddl::state {
 
 class RecordCopy {
 public:
-    // `record` is the one that rank 0 had after the resume.
-    RecordCopy(TrainingStorage& storage, std::string directory, TrainingRecord record)
-        : storage_(storage), directory_(std::move(directory)), record_(std::move(record)) {
+    // `record` is the one that rank 0 had after the resume. Pass `has_own_disk` only if that is certain.
+    RecordCopy(TrainingStorage& storage, std::string directory, TrainingRecord record, bool has_own_disk)
+        : storage_(storage), directory_(std::move(directory)), record_(std::move(record)), has_own_disk_(has_own_disk) {
     }
 
     void on_commit();  // The copier's thread calls this when a snapshot counts.
@@ -25,8 +25,8 @@ private:
     TrainingStorage& storage_;
     const std::string directory_;
     TrainingRecord record_;
+    bool has_own_disk_;  // A missing record shows that too.
     bool has_looked_ = false;
-    bool has_copied_ = false;
 };
 
 // Returns the trainings with a readable record in this node's directory, for rank 0's choice.

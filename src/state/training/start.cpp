@@ -58,9 +58,13 @@ std::vector<StoredTraining> trainings_in_offers(const std::vector<std::string>& 
     return trainings;
 }
 
+const std::string& directory_of(const TrainingDecision& decision, const SnapshotSession& session) {
+    return decision.first_directory.empty() ? session.agent.directory() : decision.first_directory;
+}
+
 void add_records_of_spares(std::vector<StoredTraining>& trainings, const SnapshotSession& session,
-                           const WaitLimit& limit) {
-    const auto request = std::bind_front(request_for_records, session.agent.directory());
+                           const std::string& directory, const WaitLimit& limit) {
+    const auto request = std::bind_front(request_for_records, directory);
     for (const std::string& answer : ask_spares_for_records(session, request, limit)) {
         add_offered_records(trainings, records_in_answer(answer));
     }
@@ -86,8 +90,7 @@ TrainingLead::Call describe_call(const SnapshotSession& session, const ProgramFa
 }
 
 std::optional<AgentParts::Answer> open_series(SnapshotSession& session, const TrainingDecision& decision) {
-    const std::string& named = decision.first_directory.empty() ? session.agent.directory() : decision.first_directory;
-    session.use_training(named, decision.key);
+    session.use_training(directory_of(decision, session), decision.key);
     return session.agent.open_series(decision.series);
 }
 
@@ -122,21 +125,21 @@ void TrainingStart::agree(const std::optional<ddlaunch::Store>& store, const Wai
     const bool has_records = decision_.needs_records;
     TrainingOffer offer{random_word()};
     if (has_records && !lead_ && is_first_on_node(session_.world) && session_.world.node < kOfferingNodes) {
-        offer.records = records_to_offer(session_.agent.directory(), decision_.listing);
+        offer.records = records_to_offer(directory_of(decision_, session_), decision_.listing);
     }
     const std::string nonce = wire::encode_words({offer.nonce});
     const auto decide = [this, has_records, &limit](std::vector<std::string> offers) {
         const bool has_other_nodes = session_.world.local_world_size < session_.world.world_size;
         std::vector<StoredTraining> offered = trainings_in_offers(offers);
         if (has_records) {
-            add_records_of_spares(offered, session_, limit);
+            add_records_of_spares(offered, session_, directory_of(decision_, session_), limit);
         }
         TrainingDecision decision = lead_->decide(has_records ? std::optional(offered) : std::nullopt);
         decision.resume_flag = resume_flag_of_launch();
         if (!decision.error.empty()) {
             ddlaunch::do_not_retry("snapshots: " + decision.error);
         } else if (decision.needs_records) {
-            decision.listing = has_other_nodes ? listing_of(session_.agent.directory()) : 0;
+            decision.listing = has_other_nodes ? listing_of(directory_of(decision, session_)) : 0;
         } else if (!decision.is_finished) {
             // An agent keeps the first directory that it is given, and the ranks of this node may name different ones.
             // It must keep rank 0's, which gets the record and the owner file.
@@ -225,7 +228,8 @@ void TrainingStart::commit(const ResumeTask& task, std::optional<ddlaunch::Store
     }
     text = store->get(kRecordInStore);
     if (auto record = decode_training_record(text); record && checksum_of(text) == checksum) {
-        RecordCopy& copy = record_copy_.emplace(storage_, directory, std::move(*record));
+        const bool has_own_disk = !decision_.owner_file.empty() && !session_.shares_directory;
+        RecordCopy& copy = record_copy_.emplace(storage_, directory, std::move(*record), has_own_disk);
         session_.on_commit = [&copy] {
             copy.on_commit();
         };

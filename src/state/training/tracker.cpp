@@ -250,7 +250,10 @@ void TrainingTracker::continue_profile(const Profile& earlier) {
     if (call.has_loaded_checkpoint || call.has_outlived_round) {
         differing &= ~(kFreshStateTraits | trait_set(Trait::kArguments));
     }
-    const bool is_sole = profile.distinctions.empty() && call.siblings.empty();
+    // An earlier launch may have abandoned the training before its program opened a second one.
+    const bool has_unknown_siblings = !is_restart_ && profile.distinctions.empty() &&
+                                      std::ranges::count(launch_, note_.name, &TrainingNote::name) > 0;
+    const bool is_sole = profile.distinctions.empty() && call.siblings.empty() && !has_unknown_siblings;
     const bool has_only_other_values =
         differing == trait_set(Trait::kValues) && earlier.world_size == profile.world_size;
     if (!note_.was_over && is_sole && (differing & ~kFreshStateTraits) == 0 && !has_only_other_values) {
@@ -267,6 +270,9 @@ void TrainingTracker::continue_profile(const Profile& earlier) {
     } else if (is_known_only_by_fresh_state(profile)) {
         warn(concat({"this call is taken for the interrupted training in ", note_.directory,
                      " by its initial state alone, which is wrong if the program has skipped that training"}));
+    } else if (has_unknown_siblings) {
+        warn(concat({"this call continues the interrupted training in ", note_.directory,
+                     " although its program had opened no other, which is wrong if it is a later one"}));
     }
 }
 
