@@ -15,10 +15,11 @@ target_include_directories(snapshot_test PRIVATE ${PROJECT_SOURCE_DIR}/tests)
 target_link_libraries(snapshot_test PRIVATE ddlaunch::worker_static ddl_core GTest::gtest_main)
 ddl_test_code(snapshot_test)
 
-add_executable(lifecycle_test lifecycle_call.cpp lifecycle_history.cpp lifecycle_job.cpp lifecycle_oracle.cpp
-  lifecycle_program.cpp lifecycle_storage.cpp lifecycle_sweep_test.cpp lifecycle_test.cpp)
+add_executable(lifecycle_test lifecycle_agent.cpp lifecycle_call.cpp lifecycle_cluster.cpp lifecycle_history.cpp
+  lifecycle_job.cpp lifecycle_oracle.cpp lifecycle_program.cpp lifecycle_storage.cpp lifecycle_sweep_test.cpp
+  lifecycle_test.cpp)
 target_include_directories(lifecycle_test PRIVATE ${PROJECT_SOURCE_DIR}/tests)
-target_link_libraries(lifecycle_test PRIVATE ddlaunch::worker_static ddl_wire GTest::gtest_main)
+target_link_libraries(lifecycle_test PRIVATE ddlaunch::worker_static ddl_core GTest::gtest_main)
 ddl_test_code(lifecycle_test)
 
 add_executable(blame_test blame_job.cpp blame_round.cpp blame_shell.cpp blame_test.cpp blame_texts.cpp)
@@ -35,14 +36,15 @@ foreach(name random_job_test takeover_test snapshot_test lifecycle_test blame_te
     ENVIRONMENT_MODIFICATION "ASAN_OPTIONS=path_list_append:malloc_context_size=2")
 endforeach()
 set_tests_properties(sim/takeover_test PROPERTIES COST 1000) # the longest starts first
-# These histories take a millisecond each, so every tier plays thousands.
+# These histories take two milliseconds each, so every tier plays thousands.
 set_property(TEST sim/lifecycle_test APPEND PROPERTY ENVIRONMENT_MODIFICATION "DDLAUNCH_SIM_SEEDS=unset:")
 
 # Only the stage `searches` of --release runs this.
 find_program(Python3_EXECUTABLE python3 REQUIRED)
 add_test(NAME sim/lifecycle_mutations COMMAND_EXPAND_LISTS
   COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/lifecycle_mutations.py ${CMAKE_CXX_COMPILER}
-          $<TARGET_OBJECTS:lifecycle_test> $<TARGET_FILE:ddlaunch::worker_static> $<TARGET_FILE:GTest::gtest_main>
-          $<TARGET_FILE:GTest::gtest>)
+          $<TARGET_OBJECTS:lifecycle_test> $<TARGET_FILE:ddlaunch::worker_static> $<TARGET_FILE:ddl_core>
+          $<TARGET_FILE:ddl_wire> $<TARGET_FILE:ddl_plan> $<TARGET_FILE:ddl_base> $<TARGET_FILE:ddl_common>
+          $<TARGET_FILE:GTest::gtest_main> $<TARGET_FILE:GTest::gtest>)
 set_tests_properties(sim/lifecycle_mutations PROPERTIES LABELS further_search TIMEOUT 1200)
 ddl_computing_tests(sim/lifecycle_mutations)

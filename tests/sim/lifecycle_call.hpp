@@ -1,7 +1,8 @@
 // One call of a simulated program, from its opening to its end, on all ranks at once.
 //
 // The decisions are the product's: Lifecycle, TrainingLead, RecordCopy and plan_resume(). OpenCall stands for the store
-// and the engine, and calls them in the order of TrainingStart and OpenTraining. Each node has one rank.
+// and the engine, and calls them in the order of TrainingStart and OpenTraining. Each node has one rank, and
+// holds no copies of other nodes' parts.
 #pragma once
 
 #include <deque>
@@ -23,6 +24,7 @@ public:
     void commit_snapshot(const SnapshotContent& content);
     void finish();
     void leave();
+    void exit_after_leave();  // The process ends by itself, and is not killed.
     void apply_effects();
 
     [[nodiscard]] state::Lifecycle& lifecycle() {
@@ -33,7 +35,14 @@ public:
     }
 
 private:
-    [[nodiscard]] std::vector<state::StoredTraining> records_of_other_nodes();
+    [[nodiscard]] std::vector<state::StoredTraining> records_of_other_nodes(const std::string& directory);
+    void own();
+    [[nodiscard]] state::ResumeOffer offer_of(std::size_t host);
+    [[nodiscard]] state::ResumeTask plan_resume(std::uint64_t checkpoint_step);
+    void load(const state::ResumeTask& task);
+    void ask_agents(const core::SeriesRequest::Action& action);  // those of all ranks
+    void hold(const wire::SnapshotId& snapshot);
+    [[nodiscard]] std::uint64_t name_of_mark() const;
     void put_mark(std::uint64_t step);
 
     TrainingJob& job_;
@@ -42,7 +51,12 @@ private:
     std::optional<state::TrainingLead> lead_;
     std::vector<state::RecordCopy> record_copies_;
     Place place_;
+    wire::SeriesId series_{};
+    bool are_disks_known_to_differ_ = false;
     wire::SnapshotId next_;
+    // The ranks know these snapshots to be complete on disk.
+    wire::SnapshotId on_disk_;
+    std::vector<wire::SnapshotId> older_on_disk_;
 };
 
 }  // namespace ddl::sim

@@ -1,7 +1,6 @@
 #include "sim/lifecycle_history.hpp"
 
 #include <array>
-#include <numeric>
 
 #include "base/concat.hpp"
 #include "state/training/launch_facts.hpp"
@@ -24,17 +23,27 @@ std::string time_text(std::uint64_t clock) {
 
 TrainingHistory::TrainingHistory(std::uint64_t seed, LifecycleCounts& counts)
     : job_{Dice(seed)}, program_(Program::draw(dice_)), oracle_(program_, job_, counts) {
-    all_hosts_.resize(1 + dice_.below(3));
-    std::iota(all_hosts_.begin(), all_hosts_.end(), 0);
-    is_elastic_ = all_hosts_.size() > 1 && dice_.one_in(2);
-    job_.has_disk_per_node = dice_.one_in(2);
-    job_.is_sharded = dice_.one_in(2);
-    job_.print(concat({program_.text(), job_.has_disk_per_node ? "; a disk per node" : "; one disk",
-                       job_.is_sharded ? ", sharded" : ""}));
+    job_.print(concat({program_.text(), "; ", cluster_.text()}));
 }
 
 void TrainingHistory::play(bool has_faults) {
     submit({dice_.one_in(3) ? Mode::kLatest : Mode::kAuto});
+    run_to_end(has_faults);
+    if (oracle_.must_chain_end()) {
+        cluster_.keep_last_nodes();
+        submit({Mode::kLatest});
+        run_launch(Faults::kNone);
+        job_.print("the user removes the results, and runs the program again");
+        is_second_run_ = true;
+        results_.clear();
+        checkpoints_.clear();
+        oracle_.on_second_run();
+        submit({Mode::kAuto});
+        run_to_end(has_faults);
+    }
+}
+
+void TrainingHistory::run_to_end(bool has_faults) {
     bool has_succeeded = run_launch(has_faults ? Faults::kRandom : Faults::kNone);
     for (std::uint64_t left = dice_.below(5); left > 0 && !has_succeeded; --left) {
         prepare_next_launch();
@@ -45,17 +54,12 @@ void TrainingHistory::play(bool has_faults) {
         has_succeeded = run_launch(Faults::kNone);
     }
     for (const Mode advice : {Mode::kLatest, Mode::kNever}) {  // after a refusal
-        if (!has_succeeded) {
+        if (!has_succeeded && (advice == Mode::kNever || !is_second_run_)) {
             submit({advice});
             has_succeeded = run_launch(Faults::kNone);
         }
     }
     oracle_.on_program_end(has_succeeded && results_.size() == program_.calls.size());
-    if (oracle_.must_chain_end()) {
-        all_hosts_ = job_.hosts;
-        submit({Mode::kLatest});
-        run_launch(Faults::kNone);
-    }
 }
 
 void TrainingHistory::submit(state::ResumeMode mode) {
@@ -64,8 +68,13 @@ void TrainingHistory::submit(state::ResumeMode mode) {
     job_.launch.requeues = 0;
 }
 
+// Under --resume=latest, a second run would rightly end at once.
 void TrainingHistory::prepare_next_launch() {
     Launch& launch = job_.launch;
+    if (is_second_run_) {
+        dice_.one_in(3) ? static_cast<void>(++launch.requeues) : submit({Mode::kAuto});
+        return;
+    }
     if (launch.edit != Edit::kNone && dice_.one_in(2)) {
         launch.edit = Edit::kNone;
     } else if (dice_.one_in(5)) {
@@ -90,12 +99,12 @@ void TrainingHistory::begin_launch() {
     if (program_.folder == Program::Folder::kTimeOfLaunch) {
         launch.arguments.push_back("--output_dir=out/" + launch.time);
     }
-    job_.agents = {};
     job_.warnings.clear();
     job_.generation = 0;
     job_.print(concat({"job ", to_string(launch.job), launch.requeues > 0 ? ", requeued" : "",
                        ", --resume=", kModeNames.at(static_cast<std::size_t>(launch.mode.kind)), ", ",
                        kEditNames.at(static_cast<std::size_t>(launch.edit))}));
+    cluster_.begin_launch();
     oracle_.on_launch();
 }
 
@@ -104,33 +113,34 @@ bool TrainingHistory::run_launch(Faults faults) {
     bool has_succeeded = false;
     bool waits_for_nodes = false;
     for (bool goes_on = true; std::exchange(goes_on, false);) {
-        job_.hosts = all_hosts_;
-        if (is_elastic_ && faults != Faults::kNone && !waits_for_nodes && dice_.one_in(2)) {
-            job_.hosts.erase(job_.hosts.begin() + static_cast<std::ptrdiff_t>(dice_.below(all_hosts_.size())));
-        }
+        cluster_.begin_round(faults != Faults::kNone && !waits_for_nodes);
         begin_round(faults);
         try {
             run_program();
             has_succeeded = true;
         } catch (const Killed&) {
             goes_on = faults == Faults::kRandom && !dice_.one_in(3);
-        } catch (const Stopped&) {
-            job_.print("    stopped");
+            cluster_.on_failure(goes_on);
+        } catch (const Stopped& stop) {
+            goes_on = on_stopped(stop);
         } catch (const Refused& refusal) {
             job_.print("    refused: " + refusal.error);
-            oracle_.on_refusal(refusal, job_.hosts != all_hosts_);
-            goes_on = waits_for_nodes = refusal.waits_for_nodes && job_.hosts != all_hosts_;
+            oracle_.on_refusal(refusal, cluster_.are_nodes_missing());
+            goes_on = waits_for_nodes = refusal.waits_for_nodes && cluster_.are_nodes_missing();
         }
     }
+    cluster_.end_launch(has_succeeded);
     oracle_.on_launch_end();
-    if (has_succeeded) {
-        job_.on_success();
-    }
     return has_succeeded;
 }
 
+bool TrainingHistory::on_stopped(const Stopped& stop) {
+    const bool goes_on = cluster_.stop_or_drain(stop.place);
+    oracle_.on_stopped(stop);
+    return goes_on;
+}
+
 void TrainingHistory::begin_round(Faults faults) {
-    ++job_.generation;
     time_of_round_ = time_text(++job_.clock);
     job_.points_until_kill = steps_until_stop_ = std::nullopt;
     const std::size_t calls = 1 + dice_.below(program_.calls.size());
@@ -141,11 +151,6 @@ void TrainingHistory::begin_round(Faults faults) {
     } else if (faults == Faults::kRandom) {
         job_.points_until_kill = dice_.below(calls * kPointsOfCall);
     }
-    std::string line = "  round on hosts";
-    for (const std::size_t host : job_.hosts) {
-        line += ' ' + to_string(host);
-    }
-    job_.print(line);
     oracle_.on_round();
 }
 
@@ -161,6 +166,7 @@ void TrainingHistory::run_program() {
             return;
         }
         job_.pass("between calls");
+        cluster_.admit_some_survivors();
     }
 }
 
@@ -231,6 +237,10 @@ bool TrainingHistory::run_call(const Task& task, const Weights& fresh) {
     job_.pass("before the result is saved");
     oracle_.on_result(task, weights, without_snapshots);
     results_[task.index] = weights;
+    if (program_.calls[task.index].ending == Program::Ending::kCallback &&
+        program_.processes != Program::Processes::kOne) {
+        call.exit_after_leave();
+    }
     return true;
 }
 
@@ -246,9 +256,12 @@ void TrainingHistory::train(OpenCall& call, const Task& task, Weights& weights) 
         job_.pass("after a step");
         const bool is_before_stop = steps_until_stop_ && (*steps_until_stop_)-- == 0;
         if (is_before_stop || dice_.one_in(2)) {
+            if (is_before_stop) {
+                cluster_.give_notice();
+            }
             take_snapshot(call, {task, weights, job_.launch.edit});
             if (lifecycle.stops_after_snapshot(is_before_stop)) {
-                throw Stopped();
+                throw Stopped{call.place(), weights.step};
             }
         }
     }

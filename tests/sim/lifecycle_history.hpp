@@ -1,9 +1,11 @@
 // One seeded history: a random program, and the launches, rounds and faults that take it to its end.
 //
-// The last launch has no fault. If the program has then finished, one more job of a chain follows.
+// The last launch has no fault. If the program has then finished, one more job of a chain follows, and the user
+// then runs the same program a second time.
 #pragma once
 
 #include "sim/lifecycle_call.hpp"
+#include "sim/lifecycle_cluster.hpp"
 #include "sim/lifecycle_oracle.hpp"
 
 namespace ddl::sim {
@@ -20,10 +22,12 @@ public:
 private:
     enum class Faults : std::uint8_t { kNone, kRandom, kFalseStart };
 
+    void run_to_end(bool has_faults);
     void submit(state::ResumeMode mode);
     void prepare_next_launch();
     void begin_launch();
-    bool run_launch(Faults faults);  // true: the job has succeeded
+    bool run_launch(Faults faults);        // true: the job has succeeded
+    bool on_stopped(const Stopped& stop);  // true: only one node is drained, and the launch goes on
     void begin_round(Faults faults);
     void run_program();
     [[nodiscard]] Weights fresh_weights(std::size_t index, std::size_t earlier_calls);
@@ -35,9 +39,9 @@ private:
     TrainingJob job_;
     Dice& dice_ = job_.dice;
     const Program program_;
+    Cluster cluster_{job_};
     LifecycleOracle oracle_;
-    Hosts all_hosts_;
-    bool is_elastic_ = false;
+    bool is_second_run_ = false;
     std::string time_of_round_;
     std::optional<std::uint64_t> steps_until_stop_;
     // The program's own files.

@@ -19,6 +19,7 @@ CHOICE = ROOT / "src/state/training/choice.cpp"
 ARGUMENTS = ROOT / "src/state/training/arguments.cpp"
 LIFECYCLE = ROOT / "src/state/training/lifecycle.cpp"
 PLAN = ROOT / "src/state/engine/resume_plan.cpp"
+MEMORY = ROOT / "src/core/live/job_memory.cpp"
 
 
 @dataclass
@@ -64,6 +65,12 @@ MUTATIONS = [
     Mutation("other variables need the same fresh state", CHOICE, "step = has_same_fresh_state(one)", "step = true"),
     Mutation("other variables need agreeing steps", LIFECYCLE, "&& !agrees_closely", "&& false"),
     Mutation("a probation outlasts a restart", TRACKER, "has_started = !probation_", "has_started = true"),
+    Mutation("a new training gets a new key", TRACKER, "choice.predecessor == 0 ?", "true ?"),
+    Mutation("a finished record wins over a stale copy", TRACKER, "one.is_finished != has_gone_on", "false"),
+    Mutation("a finished record stays on separate disks", TRACKER, "= !copies.empty();", "= false;"),
+    Mutation("a first resume asks the spares", PLAN, "SpareNeed::kAbsentNodes : SpareNeed::kFirstResume",
+             "SpareNeed::kNone : SpareNeed::kNone"),
+    Mutation("another launch's notes do not count", MEMORY, "if (launch == 0) {", "if (true) {"),
 ]
 
 

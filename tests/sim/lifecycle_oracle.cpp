@@ -19,6 +19,10 @@ bool LifecycleOracle::has_warned(std::string_view words) const {
     return std::ranges::any_of(job_.warnings, [words](const auto& line) { return line.find(words) != line.npos; });
 }
 
+bool LifecycleOracle::is_warned() const {
+    return has_warned("which is wrong if") || has_warned("asks, although");
+}
+
 std::string LifecycleOracle::all_records() const {
     std::string text;
     for (const auto& [host, disk] : job_.disks) {
@@ -27,6 +31,39 @@ std::string LifecycleOracle::all_records() const {
         }
     }
     return text;
+}
+
+bool LifecycleOracle::is_any_record_absent() const {
+    const auto is_on_present_node = [this](const Place& place, const Files& wanted) {
+        return std::ranges::any_of(job_.present, [this, &place, &wanted](std::size_t host) {
+            const Files& files = job_.disk_of(host)[place];
+            return files.record == wanted.record && files.finished_record == wanted.finished_record;
+        });
+    };
+    for (const auto& [host, disk] : job_.disks) {
+        for (const auto& [place, files] : disk) {
+            if (files.has_record() && !is_on_present_node(place, files)) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+bool LifecycleOracle::is_any_training_unseen() const {
+    return std::ranges::any_of(trainings_before_, [this](const auto& training) {
+        return std::ranges::none_of(job_.present, [this, &training](std::size_t host) {
+            return job_.disk_of(host)[training.first].has_record();
+        });
+    });
+}
+
+bool LifecycleOracle::has_record_without_snapshot() const {
+    return std::ranges::any_of(job_.disks, [this](const auto& disk) {
+        return std::ranges::any_of(disk.second, [this](const auto& entry) {
+            return !entry.second.record.empty() && parts_on_all_disks(entry.first).empty();
+        });
+    });
 }
 
 void LifecycleOracle::on_launch() {
@@ -47,7 +84,8 @@ void LifecycleOracle::on_round() {
     ++counts_.rounds;
     opened_.clear();
     follows_steps_ = false;
-    has_lead_moved_ |= job_.has_disk_per_node && job_.hosts.front() != 0;
+    has_missed_record_ |= is_any_record_absent();
+    has_missed_training_ |= is_any_training_unseen();
 }
 
 void LifecycleOracle::on_launch_end() {
@@ -56,6 +94,37 @@ void LifecycleOracle::on_launch_end() {
     if (!has_changed_records) {
         trainings_ = trainings_before_;
     }
+    check_disks();
+}
+
+void LifecycleOracle::check_disks() {
+    for (const auto& [host, disk] : job_.disks) {
+        for (const auto& [place, files] : disk) {
+            if (!files.finished_record.empty()) {
+                finished_.try_emplace(place, Success{job_.launch.id}).first->second.witnesses.insert(host);
+            }
+        }
+    }
+    for (const auto& [place, training] : trainings_) {
+        const std::uint64_t step = furthest_whole_step(parts_on_all_disks(place));
+        require(step >= std::exchange(steps_on_disk_[place], step) || finished_.contains(place),
+                "the furthest snapshot of an unfinished training is deleted");
+    }
+}
+
+void LifecycleOracle::on_stopped(const Stopped& stop) {
+    ++counts_.planned_stops;
+    const Parts parts = job_.present.empty() ? parts_on_all_disks(stop.place) : parts_on_present_nodes(stop.place);
+    require(furthest_whole_step(parts) >= stop.step, "a planned stop loses its last step");
+}
+
+void LifecycleOracle::on_second_run() {
+    ++counts_.second_runs;
+    must_chain_end_ = false;
+    for (auto& [place, training] : trainings_) {
+        training.is_given_up = training.is_of_first_run = true;
+    }
+    std::erase_if(trainings_, [this](const auto& training) { return finished_.contains(training.first); });
 }
 
 void LifecycleOracle::on_refusal(const Refused& refusal, bool are_nodes_missing) {
@@ -65,13 +134,20 @@ void LifecycleOracle::on_refusal(const Refused& refusal, bool are_nodes_missing)
         launch.edit == Edit::kNewState || (launch.requeues > 0 && program_.run_name == Program::RunName::kRandom);
     // Two launches on separate disks have each given the key to their first training.
     const bool has_two_starts =
-        has_lead_moved_ && program_.calls.size() > 1 && refusal.error.find("move one away") != std::string::npos;
-    require(has_two_starts || (are_nodes_missing && job_.has_disk_per_node) || launch.mode.kind == Mode::kStep ||
-                (needs_flag && launch.mode.kind != Mode::kLatest),
+        has_missed_training_ && program_.calls.size() > 1 && refusal.error.find("move one away") != std::string::npos;
+    const bool is_asked_for_lost_parts = job_.has_lost_parts && launch.mode.kind == Mode::kLatest &&
+                                         refusal.error.find("is incomplete") != std::string::npos;
+    require(has_two_starts || is_asked_for_lost_parts || (are_nodes_missing && job_.has_disk_per_node) ||
+                launch.mode.kind == Mode::kStep || (needs_flag && launch.mode.kind != Mode::kLatest),
             "a launch is refused without need");
 }
 
 void LifecycleOracle::on_choice(const Start& start) {
+    if (const auto finished = finished_.find(start.place); finished != finished_.end() && job_.has_disk_per_node) {
+        const auto is_present = std::bind_front(&TrainingJob::is_present, &job_);
+        finished->second.was_unseen |= std::ranges::none_of(finished->second.witnesses, is_present);
+        has_missed_end_ |= finished->second.was_unseen;
+    }
     const auto known = trainings_.find(start.place);
     if (known != trainings_.end() && known->second.task != start.task && has_warned("which is wrong if")) {
         if (const auto doubt = doubt_about(start, known->second.task)) {
@@ -83,6 +159,7 @@ void LifecycleOracle::on_choice(const Start& start) {
 void LifecycleOracle::on_start(const Start& start) {
     require(!opened_.contains(start.place), "two calls of one round share a training");
     check_equal_calls(start);
+    check_finished_is_not_loaded(start);
     if (start.loaded != nullptr && !doubt_) {
         check_loaded(start);
     }
@@ -122,6 +199,17 @@ void LifecycleOracle::check_equal_calls(const Start& start) {
 
 // ---- a call gets only its own state
 
+void LifecycleOracle::check_finished_is_not_loaded(const Start& start) {
+    const auto finished = finished_.find(start.place);
+    if (doubt_ || start.loaded == nullptr || finished == finished_.end() ||
+        start.loaded->launch > finished->second.launch) {
+        return;
+    }
+    require(finished->second.was_unseen, "a call loads the parts of a finished training");
+    doubt_ = Doubt::kAbsentRecord;
+    ++counts_.unseen_ends;
+}
+
 void LifecycleOracle::check_loaded(const Start& start) {
     const Training& training = trainings_.at(start.place);
     const bool may_be_edited = program_.is_named || job_.launch.mode.is_explicit() || is_requeue_of(training);
@@ -136,12 +224,11 @@ void LifecycleOracle::check_loaded(const Start& start) {
         return;
     }
     doubt_ = doubt_about(start, start.loaded->task);
-    const bool is_warned = has_warned("which is wrong if") || has_warned("asks, although");
-    if (has_lead_moved_ && job_.launch.id > 1 && (!doubt_ || !is_warned)) {
+    if (has_missed_record_ && !doubt_) {
         doubt_ = Doubt::kAbsentRecord;
     }
     require(doubt_.has_value(), "a call gets the state of a training that it can be told from");
-    require(is_warned || doubt_ >= Doubt::kPlainRestart, "a call gets another training's state without a warning");
+    require(is_warned() || doubt_ == Doubt::kUnreportedEnd, "a call gets another training's state without a warning");
 }
 
 std::optional<Doubt> LifecycleOracle::doubt_about(const Start& start, const Task& owner) const {
@@ -149,6 +236,9 @@ std::optional<Doubt> LifecycleOracle::doubt_about(const Start& start, const Task
     const Training& training = trainings_.at(start.place);
     const state::TraitSet differing = state::differing_traits(training.profile, start.request.call.profile);
     const bool look_alike = !program_.differ_steadily(owner, start.task);
+    if (training.is_of_first_run) {
+        return Doubt::kChanged;
+    }
     if (training.siblings.contains(start.task)) {
         const bool has_shifted_seeds = program_.seeding == Program::Seeding::kOnce && program_.skips_finished_calls &&
                                        program_.processes == Program::Processes::kOne;
@@ -158,7 +248,10 @@ std::optional<Doubt> LifecycleOracle::doubt_about(const Start& start, const Task
     const bool do_values_tell = training.has_finished && differing == state::trait_set(Trait::kValues) &&
                                 !start.request.call.has_loaded_checkpoint;
     if (look_alike && !do_values_tell) {
-        return training.has_finished ? Doubt::kLookalike : Doubt::kPlainRestart;
+        const bool is_unreported = !program_.calls[owner.index].finishes() && !is_warned();
+        return training.has_finished ? Doubt::kLookalike
+               : is_unreported       ? Doubt::kUnreportedEnd
+                                     : Doubt::kUnfinishedLookalike;
     }
     if (!training.has_finished && training.siblings.empty()) {
         return Doubt::kSoleSoFar;
@@ -185,22 +278,50 @@ void LifecycleOracle::on_result(const Task& task, const Weights& result, Weights
 
 // ---- good state is not passed over
 
-LifecycleOracle::Reach LifecycleOracle::reach_of(const Place& place) const {
-    std::map<wire::SnapshotId, std::set<std::uint64_t>> parts;
-    for (const std::size_t host : job_.hosts) {
-        for (const wire::PartName& part : job_.disk_of(host)[place].parts) {
-            parts[part.snapshot].insert(part.index);
+Parts LifecycleOracle::parts_on_all_disks(const Place& place) const {
+    Parts parts;
+    for (const auto& [host, disk] : job_.disks) {
+        if (const auto files = disk.find(place); files != disk.end()) {
+            parts.merge(Parts(files->second.parts));
         }
     }
-    Reach reach;
-    std::set<wire::LineageId> lineages;
-    for (const auto& [id, indexes] : parts) {
-        const bool is_first = lineages.insert(id.lineage).second;  // a first snapshot may never have been whole
-        if (id.world_size > job_.hosts.size() && !is_first) {
-            reach.partial = std::max(reach.partial, id.step);
-        }
-        if (!job_.is_sharded || indexes.size() == id.world_size) {
-            reach.whole = std::max(reach.whole, id.step);
+    return parts;
+}
+
+Parts LifecycleOracle::parts_on_present_nodes(const Place& place) const {
+    Parts parts;
+    for (const std::size_t host : job_.present) {
+        parts.merge(Parts(job_.disk_of(host)[place].parts));
+        parts.merge(Parts(job_.agents.at(host).held[place]));
+    }
+    return parts;
+}
+
+bool LifecycleOracle::is_whole(const wire::SnapshotId& id, const Parts& parts) const {
+    const auto count = static_cast<std::uint64_t>(std::ranges::count(parts, id, &wire::PartName::snapshot));
+    return count == (job_.is_sharded ? id.world_size : 1);
+}
+
+std::uint64_t LifecycleOracle::furthest_whole_step(const Parts& parts) const {
+    std::uint64_t step = 0;
+    for (const wire::PartName& part : parts) {
+        step = is_whole(part.snapshot, parts) ? std::max(step, part.snapshot.step) : step;
+    }
+    return step;
+}
+
+LifecycleOracle::Reach LifecycleOracle::reach_of(const Place& place) const {
+    Reach reach{furthest_whole_step(parts_on_present_nodes(place))};
+    const Parts written = parts_on_all_disks(place);
+    for (const std::size_t host : job_.hosts) {
+        for (const auto& [id, index] : job_.disk_of(host)[place].parts) {
+            // The ranks cannot know that a training's first snapshot has ever been whole.
+            const bool is_first = std::ranges::none_of(job_.contents, [&id = id](const auto& other) {
+                return other.first.lineage == id.lineage && other.first < id;
+            });
+            if (id.world_size > job_.hosts.size() && !is_first && is_whole(id, written)) {
+                reach.partial = std::max(reach.partial, id.step);
+            }
         }
     }
     return reach;
@@ -239,6 +360,15 @@ bool LifecycleOracle::is_folder_ambiguous(const Place& place) const {
            });
 }
 
+// The launch has lost a finished training's state and started it again, so the two starts are lookalike siblings.
+bool LifecycleOracle::was_repeated(const Training& training) const {
+    return std::ranges::any_of(trainings_, [&training](const auto& entry) {
+        const Training& other = entry.second;
+        return &other != &training && other.task == training.task && other.launch.id == training.launch.id &&
+               other.has_finished;
+    });
+}
+
 // Whether the manual promises that the call continues this training.
 bool LifecycleOracle::is_owed(const Start& start, const Place& place, const Training& training) const {
     const Launch& launch = job_.launch;
@@ -253,14 +383,17 @@ bool LifecycleOracle::is_owed(const Start& start, const Place& place, const Trai
     if (!is_sole_or_named && (may_have_other_input(start, training) || has_warned("left alone"))) {
         return false;
     }
+    if (!is_sole_or_named && was_repeated(training) && has_warned("nothing shows it")) {
+        return false;
+    }
     if (training.launch.id == launch.id) {
         return true;
     }
     if (!is_sole_or_named && program_.run_name == Program::RunName::kRandom) {
         return false;
     }
-    if (has_lead_moved_ && has_launch_changed_) {
-        return false;  // another command gives another key, and rank 0's disk may lack the record that links them
+    if (has_missed_end_ || (has_missed_training_ && has_launch_changed_)) {
+        return false;  // another command gives another key, and the record that links them has been absent
     }
     if (is_requeue_of(training) && program_.run_name != Program::RunName::kRandom) {
         return !is_folder_ambiguous(place);
@@ -276,6 +409,12 @@ void LifecycleOracle::check_nothing_is_passed_over(const Start& start) {
     const bool is_own_start = trainings_.contains(start.place) && is_requeue_of(trainings_[start.place]);
     for (const auto& [place, training] : trainings_) {
         if (!is_owed(start, place, training)) {
+            continue;
+        }
+        // Only rank 0 looks for the folder of an earlier time, and only on its own disk.
+        if (place.first != start.place.first && !job_.disk_of(job_.hosts.front())[place].has_record()) {
+            ++counts_.unseen_folders;
+            has_missed_training_ = true;
             continue;
         }
         const Reach reach = reach_of(place);
@@ -312,6 +451,8 @@ void LifecycleOracle::on_program_end(bool has_all_results) {
                       !(program_.is_named && program_.shape == Program::Shape::kSearch);
     // No record knows the version of a last launch without snapshots, so an earlier start may fit it better.
     must_chain_end_ &= all_records() != records_before_ || !was_edited_;
+    // A launch that was killed during its first snapshot looks like the start of a second run.
+    must_chain_end_ &= !has_launch_changed_ || !has_record_without_snapshot();
     counts_.ended_chains += must_chain_end_ ? 1 : 0;
 }
 

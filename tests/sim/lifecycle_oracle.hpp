@@ -22,11 +22,13 @@ enum class Doubt : std::uint8_t {
     kSeededOnce,  // only fresh state tells them apart, and a skipped call has left its random numbers to this one
     kUnsteady,    // the training is unfinished, and differs only in data or place, which may change with each start
     kChanged,     // an edit, another world size, or a new command under --resume may explain the difference
-    // These two may come without a warning.
-    kPlainRestart,  // as kLookalike, but the training is unfinished, so every right restart looks the same
-    kAbsentRecord,  // the record that would tell was written to the disk of another node
+    kUnfinishedLookalike,  // as kLookalike, but the training is unfinished
+    kAbsentRecord,         // the record that would tell is only on the disks of absent nodes
+    // This one needs no warning. The program has gone on from a lookalike without finish(), so that training looks
+    // interrupted, and every right restart looks the same.
+    kUnreportedEnd,
 };
-inline constexpr std::size_t kDoubts = 7;
+inline constexpr std::size_t kDoubts = 8;
 
 struct LifecycleCounts {
     std::uint64_t launches = 0;
@@ -35,6 +37,10 @@ struct LifecycleCounts {
     std::uint64_t results = 0;
     std::uint64_t owed_resumes = 0;
     std::uint64_t ended_chains = 0;
+    std::uint64_t second_runs = 0;
+    std::uint64_t planned_stops = 0;
+    std::uint64_t unseen_ends = 0;     // a finished training was continued, since no present node knew of its end
+    std::uint64_t unseen_folders = 0;  // a requeued job has not found its earlier folder, which rank 0's disk lacked
     std::array<std::uint64_t, kDoubts> excused{};  // histories with a wrong result, by Doubt
 };
 
@@ -62,7 +68,9 @@ public:
     void on_finish_begun(const Place& place);
     void on_finish(const Place& place);
     void on_result(const Task& task, const Weights& result, Weights without_snapshots);
+    void on_stopped(const Stopped& stop);  // after the agents that leave have ended
     void on_launch_end();
+    void on_second_run();
     void on_program_end(bool has_all_results);
     [[nodiscard]] bool must_chain_end() const {
         return must_chain_end_;
@@ -78,22 +86,41 @@ private:
         std::set<Task> siblings{};
         bool has_begun_to_finish = false;
         bool has_finished = false;
-        bool is_given_up = false;  // by --resume=never, or another call was taken for it
+        bool is_of_first_run = false;  // the user has abandoned it, and then run the program again
+        bool is_given_up = false;      // by --resume=never, or another call was taken for it
+    };
+    // The job has succeeded after a training had finished.
+    struct Success {
+        wire::LaunchId launch{};
+        std::set<std::size_t> witnesses{};  // the nodes on whose disks the record has said so
+        bool was_unseen = false;            // a later launch has chosen the training while none of them was present
     };
     struct Reach {
-        std::uint64_t whole = 0;    // the furthest step of which this round's nodes have all parts
-        std::uint64_t partial = 0;  // the furthest step of a larger world of which they have any
+        std::uint64_t whole = 0;  // the furthest step of which the present nodes have all parts
+        std::uint64_t partial =
+            0;  // the furthest step of a larger world of which they have some, and absent disks the rest
     };
 
     [[nodiscard]] bool has_warned(std::string_view words) const;
+    [[nodiscard]] bool is_warned() const;  // that a call may be another training
     [[nodiscard]] std::string all_records() const;
+    [[nodiscard]] bool is_any_record_absent() const;
+    [[nodiscard]] bool is_any_training_unseen() const;
+    [[nodiscard]] bool has_record_without_snapshot() const;
+    [[nodiscard]] Parts parts_on_all_disks(const Place& place) const;
+    [[nodiscard]] Parts parts_on_present_nodes(const Place& place) const;
+    [[nodiscard]] bool is_whole(const wire::SnapshotId& id, const Parts& parts) const;
+    [[nodiscard]] std::uint64_t furthest_whole_step(const Parts& parts) const;
     [[nodiscard]] Reach reach_of(const Place& place) const;
     [[nodiscard]] bool is_requeue_of(const Training& training) const;
     [[nodiscard]] bool is_told_apart(const Task& task) const;
     [[nodiscard]] bool may_have_other_input(const Start& start, const Training& training) const;
     [[nodiscard]] bool is_folder_ambiguous(const Place& place) const;
+    [[nodiscard]] bool was_repeated(const Training& training) const;
     [[nodiscard]] bool is_owed(const Start& start, const Place& place, const Training& training) const;
     [[nodiscard]] std::optional<Doubt> doubt_about(const Start& start, const Task& owner) const;
+    void check_finished_is_not_loaded(const Start& start);
+    void check_disks();
     void check_loaded(const Start& start);
     void check_nothing_is_passed_over(const Start& start);
     void check_equal_calls(const Start& start);
@@ -106,11 +133,15 @@ private:
     // A call was warned that it may be another training, which then took on its traits before a kill.
     std::map<std::pair<Place, std::size_t>, Doubt> earlier_doubts_;  // by Task::index
     bool is_counted_ = false;
-    bool has_launch_changed_ = false;  // so the program may have several starts, each with a key of its own
-    bool has_lead_moved_ = false;      // rank 0 has been on a node with another disk
+    bool has_launch_changed_ = false;   // so the program may have several starts, each with a key of its own
+    bool has_missed_record_ = false;    // a round has run while the latest copy of a record was only on absent nodes
+    bool has_missed_training_ = false;  // a round has run while all copies of a record were
+    bool has_missed_end_ = false;       // a finished training was chosen while no present node knew of its end
     bool has_equal_calls_ = false;
     bool was_edited_ = false;
     bool must_chain_end_ = false;
+    std::map<Place, Success> finished_;
+    std::map<Place, std::uint64_t> steps_on_disk_;  // of the furthest whole snapshot after the last launch
     // Of this launch.
     std::map<Place, Training> trainings_before_;
     std::string records_before_;

@@ -6,14 +6,22 @@
 
 namespace ddl::sim {
 
+std::string exit_note_key(wire::SeriesId series) {
+    return concat({"exited/", std::to_string(series), "/"});
+}
+
 wire::LaunchId SimulatedStorage::launch_id() {
-    return job_.launch.id;
+    constexpr std::uint64_t kName = 1;
+    const std::uint64_t known = job_.agents.at(host_).memory.marks().find(kName).training;
+    const wire::LaunchId id{known != 0 ? known : job_.launch.id};
+    job_.put_mark({kName, job_.generation, UINT64_MAX, id});
+    return id;
 }
 
 state::LaunchNotes SimulatedStorage::lock_notes() {
     state::LaunchNotes notes{.are_kept_by_agent = true};
-    for (const auto& [series, text] : job_.agents.notes) {
-        notes.all.push_back(wire::decode_fields<state::TrainingNote>(text).value());
+    for (const wire::JobNote& note : job_.agents.at(host_).memory.notes().with_prefix("opened/")) {
+        notes.all.push_back(wire::decode_fields<state::TrainingNote>(note.text).value());
     }
     return notes;
 }
@@ -22,11 +30,11 @@ void SimulatedStorage::put_note(const state::LaunchNotes& /*notes*/, const state
     if (std::exchange(has_unnoted_record_, false)) {
         job_.pass("between a record and its note");
     }
-    job_.agents.notes[note.series] = wire::encode_fields(note);
+    job_.put_note(host_, "opened/" + std::to_string(note.series), wire::encode_fields(note));
 }
 
-bool SimulatedStorage::has_exited(wire::SeriesId /*series*/) {
-    return false;
+bool SimulatedStorage::has_exited(wire::SeriesId series) {
+    return !job_.agents.at(host_).memory.notes().with_prefix(exit_note_key(series)).empty();
 }
 
 void SimulatedStorage::tell(const state::UserLine& line) {

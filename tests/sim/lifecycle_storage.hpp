@@ -8,6 +8,9 @@
 
 namespace ddl::sim {
 
+// The key of the note that a process leaves when it exits after it has left that training.
+[[nodiscard]] std::string exit_note_key(wire::SeriesId series);
+
 class SimulatedStorage final : public state::TrainingStorage {
 public:
     SimulatedStorage(TrainingJob& job, std::size_t host) : job_(job), host_(host) {

@@ -17,13 +17,14 @@ class Sweep {
 public:
     enum class Outcome : std::uint8_t { kKilled, kRefused, kFinished };
 
-    explicit Sweep(std::uint64_t seed) : job{.dice = Dice(seed), .hosts = {0}} {
+    explicit Sweep(std::uint64_t seed) : job{.dice = Dice(seed)} {
     }
 
     Outcome launch(const Variables& variables, int rounds) {
         variables_ = variables;
         job.launch.id = wire::LaunchId{job.launch.id + 1};
-        job.agents = {};
+        job.end_present_agents(false);
+        job.join(0);
         job.print("launch with " + testing::PrintToString(variables));
         while (rounds-- > 0) {
             try {
@@ -57,7 +58,7 @@ private:
     }
 
     void run_round() {
-        ++job.generation;
+        job.begin_round({0});
         job.points_until_kill = job.dice.below(4 * kStepsOfTraining);
         OpenCall call(job, request());
         state::Lifecycle& lifecycle = call.lifecycle();
@@ -84,7 +85,7 @@ private:
             job.pass("after a snapshot");
         }
         call.finish();
-        job.on_success();
+        job.end_present_agents(true);
     }
 
     Variables variables_;

@@ -16,26 +16,35 @@ struct Excuse {
 };
 
 // In the order of Doubt.
-constexpr std::array<Excuse, kDoubts> kExcuses{{{"sole so far", 0.073},
+constexpr std::array<Excuse, kDoubts> kExcuses{{{"sole so far", 0.081},
                                                 {"lookalike", 0.003},
                                                 {"seeded once", 0.0025},
                                                 {"unsteady", 0.0006},
-                                                {"changed", 0.018},
-                                                {"plain restart", 0.0012},
-                                                {"absent record", 0.0003}}};
+                                                {"changed", 0.016},
+                                                {"unfinished lookalike", 0.0012},
+                                                {"absent record", 0.0005},
+                                                {"unreported end", 0.0001}}};
 
-// Ends at the first history that fails.
+// Shows the first history that fails, and then the seeds of each kind of failure. A few dozen failures are enough.
 void play_histories(const Seeds& seeds, bool has_faults, LifecycleCounts& counts) {
-    for (std::uint64_t seed = seeds.first; seed < seeds.first + seeds.count; ++seed) {
+    std::map<std::string, std::vector<std::uint64_t>> failures;
+    std::size_t failed_histories = 0;
+    for (std::uint64_t seed = seeds.first; seed < seeds.first + seeds.count && failed_histories < 30; ++seed) {
         TrainingHistory history(seed, counts);
+        const bool is_first_failure = failures.empty();
         try {
             history.play(has_faults);
         } catch (const BrokenPromise& broken) {
-            FAIL() << history.transcript() << "DDLAUNCH_SIM_SEED=" << seed << ": " << broken.what();
+            failures[broken.what()].push_back(seed);
+            ++failed_histories;
         }
-        if (seeds.count == 1) {
+        if (seeds.count == 1 || (is_first_failure && !failures.empty())) {
             std::cout << history.transcript();
         }
+    }
+    for (const auto& [promise, failed] : failures) {
+        ADD_FAILURE() << "DDLAUNCH_SIM_SEED=" << failed.front() << ": " << promise << ", in " << failed.size()
+                      << " histories: " << testing::PrintToString(failed);
     }
 }
 
@@ -53,14 +62,21 @@ void expect_few_wrong_results(const LifecycleCounts& counts, std::uint64_t histo
 TEST(LifecycleSimulation, RandomFaultsBreakNoInvariant) {
     const Seeds seeds = chosen_seeds({.count = 3000});
     LifecycleCounts counts;
-    ASSERT_NO_FATAL_FAILURE(play_histories(seeds, true, counts));
+    play_histories(seeds, true, counts);
     std::cout << counts.launches << " launches, " << counts.rounds << " rounds, " << counts.refusals << " refusals, "
               << counts.results << " results, " << counts.owed_resumes << " promised resumes, " << counts.ended_chains
-              << " ended chains\n";
+              << " ended chains, " << counts.second_runs << " second runs, " << counts.planned_stops
+              << " planned stops, " << counts.unseen_ends << " unseen ends, " << counts.unseen_folders
+              << " unseen folders\n";
+    ASSERT_FALSE(HasFailure());
     expect_few_wrong_results(counts, seeds.count);
+    EXPECT_LE(counts.unseen_ends, 5 + (seeds.count / 1000));
+    EXPECT_LE(counts.unseen_folders, 10 + (seeds.count / 200));
     if (seeds.count >= 200) {
         EXPECT_GT(counts.owed_resumes, seeds.count / 2);
         EXPECT_GT(counts.ended_chains, seeds.count / 4);
+        EXPECT_GT(counts.second_runs, seeds.count / 10);
+        EXPECT_GT(counts.planned_stops, seeds.count / 4);
     }
 }
 
