@@ -134,6 +134,8 @@ private:
         state::Committer committer;
         std::set<wire::PartName> held{};
         bool is_busy = false;
+        // Its last copy has met a broken link. It then tries no further copy for a while.
+        bool has_copy_failed = false;
     };
     // The highest steps from which the job could go on: with all its nodes, and without each of them.
     using Safety = std::vector<std::uint64_t>;

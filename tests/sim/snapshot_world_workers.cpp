@@ -109,6 +109,7 @@ void SnapshotWorld::copy(std::size_t rank, const Committer::Copy& order, int pie
     } else if (!to.memory.contains(order.part)) {
         hold(order.to.rank, order.part, sender.host->memory.at(order.part));
     }
+    sender.has_copy_failed = outcome == state::CopyOutcome::kFailed;
     if (sender.host->is_leaving) {
         sender.committer.on_leaving();
     }
@@ -121,6 +122,9 @@ void SnapshotWorld::commit(std::size_t rank, const Committer::Commit& order) {
           std::to_string(to_number(order.terms)));
     counted_ = order.id;
     have_counted_.insert(order.id);
+    if (one.has_copy_failed) {
+        failed_copies_.insert(order.id);
+    }
     mark_.step = order.id.step;
     ask(*one.host, core::request::KeepOnDisk{one.committer.on_disk(), one.committer.older_on_disk()});
     ask(*one.host, core::request::Commit{order.id, order.terms});
