@@ -24,9 +24,11 @@ JobMemory::Verdict JobMemory::admit(std::uint64_t launch, Sender sender) {
 }
 
 // Within a launch, a round's generation exceeds that of all notes and marks. If it does not, the coordinator has begun
-// to count anew, because the nodes that brought those knew nothing of their rounds.
+// to count anew, because the nodes that brought those knew nothing of their rounds. Once it counts on from
+// a round of its own, such notes can only be those of a late agent of 0.5.0, and must not cost the launch its memory.
 bool JobMemory::on_round_opened(std::uint64_t generation, std::uint64_t fresh_launch) {
-    if (std::exchange(opened_generation_, generation) == generation) {
+    const std::uint64_t previous = std::exchange(opened_generation_, generation);
+    if (previous != 0 && generation >= previous) {
         return false;
     }
     is_settled_ = true;

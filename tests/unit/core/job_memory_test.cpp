@@ -84,6 +84,13 @@ TEST(JobMemory, AMarkAloneShowsThatTheRoundsAreCountedAnew) {
     EXPECT_EQ(contents_of(coordinator), "-/0");
 }
 
+TEST(JobMemory, OldNotesOfALateAgentWithoutAnIdCostTheLaunchNothing) {
+    JobMemory coordinator = agent_of_launch(10, 1);
+    coordinator.notes().merge({"other", "old", 3});
+    EXPECT_FALSE(coordinator.on_round_opened(2, 20));
+    EXPECT_EQ(contents_of(coordinator), "10/10");
+}
+
 TEST(JobMemory, RestartsAndAgentsWithoutAnIdKeepTheLaunch) {
     JobMemory coordinator = agent_of_launch(10, 1);
     EXPECT_FALSE(coordinator.on_round_opened(1, 20));
