@@ -200,14 +200,15 @@ void SeriesTable::finish(Series& series, const wire::SnapshotId& last) {
 }
 
 // A library of 0.3.0 gives its training no SeriesId, and only the nodes that finish it delete it.
+// A training in a temporary directory gets a note without it, so that no spare takes an earlier one for the last.
 void SeriesTable::tell_job_of(const Series& series) {
     const auto named =
         std::ranges::find(first_series_, series.key, &std::pair<const wire::SeriesId, SeriesKey>::second);
-    if (round_.first_rank != 0 || named == first_series_.end() || is_temporary(series.key.directory)) {
+    if (round_.first_rank != 0 || named == first_series_.end()) {
         return;
     }
-    const std::string text =
-        series.finished ? concat({wire::to_text(series.finished), "\n", series.key.directory}) : "";
+    const std::string place = is_temporary(series.key.directory) ? "" : "\n" + series.key.directory;
+    const std::string text = series.finished ? wire::to_text(series.finished) + place : "";
     effects_.emplace_back(
         series_effect::TellJob{{concat({kSeriesNotePrefix, std::to_string(named->first)}), text, round_.generation}});
 }

@@ -107,7 +107,7 @@ protected:
     }
     // Another node takes this one's place for a round, in which it does `work`.
     void replace_node(const std::function<void()>& work) {
-        SeriesTable spare = std::exchange(table_, SeriesTable({}));
+        SeriesTable spare = std::exchange(table_, SeriesTable({.temporary_directory = "/private"}));
         begin_round();
         work();
         settle();
@@ -284,6 +284,20 @@ TEST_F(SeriesOfNode, ASpareDeletesNothingIfTheJobHasLeftItsLastTrainingUnfinishe
     end_worker(true, SIGTERM, true);
     replace_node([this] { train("b"); });
     EXPECT_EQ(end(true), "");
+}
+
+TEST_F(SeriesOfNode, ATrainingInATemporaryDirectoryCountsAsTheLastOneForASpareToo) {
+    train_and_finish("a");
+    end_worker(true, SIGTERM, true);
+    replace_node([this] { train("/private/b"); });
+    EXPECT_EQ(end(true), "");
+}
+
+TEST_F(SeriesOfNode, ASpareDeletesIfTheLastTrainingHasFinishedInATemporaryDirectory) {
+    train_and_finish("a");
+    end_worker(true, SIGTERM, true);
+    replace_node([this] { train_and_finish("/private/b"); });
+    EXPECT_EQ(end(true), "remove a; ");
 }
 
 TEST_F(SeriesOfNode, ASpareKeepsATrainingThatTheJobHasTakenUpAgain) {
