@@ -25,7 +25,8 @@ private:
     TrainingStorage& storage_;
     const std::string directory_;
     TrainingRecord record_;
-    bool has_own_disk_;  // A missing record shows that too.
+    // This also becomes true when the node has had to copy the record, since it has not seen the one of rank 0.
+    bool has_own_disk_;
     bool has_looked_ = false;
 };
 

@@ -138,7 +138,7 @@ void TrainingTracker::add_records_of_other_nodes(std::vector<StoredTraining>& st
 
 // Where it is free, a new key follows from the description. So jobs that start at the same moment notice each other,
 // and a launch finds the parts on a node that joins it later. Siblings may have one description, so theirs are random.
-// A finished training's key is never used again, because a node that has missed its end still has its parts.
+// The run after a finished training gets another key, because a node that has missed the end still has the old parts.
 wire::TrainingKey TrainingTracker::key_for(const TrainingChoice& choice, const std::vector<StoredTraining>& stored,
                                            wire::TrainingKey random) const {
     if (choice.continued != nullptr) {
