@@ -192,7 +192,8 @@ public:
             return awaits_parts ? SpareNeed::kAbsentNodes : SpareNeed::kFirstResume;
         }
         const bool goes_back = std::max(common_.chosen.step, rules_.at_least) < job_.step;
-        return awaits_parts || goes_back ? SpareNeed::kMissingParts : SpareNeed::kNone;
+        const bool lacks_its_result = rules_.has_ended && common_.chosen && common_.chosen.lineage != job_.training;
+        return awaits_parts || goes_back || lacks_its_result ? SpareNeed::kMissingParts : SpareNeed::kNone;
     }
 
     // Leaves out what rank 0 sees in a shared directory. If the key may name several trainings, a spare must not make

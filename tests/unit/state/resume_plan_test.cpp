@@ -117,6 +117,18 @@ TEST(ResumePlan, ARestartCallsTheSparesOnlyIfItLacksParts) {
     EXPECT_EQ(task.chosen, of_another_run);
 }
 
+TEST(ResumePlan, AnEndedTrainingLooksForItsResultOnSparesBeforeItTakesUpAnotherStart) {
+    auto offers = nodes_of(2, 10);
+    SnapshotId other = snapshot_of(50, 2);
+    other.lineage = wire::LineageId{78};
+    put_on_shared_disk(offers, other);
+    ResumeRules rules{.directory = "/dir", .is_key_unique = true};
+    rules.has_ended = true;
+    ResumeTask task;
+    plan_with(offers, {spare_with(snapshot_of(10, 2), 0, 2)}, task, rules);
+    EXPECT_EQ(task.chosen, snapshot_of(10, 2));
+}
+
 TEST(ResumePlan, ASpareBringsAnotherLineageOnlyIfTheKeyNamesOneTraining) {
     auto offers = nodes_of(2);
     put_on_shared_disk(offers, snapshot_of(10, 2));
