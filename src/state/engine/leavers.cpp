@@ -77,7 +77,7 @@ void call_spares(const ddlaunch::World& world, bool is_routine, const WaitLimit&
         }
         if (deadline.passed()) {
             warn_of_snapshots(concat(
-                {is_routine ? "parts of a newer one may exist, but " : "parts of the newest one are missing, and ",
+                {is_routine ? "spares may hold parts of a snapshot, but " : "parts of a snapshot are missing, and ",
                  count ? "a spare" : "the coordinator",
                  " has not answered the call for them; it may run a release before 0.5.0"}));
             return;
@@ -101,7 +101,7 @@ std::vector<ResumeOffer> SpareSearch::more_offers(SpareNeed need) {
     }
     if (!wait_for_absent_nodes_) {
         wait_for_absent_nodes_.emplace(std::min<std::chrono::milliseconds>(kWaitForAbsentNodes, deadline_->left()));
-        tell_of_snapshots(LogLevel::kInfo, concat({"parts of the newest one are missing; waiting up to ",
+        tell_of_snapshots(LogLevel::kInfo, concat({"parts of a snapshot are missing; waiting up to ",
                                                    std::to_string(kWaitForAbsentNodes.count()),
                                                    " s for further nodes, which may have them"}));
     }

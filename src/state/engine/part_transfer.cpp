@@ -229,6 +229,19 @@ Result<Image> fetch_once(SnapshotSession& session, const ResumeTask::Fetch& fetc
     return unexpected(Error{error.what(), true});
 }
 
+// A spare of 0.5.0 does not know such a question and hangs up, which is no fault. The answer is empty then.
+std::string ask_about_disk(ByteStream& spare, const std::string& question, const WaitLimit& limit) {
+    send_counted(spare, question, limit);
+    std::string answer;
+    const Result<void> result =
+        try_connection([&spare, &limit, &answer] { answer = receive_counted(spare, limit).value_or(""); });
+    if (!result) {
+        warn_of_snapshots("a spare has not said what its disk holds, so a snapshot there may be passed over: " +
+                          result.error().message);
+    }
+    return answer;
+}
+
 }  // namespace
 
 os::Fd open_part(const AgentParts& agent, const wire::PartName& name, bool is_on_disk) {
@@ -280,8 +293,7 @@ std::string fetch_records(const SnapshotSession& session, const Contact& spare, 
     static_cast<void>(try_connection([&session, &spare, &request, &limit, &answer] {
         ByteStream server = call_holder(session.world, session.tls_key, spare, kFirstSpare, limit, OnRefusal::kFail);
         send_text(server, {static_cast<char>(PartCall::kRecords)}, limit);
-        send_counted(server, request, limit);
-        answer = receive_counted(server, limit).value_or("");
+        answer = ask_about_disk(server, request, limit);
     }));
     return answer;
 }
@@ -295,8 +307,7 @@ Result<ResumeOffer> fetch_offer(const SnapshotSession& session, const Contact& s
         if (!offer) {
             return;
         }
-        send_counted(server, session.agent.directory(), limit);
-        if (const auto files = decode_resume_offer(receive_counted(server, limit).value_or(""))) {
+        if (const auto files = decode_resume_offer(ask_about_disk(server, session.agent.directory(), limit))) {
             offer->on_disk.insert(offer->on_disk.end(), files->on_disk.begin(), files->on_disk.end());
         }
     });
