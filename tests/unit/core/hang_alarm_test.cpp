@@ -129,8 +129,7 @@ TEST_F(HangAlarmTest, TheDefaultWarnsAtDoublingIntervalsAndEndsNothing) {
     EXPECT_THAT(said_at_, ElementsAre(60, 120, 240, 480, 960, 1920));
     EXPECT_EQ(inspected_at_, said_at_);
     EXPECT_TRUE(last_.warning);
-    EXPECT_THAT(last_.text,
-                StartsWith("the job has hung for 1920 s: rank 1 is late; rank 1 is in load"));
+    EXPECT_THAT(last_.text, StartsWith("the job has hung for 1920 s: rank 1 is late; rank 1 is in load"));
     EXPECT_THAT(last_.text, HasSubstr("`ddlaunch restart`, or let --hang-timeout=auto"));
 }
 
