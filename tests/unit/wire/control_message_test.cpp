@@ -33,12 +33,16 @@ TEST(ControlMessage, OfALargeJobCrossesInChunks) {
     Reader reader;
     Message read;
     const std::vector<ControlChunk> chunks = chunks_of({status});
+    std::string text;
     for (const ControlChunk& chunk : chunks) {
+        text += chunk.piece;
         messages.feed(encode(wire::Message(chunk)));
         read = reader.take(std::get<ControlChunk>(messages.next()->value_or(Beat{})))->value_or(Message());
     }
     EXPECT_GT(chunks.size(), 2U);
-    EXPECT_LE(chunks.size(), chunks_of({status, 0, true}).size() + 1) << "names are not sent for each rank";
+    EXPECT_LE(chunks.size(), chunks_of({status, 0, true}).size() * 3 / 2) << "version 1 has fewer fields, and no names";
+    ASSERT_THAT(text, HasSubstr("local_rank"));
+    EXPECT_EQ(text.find("local_rank"), text.rfind("local_rank")) << "names are not sent for each rank";
     const std::string json = status_json(std::get<JobStatus>(read.body));
     EXPECT_TRUE(json == status_json(status));
     EXPECT_THAT(json.substr(0, 999), HasSubstr("\"\\u001b[2J\\\"\\u003c\\ufffd,%!\xc3\xa4\""));
