@@ -105,9 +105,9 @@ def test_the_choice_of_the_snapshot(probes, export, output):
 
 def test_a_rejected_snapshot_is_exported_with_a_remark(probes, export):
     save(probes, 1)
-    assert "rejected" not in export().expect(0).out
+    assert "is rejected" not in export().expect(0).out
     next(probes.directory.glob("*-step1-*.rank0")).with_suffix(".failed2").touch()
-    assert "rejected" in export().expect(0).out
+    assert "is rejected" in export().expect(0).out
 
 
 def test_a_failure_leaves_the_earlier_file(probes, export, output):
