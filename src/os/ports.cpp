@@ -30,23 +30,6 @@ constexpr int kPortsPerBase = 3;  // base: the store; +1, +2: what frameworks pu
 constexpr int kRendezvousDefault = 29400;
 constexpr int kMasterDefault = 29500;
 
-struct Range {
-    int first = 0;
-    int last = -1;
-
-    [[nodiscard]] bool meets(int from, int to) const {
-        return from <= last && first <= to;
-    }
-};
-
-Range local_port_range() {
-    const std::string text = read_whole("/proc/sys/net/ipv4/ip_local_port_range").value_or("");
-    const auto words = split(trim(text), '\t');
-    const auto first = parse_integer(words.front());
-    const auto last = parse_integer(words.back());
-    return first && last ? Range{static_cast<int>(*first), static_cast<int>(*last)} : Range{};
-}
-
 bool no_descriptor_left() {
     return errno == EMFILE || errno == ENFILE;
 }
@@ -134,7 +117,7 @@ LockTry try_lock(const std::string& directory, int port) {
 }
 
 std::vector<int> grid_bases(int first, int end) {
-    const Range taken_by_kernel = local_port_range();
+    const PortRange taken_by_kernel = local_port_range();
     std::vector<int> bases;
     std::vector<int> second_choice;  // a machine may give out all ports to outgoing connections
     for (int base = first; base < end; base += kGridStep) {
@@ -169,6 +152,14 @@ Choice first_free(const std::string& directory, const std::vector<int>& bases, s
 }
 
 }  // namespace
+
+PortRange local_port_range() {
+    const std::string text = read_whole("/proc/sys/net/ipv4/ip_local_port_range").value_or("");
+    const auto words = split(trim(text), '\t');
+    const auto first = parse_integer(words.front());
+    const auto last = parse_integer(words.back());
+    return first && last ? PortRange{static_cast<int>(*first), static_cast<int>(*last)} : PortRange{};
+}
 
 Result<PortReservation> PortReservation::take(std::uint16_t first, std::uint16_t last) {
     const std::string directory = lock_directory();

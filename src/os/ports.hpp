@@ -15,6 +15,18 @@
 
 namespace ddl::os {
 
+struct PortRange {
+    int first = 0;
+    int last = -1;
+
+    [[nodiscard]] bool meets(int from, int to) const {
+        return from <= last && first <= to;
+    }
+};
+
+// Returns the range from which the kernel takes the ports that nobody has chosen. It is empty if it is unknown.
+[[nodiscard]] PortRange local_port_range();
+
 // A locked file that is removed when the lock ends; empty: none.
 class PortLock {
 public:

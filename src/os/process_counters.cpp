@@ -13,6 +13,7 @@
 
 #include "base/text.hpp"
 #include "os/fd.hpp"
+#include "os/ports.hpp"
 #include "os/procfs.hpp"
 
 namespace ddl::os {
@@ -31,25 +32,6 @@ std::int64_t number_after(std::string_view text, std::string_view key) {
     }
     return 0;
 }
-
-class EphemeralPorts {
-public:
-    EphemeralPorts() {
-        const std::string text = read_whole("/proc/sys/net/ipv4/ip_local_port_range").value_or("");
-        const std::vector<std::string_view> ends = split(trim(text), '\t');
-        if (ends.size() == 2) {
-            first_ = parse_integer(ends[0]).value_or(first_);
-            last_ = parse_integer(ends[1]).value_or(last_);
-        }
-    }
-    [[nodiscard]] bool contains(std::uint16_t port) const {
-        return port >= first_ && port <= last_;
-    }
-
-private:
-    std::int64_t first_ = 32768;  // the kernel's defaults
-    std::int64_t last_ = 60999;
-};
 
 template <class T>
 T value_at(std::string_view bytes, std::size_t offset) {
@@ -80,7 +62,7 @@ std::int64_t bytes_in_attributes(std::string_view attributes) {
 }
 
 // See sock_diag(7). The kernel answers within the calls, so none of them waits.
-void add_connections(std::uint8_t family, const EphemeralPorts& ephemeral, std::map<std::string, TcpTraffic>& found) {
+void add_connections(std::uint8_t family, const PortRange& ephemeral, std::map<std::string, TcpTraffic>& found) {
     constexpr unsigned kEstablished = 1;
     struct {
         nlmsghdr header;
@@ -109,7 +91,7 @@ void add_connections(std::uint8_t family, const EphemeralPorts& ephemeral, std::
             const std::uint16_t remote_port = ntohs(socket.id.idiag_dport);
             found["socket:[" + std::to_string(socket.idiag_inode) + "]"] = {
                 bytes_in_attributes(rest.substr(kHeaders, header.nlmsg_len - kHeaders)), local_port, remote_port,
-                ephemeral.contains(local_port), ephemeral.contains(remote_port)};
+                ephemeral.meets(local_port, local_port), ephemeral.meets(remote_port, remote_port)};
             rest.remove_prefix(std::min<std::size_t>(NLMSG_ALIGN(header.nlmsg_len), rest.size()));
         }
     }
@@ -147,7 +129,9 @@ std::int64_t file_position(pid_t pid, int fd) {
 }
 
 std::map<std::string, TcpTraffic> read_tcp_traffic() {
-    const EphemeralPorts ephemeral;
+    constexpr PortRange kKernelDefault{32768, 60999};
+    const PortRange configured = local_port_range();
+    const PortRange ephemeral = configured.first <= configured.last ? configured : kKernelDefault;
     std::map<std::string, TcpTraffic> found;
     add_connections(AF_INET, ephemeral, found);
     add_connections(AF_INET6, ephemeral, found);
