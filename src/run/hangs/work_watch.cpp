@@ -55,7 +55,7 @@ void WorkWatch::end_round() {
     release_waiting();
 }
 
-// Workers that were suspended together with this agent, or that wait for its preloader, were not idle.
+// Time does not count as idle if the workers were suspended along with this agent, or waited for its preloader.
 void WorkWatch::read() {
     const Instant now = os::now();
     const std::vector<TraceTarget> workers = workers_.targets();

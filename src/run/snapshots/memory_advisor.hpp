@@ -1,7 +1,7 @@
 // Answers a worker that asks how much memory it may take: reads the limits, and lets core::MemoryPolicy judge them.
 //
-// Owned by SnapshotService. Reads only files of the kernel and the staging directory, and none in a job that never
-// asks.
+// SnapshotService owns this class. It reads only the kernel's files and the staging directory, and it reads nothing
+// until a worker asks.
 #pragma once
 
 #include <sys/types.h>
