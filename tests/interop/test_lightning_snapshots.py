@@ -28,7 +28,7 @@ def run_scenarios(job, names):
 
 
 def test_hooks_keep_their_state_under_ddp_and_fsdp2(folder):
-    run_scenarios(folder(), ["averaging subclass logged", "strategy=fsdp2 anchoring reading"])
+    run_scenarios(folder(), ["averaging subclass logged", "strategy=fsdp2 anchoring reading", "counting"])
 
 
 @release

@@ -92,7 +92,6 @@ for case in sys.argv[1:]:
     expected = result(lambda trainer: trainer.train(), sharding, kind)
     result(ddlaunch.train, sharding, kind, failing_step=4)
     assert result(ddlaunch.train, sharding, kind) == expected and steps == [4, 5], (case, steps, lines)
-    named = {name for line in lines if "bring back" in line for name in line.split("`")[1::2]}
-    assert named <= {"DPOTrainer._metrics", "DPOTrainer._total_train_tokens"}, (case, lines)  # TRL only logs these
+    assert not any("bring back" in line for line in lines), (case, lines)
     assert left_out or sharding == "fsdp1" or os.environ["RANK"] != "0", case
 torch.distributed.destroy_process_group()

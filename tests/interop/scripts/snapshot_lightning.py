@@ -50,6 +50,7 @@ class Model(lightning.LightningModule):
         self.mean = torchmetrics.MeanMetric() if "logged" in CASE else None
         self.automatic_optimization = "manual" not in CASE
         self.register_buffer("begun", torch.zeros(()))
+        self.transfers, self.history = 0, []
 
     def configure_model(self):
         if self.net is None:
@@ -82,8 +83,16 @@ class Model(lightning.LightningModule):
         if "tuning" in CASE and self.current_epoch == 0:
             self.net.begin_fine_tuning()
 
+    def on_after_batch_transfer(self, batch, dataloader_idx):
+        if "counting" in CASE:
+            self.transfers += self.trainer.training
+        return batch
+
     def training_step(self, batch, index):
         loss = self.net(**batch)["loss"]
+        if "counting" in CASE:
+            self.history.append(loss.item())
+            assert self.transfers == len(self.history) == self.trainer.fit_loop.total_batch_idx + 1
         if "logged" in CASE:
             self.mean(loss.detach())
             self.log("metric", self.mean, on_step=False, on_epoch=True)

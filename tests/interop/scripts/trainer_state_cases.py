@@ -5,12 +5,14 @@ import contextlib
 import copy
 import gc
 import os
+import signal
 import threading
 import time
 import types
 import weakref
 
 import next_launch
+import numpy
 import torch
 import transformers
 from ddlaunch import _lines
@@ -40,7 +42,7 @@ def opened(folder, model):
     return contextlib.closing(TrainerSession(call, None))
 
 
-def train(folder, callback, steps, model=None, has_ended=False):
+def train(folder, callback, steps, model=None, has_ended=False, is_resized=False):
     """Goes on to that step, and takes a snapshot there."""
     model = model or torch.nn.Sequential(torch.nn.Linear(2, 2), torch.nn.Dropout(0.5))
     torch.nn.init.zeros_(model[0].bias)
@@ -48,6 +50,7 @@ def train(folder, callback, steps, model=None, has_ended=False):
         assert training.attach({"model": model}, [object(), callback]), lines
         training.load()
         callback.on_start(model)
+        training.old_world_size += is_resized
         training.complete_resume()
         for _ in range(training.step, steps):
             model[0].bias.data += 1
@@ -106,16 +109,133 @@ def test_counters_and_averages_come_back():
     assert not lines, lines
 
 
-def test_what_belongs_to_the_process_stays():
-    class Timer(Callback):
-        began, should_stop = None, False
+class Histories(Callback):
+    def __init__(self):
+        self.count, self.phase, self.losses, self.seen = 0, "", [], set()
+        self.recent, self.classes = collections.deque(maxlen=3), collections.Counter()
+        self.metrics, self.pair = {"train": collections.defaultdict(list)}, ([], [[]])
+        self.current, self.epochs, self.sums = None, [], collections.defaultdict(lambda: 0)
+        self.aliases = lambda kept=(self.losses, self.metrics["train"], self.pair[1][0]): kept
+
+    def on_start(self, model):
+        self.current = []
+        self.epochs.append(self.current)
+
+    def on_step(self, model):
+        self.count += 1
+        self.phase += "ab"[RANK]
+        for one in (self.losses, self.recent, self.current, self.pair[1][0], self.metrics["train"]["loss"]):
+            one.append((self.count + RANK, numpy.float32(self.count)))
+        self.seen.add(self.count)
+        self.classes[self.count % 2] += 1
+        self.sums = collections.defaultdict(lambda: 0, {**self.sums, self.count: self.sums[0] + 1})
+        if self.count % 2 == 0:
+            self.on_start(model)
+
+    def __repr__(self):
+        return repr([self.count, self.phase, self.aliases(), self.seen, self.recent, self.classes, self.metrics,
+                     self.pair, self.epochs, dict(self.sums)])
+
+
+def test_plain_data_comes_back_into_its_containers():
+    expected = repr(train("plain", Histories(), 5))
+    assert repr(resumed(Histories)) == expected and not lines, lines
+
+
+def test_plain_data_of_layers_comes_back_unless_it_describes_a_cache():
+    class Counting(torch.nn.Module):
+        def __init__(self):
+            super().__init__()
+            self.calls, self.norms = 0, []
+
+    class Caching(torch.nn.Module):
+        length, table = 0, None
+
+    class Forward(Callback):
+        def on_step(self, model):
+            model[1].p /= 2
+            model[2].calls += 1
+            model[2].norms.append(torch.tensor(model[2].calls))
+            model[3].length, model[3].table = 4, torch.ones(4)
+
+    for steps in (1, 2, 2):
+        model = torch.nn.Sequential(torch.nn.Linear(2, 2), torch.nn.Dropout(0.5), Counting(), Caching())
+        train("layers", Forward(), steps, model)
+        assert (model[1].p, model[2].norms) == (0.5 ** (steps + 1), [1, 2][:steps])
+    assert model[3].length == 0 and is_named("model.3.length") and not is_named("calls")
+
+
+def test_new_settings_and_a_callbacks_own_choice_are_not_overruled():
+    class Tuned(Callback):
+        def __init__(self, **settings):
+            self.every, self.options = settings["every"], {"calls": 0, **settings}
 
         def on_step(self, model):
-            self.began, self.should_stop = self.began or time.time(), True
+            self.options["calls"] += 1
+
+    class Choosing(Histories):
+        def state_dict(self):
+            return {}
+
+    train("settings", Tuned(every=1), 2)
+    tuned = train("settings", Tuned(every=5, added=6), 3)
+    assert (tuned.every, tuned.options) == (5, {"calls": 3, "every": 5, "added": 6}) and not lines, lines
+    assert resumed(Choosing).count == 2 and is_named("Choosing.count")
+
+
+def test_a_ranks_share_stays_at_another_world_size():
+    class Shares(Callback):
+        def __init__(self, world_size):
+            self.count, self.rows = 0, list(range(RANK, 12, world_size))
+
+        def on_step(self, model):
+            self.count += 1
+            self.rows.pop()
+
+    train("shares", Shares(3), 2)
+    shares = train("shares", Shares(2), 2, is_resized=True)
+    assert (shares.count, len(shares.rows)) == (2, 6) and is_named("Shares.rows")
+
+
+def test_what_is_too_large_is_named():
+    class Hoard(Callback):
+        def __init__(self):
+            self.count, self.numbers, self.texts = 0, [], []
+
+        def on_step(self, model):
+            self.count += 1
+            self.numbers += [0.5] * 60_000
+            self.texts.append("x" * (3 << 20) + str(self.count))
+
+    train("large", Hoard(), 1)
+    assert len(train("large", Hoard(), 2).numbers) == 120_000
+    assert len(lines) == 2 and is_named("Hoard.numbers", "Hoard.texts"), lines
+    hoard = train("large", Hoard(), 2)
+    assert (hoard.count, hoard.numbers, hoard.texts) == (2, [], [])
+    assert lines == ["the snapshot leaves out `Hoard.numbers`, `Hoard.texts` for being too large"]
+
+
+def test_what_belongs_to_the_process_stays():
+    class Timer(Callback):
+        count, began, signal_number = 0, None, 0
+
+        def on_start(self, model):
+            self.launched, self.last = time.time(), time.perf_counter()
+            signal.signal(signal.SIGUSR2, self.on_signal)
+
+        def on_signal(self, number, _frame):
+            self.signal_number = number
+
+        def on_step(self, model):
+            self.began, self.last = self.began if self.count else time.time(), time.perf_counter()
+            self.count += 1
+            self.on_signal(signal.SIGUSR2, None)
 
     train("timer", Timer(), 2)
+    wall, monotonic = time.time(), time.perf_counter()
     timer = train("timer", Timer(), 2)
-    assert not timer.began and not timer.should_stop and is_named("Timer.began", "Timer.should_stop")
+    assert timer.began > wall and timer.launched > wall and timer.last > monotonic
+    assert (timer.count, timer.signal_number) == (2, 0) and not lines, lines
 
 
 def test_what_the_end_has_closed_is_no_loss():
@@ -153,11 +273,20 @@ def test_a_set_up_is_not_skipped():
             model.register_buffer("queue", torch.zeros(2), persistent=False)
 
         def on_step(self, model):
-            self.is_done, model[1].p, model.queue[1] = True, 0.1, 1
+            self.is_done, model.queue[1] = True, 1
 
+    class Hooking(Callback):
+        count = 0
+
+        def on_step(self, model):
+            if not self.count:
+                model.register_forward_hook(print)
+            self.count += 1
+
+    assert resumed(Hooking).count == 2 and is_named("Hooking.count")
     assert resumed(Writer).count == 2 and is_named("Writer.lock", "Writer.count")
     train("once", Once(), 2)
-    assert not train("once", Once(), 2).is_done and is_named("Once.is_done", "model.1.p", "model.queue")
+    assert not train("once", Once(), 2).is_done and is_named("Once.is_done", "model.queue")
 
 
 def test_only_weights_from_files_are_left_out():

@@ -1,30 +1,38 @@
 """Keeps what a training changes in the attributes of its trainer and callbacks, and names what it cannot keep.
 
-Models, objects with state_dict() and tensors come back, and with them the changed plain data of the object that has
-them. Any other change is only named, since it may belong to the process, as a timer does. A call that had ended
-gets back all its plain data, since the program may read its results there.
+Models, objects with state_dict(), tensors and plain data come back, but times stay those of the process. A flag may
+stand for a set-up or a stop of the process, so it comes back only in an object that also holds tensors or state. A call
+that had ended gets back all its plain data, since the program may read its results there.
 """
 from __future__ import annotations
 
+import contextlib
+import copy
 import dataclasses
 import enum
+import pickle
 from collections.abc import Collection
 from typing import Any
 
 import torch
 
 from ..._collectives import all_gather
-from ..._lines import MAX_NAMES
+from ..._lines import MAX_NAMES, warn_once
 from ..state.changes import has_changed, outline
 from ..state.holder import Holder, Section
 from ..state.model import has_flat_parameters
 from ..state.objects import get_state, has_state, set_state
-from . import values
+from . import process, values
+from .layers import Layer
 from .owners import Owners, Place
 from .start import ARRIVAL_SECONDS
 
 _MAX_CONSTANT_BYTES = 16 << 20  # tensors up to this size are kept even if unchanged, since a start may draw them anew
 _MAX_ARRAYS = 10_000  # each array becomes a piece of the snapshot, which costs time
+_MAX_PLAIN_BYTES = 4 << 20  # the pickles of all attributes of a rank may have this size together, without their tensors
+_MAX_SETTINGS = 1000  # a dict that begins with more values than this is only taken as a whole
+_LIMITS = (f"the limits are {values.MAX_VALUES:,} values or {_MAX_ARRAYS:,} tensors in an attribute, "
+          f"and {_MAX_PLAIN_BYTES >> 20} MiB of plain data in all")
 
 
 class Form(enum.IntEnum):
@@ -40,17 +48,26 @@ class Form(enum.IntEnum):
 
 @dataclasses.dataclass
 class _First:
-    """An attribute before the first step. It holds only ids, so that the program can free the objects."""
+    """An attribute before the first step. It refers to none of the program's objects, so that those can be freed."""
 
     identity: int = id(None)
     arrays: list[int] | None = None  # the ids of its tensors and arrays
     summary: Any = None  # a fingerprint of plain data, or else an outline
+    settings: Any = None  # a copy of a small dict without tensors
 
 
 @dataclasses.dataclass
 class _Saved:
+    """Snapshots store the fields in this order. Those of ddlaunch 0.5 and earlier end after `data`."""
+
     form: Form
     data: Any = None
+    is_independent: bool = False  # it comes back even if its object holds no tensors and no state
+    is_too_large: bool = False
+    clock: str = ""  # the data is a reading of this one of process.CLOCKS
+    first_summary: Any = None  # this field and the next are those of _First
+    first_settings: Any = None
+    size: int = 0  # the bytes of the data's pickle, without tensors
 
 
 class Attributes(Holder):
@@ -67,21 +84,28 @@ class Attributes(Holder):
         self._opened: dict[str, type] = {}  # the objects whose members are saved one by one, by path
         self._watched: list[tuple[Place, dict[str, Any], Any]] = []  # Owners.watched(), with the first summaries
         self.closable: list[str] = []  # the attributes that began as a file, a thread pool or the like
+        self.too_large: list[str] = []  # the attributes that begin() could not set because of _LIMITS
+        self._layers: list[Layer] = []
+        self._buffer_shapes: dict[str, Any] = {}  # the result of _buffer_shapes() for each opened object
+        self._times = process.Times()
         self._changed: set[Place] = set()
+        self._repeatable: dict[Place, _Saved] = {}  # a copy of the plain data that begin() has set
         self._loaded: dict[Place, _Saved] | None = None
         self._before_start = {place: id(value) for place, value in owners.walk()}
 
     def keep_what_the_start_has_set(self) -> None:
         """Call it before the last snapshot, if a finished call will not run the hooks of the start."""
         for place, first in self._first.items():
-            if first.arrays is not None and first.identity != self._before_start.get(place):
+            is_set = first.arrays is not None and first.identity != self._before_start.get(place)
+            if is_set and place.parent not in self._owners.layers:
                 self._changed.add(place)
 
     def follows_rank_0(self, _key: str) -> bool:
         return True
 
     def load(self, entries: dict[str, Any]) -> None:
-        self._loaded = {Place(parent, key): _Saved(Form(form), data) for parent, key, form, data in entries.values()}
+        records = entries.get("", entries).values()  # ddlaunch 0.5 and earlier wrote an entry for each attribute
+        self._loaded = {Place(parent, key): _Saved(Form(form), *fields) for parent, key, form, *fields in records}
 
     def begin(self, is_resized: bool, had_ended: bool, closed: Collection[str]) -> list[str]:
         """Notes the first values, and sets the loaded ones. Returns the names of what has not come back.
@@ -89,12 +113,16 @@ class Attributes(Holder):
         All ranks call it. `closed` names what the end of the saved training may have closed or set to None. That is no
         loss, and this process keeps its own object, since on_train_end may run again."""
         live = dict(self._owners.walk())
-        self._first = {place: self._first_of(value) for place, value in live.items()}
         self._opened = {path: type(one) for path, one in self._owners.parents.items()}
         self._watched = [(place, members, self._summarize(members[place.key]))
                          for place, members in self._owners.watched()]
         self.closable = [str(place) for place, one in live.items() if _is_closable(one)]
         self.closable += [path for path, one in self._owners.parents.items() if _is_closable(one)]
+        self._buffer_shapes = {path: _buffer_shapes(one) for path, one in self._owners.parents.items()}
+        self._layers = [Layer(path, one, self._inspector) for path, one in self._owners.layers.items()]
+        for layer in self._layers:
+            live.update(layer.plain_data())
+        self._first = {place: self._first_of(value) for place, value in live.items()}
         loaded, self._loaded = self._loaded, None
         if loaded is None:
             return []
@@ -103,17 +131,42 @@ class Attributes(Holder):
                 del loaded[place]
         return self._restore(loaded, live, is_resized, had_ended)
 
+    def set_plain_data_again(self) -> None:
+        """Undoes what hooks have counted since begin(), if the saved training had run them before its snapshot."""
+        repeated, self._repeatable = self._repeatable, {}
+        live = {place: self._owners.value_at(place) for place in repeated}
+        self._put_all_back(repeated, live)
+
     def capture(self) -> dict[str, Any]:
+        """Returns a single entry, so that a list to which two attributes refer is loaded as one list."""
         found = {place: _Saved(Form.LOST) for place, members, first in self._watched
                  if self._summarize(members.get(place.key)) != first}
-        for place, value in self._owners.walk(self._opened):
+        with_cache = {place.parent for place in found if values.is_array(self._owners.value_at(place))}
+        found.update(self._save_all(dict(self._owners.walk(self._opened))))
+        for layer in self._layers:
+            plain, has_cache = layer.changes()
+            for place, saved in self._save_all(plain).items():
+                if saved.form is not Form.CONSTANT:  # a length must not come back without the cache that it describes
+                    found[place] = _Saved(Form.LOST) if has_cache or place.parent in with_cache else saved
+        self._times.on_snapshot()
+        signalled = process.signalled_names()
+        for place, saved in list(found.items()):
+            if place.key in signalled and isinstance(saved.data, (int, float, str)):
+                del found[place]
+        _apply_limits(found)
+        return {"": {str(place): (*place, int(saved.form), *list(vars(saved).values())[1:])
+                     for place, saved in found.items()}}
+
+    def _save_all(self, live: dict[Place, Any]) -> dict[Place, _Saved]:
+        found = {}
+        for place, value in live.items():
             try:
                 saved = self._save(place, value, self._first.get(place, _First()))
             except Exception:  # an odd object must not cost the snapshot
                 saved = _Saved(Form.LOST)
             if saved:
                 found[place] = saved
-        return {str(place): (*place, int(saved.form), saved.data) for place, saved in found.items()}
+        return found
 
     def _summarize(self, value: Any) -> Any:
         if isinstance(value, torch.Tensor):
@@ -126,7 +179,11 @@ class Attributes(Holder):
         parts = self._inspector.parts_of(value)
         if parts is None:
             return _First(id(value), None, outline(value, self._inspector.held))
-        return _First(id(value), [id(one) for one in parts if values.is_array(one)], values.fingerprint(parts))
+        first = _First(id(value), list(map(id, values.arrays_in(parts))), values.fingerprint(parts))
+        if isinstance(value, dict) and not first.arrays and len(parts) <= _MAX_SETTINGS:
+            with contextlib.suppress(Exception):
+                first.settings = pickle.loads(pickle.dumps(values.without_lambdas(value)))
+        return first
 
     def _save(self, place: Place, value: Any, first: _First) -> _Saved | None:
         is_new = first.identity == id(None)
@@ -137,26 +194,41 @@ class Attributes(Holder):
         parts = self._inspector.parts_of(value)
         if parts is None:
             is_changed = is_new or has_changed(first.summary, outline(value, self._inspector.held))
-            return _Saved(Form.LOST) if is_changed else None
+            return _Saved(Form.LOST, is_too_large=self._inspector.is_too_large(value)) if is_changed else None
         return self._save_data(place, value, parts, first)
 
     def _save_data(self, place: Place, value: Any, parts: list[Any], first: _First) -> _Saved | None:
-        arrays = list(filter(values.is_array, parts))
+        arrays, parent = values.arrays_in(parts), self._owners.parent_of(place)
+        is_replaced, is_timed = first.identity != id(value), place.key in process.timed_names(parent.__class__)
+        clock = self._times.clock_of(place, value, is_timed)
+        if is_replaced and not arrays and isinstance(value, values.MUTABLE):  # other data may refer to the new one
+            self._changed.add(place)
         if place not in self._changed and values.fingerprint(parts) == first.summary:
-            is_kept = 0 < sum(one.nbytes for one in arrays) <= _MAX_CONSTANT_BYTES and self._can_keep(value, arrays)
-            is_compared = arrays or type(value) is float
+            is_small = 0 < sum(one.nbytes for one in arrays) <= _MAX_CONSTANT_BYTES and len(arrays) <= _MAX_ARRAYS
+            is_kept = is_small and self._inspector.pickled_size(value)
+            is_compared = arrays or (type(value) is float and not clock and not is_timed)
             return _Saved(Form.CONSTANT, (first.summary, value if is_kept else None)) if is_compared else None
-        is_replaced = first.identity != id(value)
-        value = value if is_replaced else values.without_lambdas(value)
-        if not self._can_keep(value, arrays):
+        if len(arrays) > _MAX_ARRAYS:
+            return _Saved(Form.LOST, is_too_large=True)
+        data = value if first.identity == id(None) else values.without_lambdas(value)
+        if not (size := self._inspector.pickled_size(data)):
             return _Saved(Form.LOST)
         self._changed.add(place)
-        if is_replaced:
-            return _Saved(Form.VALUE, value)
-        return _Saved(Form.CONTENT if first.arrays == list(map(id, arrays)) else Form.MEMBERS, value)
+        form = Form.CONTENT if first.arrays == list(map(id, arrays)) else Form.MEMBERS
+        if is_replaced and data is value:
+            form = Form.VALUE
+        is_independent = values.are_scalars(arrays) and self._is_independent(place, value)
+        return _Saved(form, data, is_independent, False, clock, first.summary, None if arrays else first.settings, size)
 
-    def _can_keep(self, value: Any, arrays: list[Any]) -> bool:
-        return len(arrays) <= _MAX_ARRAYS and self._inspector.can_pickle(value)
+    def _is_independent(self, place: Place, value: Any) -> bool:
+        """A number is not independent beside a buffer that has been resized, since it may be that cache's length."""
+        parent = self._owners.parent_of(place)
+        root: Any = self._owners.parents.get(place.parent.partition(".")[0])
+        has_cache = place.parent in self._opened and self._buffer_shapes[place.parent] != _buffer_shapes(parent)
+        may_guard_a_hook = type(value) is int and place.key in process.names_beside_hooks(parent.__class__)
+        if type(value) is bool or may_guard_a_hook or values.chooses_its_state(root.__class__):
+            return False
+        return isinstance(value, values.MUTABLE) or not has_cache
 
     def _save_state(self, value: Any, is_replaced: bool) -> _Saved:
         if isinstance(value, torch.nn.Module):
@@ -164,71 +236,96 @@ class Attributes(Holder):
             if is_partitioned:
                 return _Saved(Form.LOST)
         state = get_state(value)
-        if not self._inspector.can_pickle(state):
+        if not self._inspector.pickled_size(state):
             return _Saved(Form.LOST)
-        return _Saved(Form.STATE, (state, value if is_replaced and self._inspector.can_pickle(value) else None))
+        return _Saved(Form.STATE, (state, value if is_replaced and self._inspector.pickled_size(value) else None))
 
     def _restore(self, loaded: dict[Place, _Saved], live: dict[Place, Any], is_resized: bool,
                  had_ended: bool) -> list[str]:
-        lost, parents = [], self._parents_to_restore(loaded, live, had_ended)
-        if is_resized:  # a trainer may hold batches that were cut for the old ranks
+        parents, blocked = self._parents_to_restore(loaded, live, had_ended)
+        if is_resized and self._owners.trainer_name in parents:  # it may hold batches that were cut for the old ranks
+            blocked.add(self._owners.trainer_name)
             parents.discard(self._owners.trainer_name)
+        lost, chosen = [], {}
         for place, saved in loaded.items():
             present = live.get(place)
+            # At another world size, data that begins otherwise than before may be this rank's share of something.
+            fits = not is_resized or saved.first_summary == self._first.get(place, _First()).summary
+            is_free = (saved.is_independent or had_ended) and fits and place.parent not in blocked
             if saved.form is Form.LOST:
-                is_back = False
+                lost.append(place)
             elif saved.form is Form.CONSTANT:
-                is_back = self._restore_constant(place, saved, present, is_resized)
-                is_back |= had_ended and type(present) is float  # no result, but a value such as the start's time
-            elif place.parent in parents:
-                is_back = self._put_back(place, saved, present)
-            else:  # the framework may have restored it
-                is_back = self._first_of(saved.data).summary == self._first_of(present).summary
-            if not is_back:
-                lost.append(str(place))
-        return _on_any_rank(lost[:4 * MAX_NAMES])
+                is_result = not (had_ended and type(present) is float)  # a float may be the start's time
+                if not self._restore_constant(place, saved, present, is_resized) and is_result:
+                    lost.append(place)
+            elif saved.clock and not had_ended:
+                if not present and (is_free or place.parent in parents):  # the counters may skip the timer's start
+                    chosen[place] = _Saved(Form.VALUE, process.CLOCKS[saved.clock]())
+            elif is_free or place.parent in parents:
+                values.keep_settings(saved.data, None if had_ended else saved.first_settings, present)
+                chosen[place] = saved
+            elif self._first_of(saved.data).summary != self._first_of(present).summary:
+                lost.append(place)  # otherwise the framework has restored it
+        with contextlib.suppress(Exception):
+            self._repeatable = copy.deepcopy({place: one for place, one in chosen.items() if one.is_independent})
+        self.too_large = _on_any_rank([str(place) for place in lost if loaded[place].is_too_large][:MAX_NAMES])
+        lost = [place for place in lost if not loaded[place].is_too_large] + self._put_all_back(chosen, live)
+        return _on_any_rank(list(map(str, lost[:4 * MAX_NAMES])))
 
     def _restore_constant(self, place: Place, saved: _Saved, present: Any, is_resized: bool) -> bool:
         """Returns whether it has its saved value now. At another world size it is not set, since it may be a shard."""
         summary, data = saved.data
         if self._first.get(place, _First()).summary == summary:
             return True
-        if data is None or is_resized or not self._put_back(place, _Saved(Form.CONTENT, data), present):
+        constant = _Saved(Form.CONTENT, data)
+        if data is None or is_resized or not self._put_back(place, constant, present, values.Refill()):
             return False
         self._first.setdefault(place, _First()).summary = summary
         self._changed.discard(place)
         return True
 
-    def _parents_to_restore(self, loaded: dict[Place, _Saved], live: dict[Place, Any], had_ended: bool) -> set[str]:
-        """Returns the paths of the objects that hold tensors or state on any rank. All ranks restore the same ones.
+    def _parents_to_restore(self, loaded: dict[Place, _Saved], live: dict[Place, Any],
+                            had_ended: bool) -> tuple[set[str], set[str]]:
+        """Returns the paths of the objects that hold tensors or state, and of those whose plain data must stay.
 
-        An object is left out if the training gave it something that cannot be restored, such as a file. With its
-        counters restored, it might never open that file again."""
+        The training has given the latter something that cannot be restored, such as a file. With their counters
+        restored, they might never open that file again. All ranks get the same result."""
         with_state, lacking = list(self._owners.models), []
         existing = {str(place) for place, _, _ in self._watched} | self._opened.keys()
         for place, saved in loaded.items():
             present = live.get(place)
             is_empty = present is None or (type(present) in (list, dict) and not present)
             cannot_be_made = saved.form is Form.LOST or (saved.form is Form.STATE and saved.data[1] is None)
+            if place.parent in self._owners.layers or (saved.is_too_large and present is not None):
+                continue
             parts = self._inspector.parts_of(saved.data) if saved.form < Form.STATE else None
             if cannot_be_made and is_empty and str(place) not in existing:
                 lacking.append(place.parent)
-            elif had_ended or saved.form is Form.STATE or any(map(values.is_array, parts or ())):
+            elif had_ended or saved.form is Form.STATE or values.arrays_in(parts or []):
                 with_state.append(place.parent)
-        inner = _on_any_rank(with_state)
-        outer = {path for path in self._opened if any(f"{one}.".startswith(f"{path}.") for one in inner)}
-        return outer - set(_on_any_rank(lacking))
+        lacking = _on_any_rank(lacking)
+        return self._with_outer(_on_any_rank(with_state)) - set(lacking), self._with_outer(lacking)
 
-    def _put_back(self, place: Place, saved: _Saved, present: Any) -> bool:
+    def _with_outer(self, inner: list[str]) -> set[str]:
+        return {path for path in self._opened if any(f"{one}.".startswith(f"{path}.") for one in inner)}
+
+    def _put_all_back(self, chosen: dict[Place, _Saved], live: dict[Place, Any]) -> list[Place]:
+        """Returns the attributes that could not be set."""
+        refill = values.Refill()
+        for place, saved in chosen.items():
+            if saved.form in (Form.MEMBERS, Form.CONTENT) and isinstance(saved.data, values.MUTABLE):
+                refill.target_of(live.get(place), saved.data)
+        return [place for place, saved in chosen.items() if not self._put_back(place, saved, live.get(place), refill)]
+
+    def _put_back(self, place: Place, saved: _Saved, present: Any, refill: values.Refill) -> bool:
         try:
             if saved.form is Form.STATE:
                 state, made = saved.data
                 value = present if made is None else made
                 set_state(value, state)
-            elif saved.form is Form.VALUE:
-                value = saved.data
             else:
-                value = values.refill(present, saved.data, with_tensors=saved.form is Form.CONTENT)
+                target = None if saved.form is Form.VALUE else present
+                value = refill.fill(target, saved.data, with_tensors=saved.form is Form.CONTENT)
             if value is not present or value is None:
                 self._owners.assign(place, value)
         except Exception:  # the program may have changed; the caller names the attribute
@@ -236,6 +333,22 @@ class Attributes(Holder):
         self._changed.add(place)
         self._opened.pop(str(place), None)
         return True
+
+
+def _apply_limits(found: dict[Place, _Saved]) -> None:
+    """Drops the largest data first, so that a long history does not cost a counter."""
+    total = 0
+    for place in sorted(found, key=lambda one: found[one].size):
+        total += found[place].size
+        if total > _MAX_PLAIN_BYTES:
+            found[place] = _Saved(Form.LOST, is_too_large=True)
+        if found[place].is_too_large:
+            warn_once(f"`{place}` is too large to come back after a fault; {_LIMITS}")
+
+
+def _buffer_shapes(owner: Any) -> list[Any]:
+    names = sorted(owner._non_persistent_buffers_set) if isinstance(owner, torch.nn.Module) else []
+    return [getattr(owner._buffers.get(name), "shape", None) for name in names]
 
 
 def _is_closable(value: Any) -> bool:

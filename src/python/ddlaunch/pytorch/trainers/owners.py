@@ -17,7 +17,7 @@ from ..state.objects import has_state
 from . import values
 from .start import job_size
 
-_DEEPSPEED_ATTRIBUTE = re.compile(r"ds_|applied_pre_backward|id$")  # what ZeRO-3's hooks note in each layer
+DEEPSPEED_ATTRIBUTE = re.compile(r"ds_|applied_pre_backward|id$")  # what ZeRO-3's hooks note in each layer
 _MAX_WATCHED_ELEMENTS = 1 << 20
 _MAX_MEMBERS = 64  # a larger container is only taken as a whole
 
@@ -48,6 +48,7 @@ class Owners:
                 self._roots[name] = owner
         self.inspector = values.Inspector(self._held, [values.package_of(type(one)) for one in self._roots.values()])
         self.parents: dict[str, Any] = {}  # the objects that the last walk() has looked into, by path
+        self.layers: dict[str, Any] = {}  # the layers whose plain data comes back, by path; watched() finds them
         self._hold(tuple(objects.values()))
         self._trained, self._trainer, self.trainer_name = objects.get("model"), owners[0], type(owners[0]).__name__
         self.models: dict[str, Any] = {}
@@ -68,7 +69,7 @@ class Owners:
     def watched(self) -> Iterator[tuple[Place, dict[str, Any]]]:
         """Yields the trainer's arguments, and the layers' numbers and tensors outside state_dict(), with their dicts.
 
-        A resume names those that had changed, but never restores them, since many describe a cache."""
+        A resume names those that had changed and do not come back. Many of them describe a cache."""
         arguments = getattr(getattr(self._trainer, "args", None), "__dict__", {})
         yield from ((Place("args", key), arguments) for key, one in arguments.items() if type(one) in (int, float))
         trained = {} if self._trained is None else {"model": self._trained}
@@ -78,16 +79,28 @@ class Owners:
                 if values.package_of(type(layer)) == "deepspeed" or is_a(layer, "torchmetrics", "Metric"):
                     continue
                 is_walked = any(layer is one for one in self.parents.values())
+                is_own = any(map(self.inspector.is_user_class, type(layer).__mro__))
+                if not is_walked and (is_own or type(layer).__module__.startswith("torch.nn.modules.")):
+                    self.layers[path] = layer
                 tables = dict.fromkeys(() if is_walked else vars(layer), vars(layer))
                 tables.update(dict.fromkeys(layer._non_persistent_buffers_set, layer._buffers))
                 for key, table in tables.items():
-                    value: Any = None if _DEEPSPEED_ATTRIBUTE.match(key) else table.get(key)
+                    value: Any = None if DEEPSPEED_ATTRIBUTE.match(key) else table.get(key)
                     is_tensor = type(value) is torch.Tensor and not value.requires_grad and not has_views
                     if type(value) in (int, float) or (is_tensor and value.numel() <= _MAX_WATCHED_ELEMENTS):
                         yield Place(path, key), table
 
+    def parent_of(self, place: Place) -> Any:
+        return self.parents.get(place.parent, self.layers.get(place.parent))
+
+    def value_at(self, place: Place) -> Any:
+        parent = self.parent_of(place)
+        if isinstance(parent, (dict, list, tuple)):
+            return dict(items_of(parent)).get(place.key)
+        return getattr(parent, place.key, None)
+
     def assign(self, place: Place, value: Any) -> None:
-        parent = self.parents[place.parent]
+        parent = self.parent_of(place)
         if isinstance(parent, (dict, list)):
             parent[place.key] = value
         else:

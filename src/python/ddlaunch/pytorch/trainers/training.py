@@ -201,6 +201,8 @@ class TrainerSession:
         if self.checkpoint and self.is_continued and not self.has_snapshot and self._side_models:
             warn(f"the trainer's checkpoint may not bring back {some_names(list(self._side_models))}")
         losses = [f"the snapshot does not bring back {some_names(lost)}"] if lost else []
+        if large := self._attributes.too_large:
+            losses.append(f"the snapshot leaves out {some_names(large)} for being too large")
         if self._differing:
             losses.insert(0, f"frozen weights have other values than before ({some_names(self._differing)})")
         self._has_begun = True
@@ -221,6 +223,11 @@ class TrainerSession:
         is_resized = self.old_world_size != job_size()
         closed = self._saved.get("closable", ()) if self.is_finished else ()
         return self._attributes.begin(is_resized, self.is_finished or bool(self.stop), closed)
+
+    def undo_repeated_hooks(self) -> None:
+        """Call it where the snapshot was taken, if hooks that count may have run since complete_resume()."""
+        if self.is_active:
+            self._attributes.set_plain_data_again()
 
     def between_steps(self, has_saved: bool = False) -> None:
         """Call it in place of offer() where no snapshot can be taken."""

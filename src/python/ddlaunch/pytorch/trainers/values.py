@@ -2,18 +2,21 @@
 from __future__ import annotations
 
 import collections
+import datetime
 import dis
 import enum
 import functools
 import inspect
 import io
+import operator
+import pathlib
 import pickle
 import struct
 import sys
 import sysconfig
 import types
 import zlib
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterable
 from typing import Any
 
 import torch
@@ -29,9 +32,12 @@ _FRAMEWORKS = {"transformers", "accelerate", "deepspeed", "datasets", "lightning
 _ASSIGNED_FROM_OUTSIDE = ("forward", "ds_grads_remaining", "applied_pre_backward_ref_cnt")
 _STANDARD_LIBRARY = sysconfig.get_path("stdlib")
 _STORE_ATTR = dis.opmap["STORE_ATTR"]
-_MAX_PARTS = 50_000  # a value with more parts than this counts as a data set, and is not saved
-_CONTAINERS = (dict, list, tuple, set, frozenset, collections.deque)
-_ATOMS = (type(None), bool, int, float, complex, str, bytes, enum.Enum, torch.dtype)
+MAX_VALUES = 100_000  # data with more values than this is not saved, and is read no further
+MUTABLE = (dict, list, set, collections.deque)
+_CONTAINERS = (*MUTABLE, tuple, frozenset)
+_BUILT_IN_ATOMS = {type(None), bool, int, float, complex, str, bytes}
+_ATOMS = (*_BUILT_IN_ATOMS, range, enum.Enum, torch.dtype, torch.device, pathlib.PurePath, datetime.date,
+          datetime.timedelta)
 
 
 def package_of(kind: type) -> str:
@@ -69,8 +75,25 @@ def assigned_names(function: Any) -> set[str]:
     return names
 
 
+@functools.lru_cache(maxsize=256)
+def chooses_its_state(kind: Any) -> bool:
+    """Whether the program has given a callback or a data module a method that tells its framework what to save."""
+    is_exportable = any(base.__name__ == "ExportableState" for base in kind.__mro__)
+    own = [vars(base) for base in kind.__mro__ if package_of(base) not in {*_FRAMEWORKS, "torch"}]
+    has_method = any(("state" if is_exportable else "state_dict") in members for members in own)
+    return has_method and not issubclass(kind, torch.nn.Module)
+
+
+def arrays_in(parts: list[Any]) -> list[Any]:
+    return [one for one in parts if type(one) not in _BUILT_IN_ATOMS and is_array(one)]
+
+
+def are_scalars(parts: list[Any]) -> bool:
+    return all(size == 1 for one in arrays_in(parts) for size in one.shape)
+
+
 def fingerprint(parts: list[Any]) -> int:
-    return digest_of([_checksum(one) if is_array(one) else one for one in parts])
+    return digest_of([_checksum(one) if type(one) not in _BUILT_IN_ATOMS and is_array(one) else one for one in parts])
 
 
 def _checksum(array: Any) -> int:
@@ -83,32 +106,84 @@ def without_lambdas(value: Any) -> Any:
     if not has_lambda and type(value) is not dict:
         return value
     members = {key: without_lambdas(one) for key, one in value.items()}
-    return collections.defaultdict(None, members) if has_lambda else members
+    if has_lambda:
+        return collections.defaultdict(None, members)
+    return value if _are_identical(members.values(), value.values()) else members
 
 
-def refill(present: Any, saved: Any, with_tensors: bool) -> Any:
-    """Returns `present` with the data of `saved`, or `saved` if that does not fit into it."""
-    if type(present) is not type(saved):
-        if getattr(saved, "default_factory", dict) is None:
-            raise TypeError("the program has no defaultdict here")
-        return refill({}, saved, with_tensors) if type(saved) is dict else saved
-    if is_array(saved) and with_tensors and (present.shape, present.dtype) == (saved.shape, saved.dtype):
+def _are_identical(some: Iterable[Any], others: Iterable[Any]) -> bool:
+    return all(map(operator.is_, some, others))
+
+
+def keep_settings(saved: Any, first: Any, present: Any) -> None:
+    """Puts into the dict `saved` what the program now has under the keys that the training has not touched.
+
+    `first` is that dict as the saved training began with it."""
+    if not all(isinstance(one, dict) for one in (saved, first, present)):
+        return
+    for key, value in present.items():
+        if key not in first:
+            saved.setdefault(key, value)
+        elif isinstance(first[key], dict):
+            keep_settings(saved.get(key), first[key], value)
+        elif key in saved and repr(saved[key]) == repr(first[key]) != "[]":  # other data may refer to a new empty list
+            saved[key] = value
+
+
+class Refill:
+    """Puts saved data into the program's containers. What was one object in the saved data stays one object."""
+
+    def __init__(self) -> None:
+        self._targets: dict[int, tuple[Any, Any]] = {}  # each saved container and the one that gets its data, by id
+        self._taken: set[int] = set()  # the ids of the latter
+
+    def target_of(self, present: Any, saved: Any) -> Any:
+        """Returns the container that gets the saved one's data. The first call for `saved` decides that."""
+        if id(saved) not in self._targets:
+            fits = type(present) is type(saved) and id(present) not in self._taken
+            target = present if fits else saved
+            self._targets[id(saved)] = saved, target
+            self._taken.add(id(target))
+        return self._targets[id(saved)][1]
+
+    def fill(self, present: Any, saved: Any, with_tensors: bool) -> Any:
+        """Returns `present` with the data of `saved`, or `saved` if that does not fit into it."""
+        if type(saved) is tuple:
+            members = self._members(present, saved, with_tensors)
+            return next((one for one in (present, saved) if _is_tuple_of(one, members)), tuple(members))
+        if isinstance(saved, MUTABLE):
+            return self._fill_container(self.target_of(present, saved), saved, with_tensors)
+        is_alike = with_tensors and is_array(saved) and type(present) is type(saved)
+        if not is_alike or (present.shape, present.dtype) != (saved.shape, saved.dtype):
+            return saved
         with torch.no_grad():
             local_of(present)[...] = local_of(saved)
-    elif isinstance(saved, dict):
-        find = present.__getitem__ if getattr(present, "default_factory", None) else present.get
-        members = {key: refill(find(key), one, with_tensors) for key, one in saved.items()}
-        present.clear()
-        present.update(members)
-    elif isinstance(saved, list):
-        earlier = dict(enumerate(present if with_tensors and all(map(is_array, present)) else ()))
-        present[:] = [refill(earlier.get(number), one, with_tensors) for number, one in enumerate(saved)]
-    elif isinstance(saved, (set, collections.deque)):
-        present.clear()
-        (present.update if isinstance(saved, set) else present.extend)(saved)
-    else:
-        return saved
-    return present
+        return present
+
+    def _fill_container(self, target: Any, saved: Any, with_tensors: bool) -> Any:
+        if target is saved and getattr(saved, "default_factory", dict) is None:
+            raise TypeError("the program has no defaultdict here")
+        earlier = {} if target is saved else target
+        members: Any
+        if isinstance(saved, dict):
+            find = earlier.__getitem__ if getattr(earlier, "default_factory", None) else earlier.get
+            members = {key: self.fill(find(key), one, with_tensors) for key, one in saved.items()}
+            is_done = target is saved and _are_identical(members.values(), saved.values())
+        else:
+            members = self._members(earlier, saved, with_tensors)
+            is_done = target is saved and _are_identical(members, saved)
+        if not is_done:
+            target.clear()
+            (target.update if isinstance(saved, (dict, set)) else target.extend)(members)
+        return target
+
+    def _members(self, present: Any, saved: Any, with_tensors: bool) -> list[Any]:
+        earlier = dict(enumerate(present)) if isinstance(present, (list, tuple)) else {}
+        return [self.fill(earlier.get(number), one, with_tensors) for number, one in enumerate(saved)]
+
+
+def _is_tuple_of(value: Any, members: list[Any]) -> bool:
+    return type(value) is tuple and len(value) == len(members) and _are_identical(value, members)
 
 
 class Inspector:
@@ -122,45 +197,59 @@ class Inspector:
         kind = type(value)
         if not kind.__dictoffset__ or isinstance(value, (type, *_ATOMS, *_CONTAINERS)) or is_array(value):
             return False
+        return self.is_user_class(kind)
+
+    def is_user_class(self, kind: type) -> bool:
         path = getattr(sys.modules.get(kind.__module__), "__file__", None)
         is_installed = not path or "-packages/" in path or path.startswith(_STANDARD_LIBRARY)
         return not is_installed or package_of(kind) in self._packages or kind is types.SimpleNamespace
 
     def parts_of(self, value: Any) -> list[Any] | None:
-        """The numbers, texts and tensors that a value consists of, or None if it is not plain data."""
-        parts = []
+        """The numbers, texts and tensors that a value consists of, or None if it is not plain data or too large."""
+        parts: list[Any] = []
         try:
-            for part in self._parts(value):
-                parts.append(part)
-                if len(parts) > _MAX_PARTS:
-                    return None
-        except Exception:  # beside the TypeError below, a cycle or an odd object may raise anything
+            self._add_parts(value, parts)
+        except Exception:  # beside the errors below, a cycle or an odd object may raise anything
             return None
         return parts
 
-    def _parts(self, value: Any) -> Iterator[Any]:
+    def is_too_large(self, value: Any) -> bool:
+        try:
+            self._add_parts(value, [])
+        except Exception as error:
+            return isinstance(error, OverflowError)
+        return False
+
+    def _add_parts(self, value: Any, parts: list[Any]) -> None:
         if id(value) in self.held or (type(value) is int and value in self.held):  # an id() is valid in one process
             raise TypeError
-        if isinstance(value, _ATOMS) or is_a(value, "numpy", "generic") or _is_readable_array(value):
-            yield value
-        elif isinstance(value, _CONTAINERS) and len(value) < _MAX_PARTS:
-            yield len(value)
-            for member in value.items() if isinstance(value, dict) else value:
-                yield from self._parts(member)
+        if isinstance(value, _CONTAINERS):
+            if len(parts) + len(value) > MAX_VALUES:
+                raise OverflowError
+            parts.append(len(value))
+            members = value.items() if isinstance(value, dict) else value
+            if _BUILT_IN_ATOMS.issuperset(map(type, members)) and self.held.keys().isdisjoint(members):
+                parts += members  # this is far quicker for a long history
+                return
+            for member in members:
+                self._add_parts(member, parts)
+        elif isinstance(value, _ATOMS) or is_a(value, "numpy", "generic") or _is_readable_array(value):
+            parts.append(value)
         elif isinstance(value, torch.nn.Module):
             raise TypeError
         elif isinstance(value, collections.UserDict) or (self.is_user_object(value) and not is_of_a_framework(value)):
-            yield from self._parts(vars(value))
+            self._add_parts(vars(value), parts)
         else:
             raise TypeError
 
-    def can_pickle(self, value: Any) -> bool:
-        """Whether the value can be pickled without an object that is held elsewhere. It reads no tensor."""
+    def pickled_size(self, value: Any) -> int:
+        """Returns 0 if the value cannot be pickled without an object that is held elsewhere. It reads no tensor."""
+        file = io.BytesIO()
         try:
-            _TrialPickler(self.held).dump(value)
+            _TrialPickler(file, self.held).dump(value)
         except Exception:
-            return False
-        return True
+            return 0
+        return file.tell()
 
 
 def _is_readable_array(value: Any) -> bool:
@@ -173,8 +262,8 @@ def _is_readable_array(value: Any) -> bool:
 
 
 class _TrialPickler(pickle.Pickler):
-    def __init__(self, held: dict[int, Any]) -> None:
-        super().__init__(io.BytesIO(), protocol=4)
+    def __init__(self, file: io.BytesIO, held: dict[int, Any]) -> None:
+        super().__init__(file, protocol=4)
         self.held = held
 
     def reducer_override(self, value: Any) -> Any:

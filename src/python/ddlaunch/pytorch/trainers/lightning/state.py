@@ -137,6 +137,8 @@ class State:
     def end_resume(self, module: Any) -> None:
         for name, buffer in self._kept.get("buffers", {}).items():  # the hooks of the batch's transfer have run twice
             module.get_buffer(name).data = buffer.to(module.get_buffer(name).device)
+        if self._kept:
+            self._training.undo_repeated_hooks()
         self._kept.clear()
         self._checkpoints.shards.clear()
 

@@ -1,0 +1,52 @@
+"""Finds the plain data that a training changes in the layers of a model. A snapshot can afford that for each layer."""
+from __future__ import annotations
+
+from typing import Any
+
+from . import values
+from .owners import DEEPSPEED_ATTRIBUTE, Place
+
+_SCALARS = {type(None), bool, int, float, str}
+
+
+class Layer:
+    """A layer of one of the program's or PyTorch's classes. Its tensors outside state_dict() are never saved."""
+
+    def __init__(self, path: str, module: Any, inspector: values.Inspector) -> None:
+        self._path, self._module, self._inspector = path, module, inspector
+        self._first_marks = {key: _mark(one) for key, one in self._members().items()}
+
+    def plain_data(self) -> dict[Place, Any]:
+        return {Place(self._path, key): one for key, one in self._members().items() if self._is_plain(one)}
+
+    def changes(self) -> tuple[dict[Place, Any], bool]:
+        """Returns the plain data that may have changed, and whether anything else has, such as a cache of tensors."""
+        plain, has_cache = {}, False
+        for key, value in self._members().items():
+            is_changed = key not in self._first_marks or self._first_marks[key] != _mark(value)
+            if (is_changed or isinstance(value, values.MUTABLE)) and self._is_plain(value):
+                plain[Place(self._path, key)] = value
+            else:
+                has_cache |= is_changed
+        return plain, has_cache
+
+    def _members(self) -> dict[str, Any]:
+        module = self._module
+        own = vars(module).keys() - values.inherited_names(module.__class__)
+        members = {key: vars(module)[key] for key in sorted(own) if not DEEPSPEED_ATTRIBUTE.match(key)}
+        return {**members, **{key: module._buffers.get(key) for key in module._non_persistent_buffers_set}}
+
+    def _is_plain(self, value: Any) -> bool:
+        parts = self._inspector.parts_of(value)
+        if parts is None:
+            return self._inspector.is_too_large(value)
+        return not values.is_array(value) and values.are_scalars(parts)
+
+
+def _mark(value: Any) -> Any:
+    """The mark differs once the value has been replaced or resized. It keeps no object alive."""
+    if type(value) in _SCALARS:
+        return (value,)  # a NaN equals itself only within a tuple
+    if isinstance(value, (*values.MUTABLE, tuple)):
+        return id(value), len(value)
+    return id(value), values.is_array(value) and not getattr(value, "is_nested", False) and value.shape
