@@ -86,6 +86,7 @@ class Run:
             self.data.on_continue()
         loop(self, self.data)
         self.mismatch = self.data.mismatch
+        assert self.data._flaw is None, self.data._flaw  # all of these loaders can be replayed
         del self.data  # ends the workers
 
     def train(self, batch, *values):
@@ -334,7 +335,8 @@ def a_slow_replay_has_a_line_and_takes_the_shortcut_that_there_is():
 def other_data_is_noticed():
     snapshot = Run(lambda: list(torch.arange(8)), epochs).snapshots[4]
     assert "batch 4" in Run(lambda: list(torch.arange(8) * 2), epochs, snapshot).mismatch
-    assert "after 3 batches" in Run(lambda: list(torch.arange(3)), epochs, snapshot).mismatch
+    assert "has 3 now" in Run(lambda: list(torch.arange(3)), epochs, snapshot).mismatch
+    assert "after 3 batches" in Run(lambda: iter(torch.arange(3)), epochs, snapshot).mismatch
 
 
 @case

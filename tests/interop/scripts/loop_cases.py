@@ -436,7 +436,7 @@ def workers_that_draw_other_numbers_are_seen_without_a_second_step():
     point = run(loop)[1][-3]
     del point.observed[2:]
     run(loop, point)
-    assert "data has changed" in verdicts[0], verdicts
+    assert "batch 0" in verdicts[0], verdicts
 
 
 @case

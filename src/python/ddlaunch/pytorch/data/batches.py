@@ -14,8 +14,10 @@ from ..._lines import warn, warn_once
 from .. import needed_names
 from ..refusal import refuse
 from . import own_state, random_state, resize, start
+from .kept_iterators import Flaw, KeptIterators, find_used_iterator
 from .loader import Loader, is_of_datasets
 from .position import Layout, Pass, Position, describe, index_of, skipping
+from .read_ahead import READS_AHEAD, ReadAhead
 from .skipping import StandIn, serve_accelerate
 
 
@@ -49,8 +51,7 @@ class Batches(StandIn):
     """
 
     loader: Any = None
-    epoch = 0
-    mismatch = ""  # says what a resumed pass has found changed; empty: nothing
+    mismatch = ""  # says how the batches of a resumed pass differ from the earlier ones; empty: they do not
     on_continue: Callable[[], None] | None = None  # is called when a resumed pass has found its position
     _pass: Pass | None = None
     _pending: Position | None = None  # where the next pass begins, if not at its start
@@ -58,16 +59,33 @@ class Batches(StandIn):
     _is_just_loaded = False           # no pass has begun since a state was loaded
     _has_trained = False              # whether a pass has ended that was no mere look at the first batch
     _looks = _expected_looks = 0      # such looks before the first epoch: in this process, and before the restart
+    _epoch = 0
+    _known: frozenset[str] = frozenset()  # of "epoch" and "index", those that the program has read since the load
+    _flaw: Flaw | None = None             # the first reason that was found why a resume can give other batches
+    _unfinished: int | None = None        # the id() of the loader, while it has given batches and has not ended
+    _has_read_ahead = False               # the loaded state counts batches that were not trained on
+    _read_ahead: Any = None
+    _on_first_fetch: Callable[[], None] | None = None  # is called within the program's first fetch of a pass
 
     def __init__(self, loader: Any, epoch: int = 0) -> None:
         if not hasattr(loader, "__iter__") and not hasattr(loader, "__getitem__"):
             raise TypeError(f"Batches needs a loader or another iterable, not a {type(loader).__name__}")
-        self.loader, self.epoch = loader, epoch
+        self.loader, self._epoch, self._read_ahead = loader, epoch, ReadAhead()
         serve_accelerate()
+
+    @property
+    def epoch(self) -> int:
+        self._known |= {"epoch"}
+        return self._epoch
+
+    @epoch.setter
+    def epoch(self, epoch: int) -> None:
+        self._epoch = epoch
 
     @property
     def index(self) -> int:
         """The number of batches of this epoch that the program has got."""
+        self._known |= {"index"}
         if self._pass:
             return self._pass.index
         return index_of(self._pending) if self._pending else 0
@@ -82,20 +100,8 @@ class Batches(StandIn):
         return resize.obstacle(Loader(self.loader))
 
     def __iter__(self) -> Iterator[Any]:
-        self._end_pass(is_complete=False)
-        self._is_just_loaded = False
-        if not torch.is_grad_enabled():
-            warn_once("a pass over Batches without gradients counts as an epoch too; to evaluate, use its `.loader`")
-        loader = Loader(self.loader)
-        current = Pass(loader)
-        if not self._pending:
-            current.begin()
-        elif not self._pending["start"]:  # the program skips batches
-            current.resume(self._pending)
-        else:
-            self._continue(current, self._pending)
-        self._pass, self._resumed, self._pending = current, self._pending, None
-        return self._batches(loader, current)
+        self._read_ahead.on_new_pass()
+        return self._begin_pass()
 
     def endless(self) -> Iterator[Any]:
         """Returns an iterator over all further epochs, which calls set_epoch() on samplers and data sets.
@@ -115,6 +121,7 @@ class Batches(StandIn):
                 yield first.pop()
                 yield from batches
 
+        self._known |= {"epoch", "index"}  # such a loop counts steps
         return itertools.chain(begin(), later_epochs())
 
     def skip_first_batches(self, count: int) -> Batches:
@@ -127,8 +134,9 @@ class Batches(StandIn):
     def state_dict(self) -> dict[str, Any]:
         """Counts each batch that the program has got as done. The global random state is not restored from it."""
         position = self._pass.position() if self._pass else self._pending
-        return {"epoch": self.epoch, "is_in_pass": position is not None, "position": position or self._between_passes(),
-                "looks": max(self._looks, self._expected_looks)}
+        return {"epoch": self._epoch, "is_in_pass": position is not None,
+                "position": position or self._between_passes(), "looks": max(self._looks, self._expected_looks),
+                "reads_ahead": self._flaw is READS_AHEAD}
 
     def load_state_dict(self, state: dict[str, Any]) -> None:
         if missing := needed_names.find_missing(needed_names.LOADERS):
@@ -176,12 +184,43 @@ class Batches(StandIn):
         else:
             setattr(self.loader, name, value)
 
-    def _batches(self, loader: Loader, current: Pass) -> Iterator[Any]:
+    def _begin_pass(self) -> Iterator[Any]:
+        self._end_pass(is_complete=False)
+        self._is_just_loaded = False
+        if not torch.is_grad_enabled():
+            warn_once("a pass over Batches without gradients counts as an epoch too; to evaluate, use its `.loader`")
+        self._look_for_used_iterator()
+        loader = Loader(self.loader)
+        current, kept = Pass(loader), KeptIterators(loader)
+        if not self._pending:
+            current.begin()
+        elif not self._pending["start"]:  # the program skips batches
+            current.resume(self._pending)
+        else:
+            self._continue(current, self._pending, kept)
+        self._pass, self._resumed, self._pending = current, self._pending, None
+        return self._batches(loader, current, kept)
+
+    def _look_for_used_iterator(self) -> None:
+        self._flaw = self._flaw or find_used_iterator(self.loader, self._unfinished == id(self.loader))
+
+    def _fetch(self, current: Pass, kept: KeptIterators) -> Any:
+        is_first = current.fetches == (self._resumed["batch"] if self._resumed else 0)
+        if is_first and self._on_first_fetch:
+            self._on_first_fetch()
+        batch = next(current)
+        self._read_ahead.on_fetch()
+        if is_first:
+            self._unfinished, self._flaw = id(self.loader), self._flaw or kept.find()
+        return batch
+
+    def _batches(self, loader: Loader, current: Pass, kept: KeptIterators) -> Iterator[Any]:
         try:
             while self._pass is current:
                 _move_sampler(loader, current, current.fetches)
-                yield next(current)
+                yield self._fetch(current, kept)
         except StopIteration:
+            self._unfinished = None
             self._end_pass(is_complete=True)
         except GeneratorExit:  # the program has left its loop
             if self._pass is current:
@@ -190,23 +229,25 @@ class Batches(StandIn):
             if self._pass or not self._is_just_loaded:
                 raise Error("Batches: a pass has begun during this one; use `.loader` for passes that do not train")
             with random_state.preserved() if self._pending else contextlib.nullcontext():
-                batches = iter(self)  # the program has made its iterator before the load
+                batches = self._begin_pass()  # the program has made its iterator before the load
             yield from batches
 
-    def _continue(self, current: Pass, position: Position) -> None:
+    def _continue(self, current: Pass, position: Position, kept: KeptIterators) -> None:
         with random_state.preserved():
             current.resume(position)
-        self.mismatch = current.mismatch
+        flaw = self._flaw or (kept.find() if current.mismatch else None)
+        self.mismatch = current.explain_mismatch(flaw.cause if flaw else "")
         if self.on_continue:
             self.on_continue()
         elif self.mismatch:
-            warn(f"the data has changed since its state was saved: {self.mismatch}")
+            warn(self.mismatch)
 
     def _end_pass(self, is_complete: bool) -> None:
         """Ends the current pass and counts an epoch, unless the program only peeked at the first batch (a "look")."""
         ended, self._pass = self._pass, None
         if ended is None:
             return
+        self._read_ahead.on_end_of_pass()
         fetches = ended.fetches - (self._resumed["batch"] if self._resumed else 0)
         # A resumed pass may really train on just one batch. It counts as a look only if the earlier run looked too.
         may_be_look = not self._resumed or self._looks < self._expected_looks
@@ -218,7 +259,7 @@ class Batches(StandIn):
             if fetches and not self._has_trained:
                 self._looks += 1
         else:
-            self.epoch += 1
+            self._epoch += 1
             self._has_trained = True
 
     def _between_passes(self) -> Position:
@@ -232,7 +273,8 @@ class Batches(StandIn):
         return position
 
     def _load(self, loader: Loader, state: dict[str, Any], position: Position) -> None:
-        self.epoch, self._expected_looks = state["epoch"], state["looks"]
+        self._epoch, self._expected_looks = state["epoch"], state["looks"]
+        self._known, self._has_read_ahead = frozenset(), state.get("reads_ahead", False)
         self._pass = self._pending = None
         self._is_just_loaded = True
         if state["is_in_pass"]:

@@ -22,8 +22,14 @@ class Fingerprint:
         self._samples = [_sample(value) for value in itertools.islice(_values(batch, 0), _MAX_VALUES)]
 
     def digest(self) -> str:
-        values = [one.tolist() if isinstance(one, torch.Tensor) else one for one in self._samples]
-        return hashlib.sha256(repr(values).encode()).hexdigest()[:16]
+        return hashlib.sha256(repr(self._plain_samples()).encode()).hexdigest()[:16]
+
+    def shares_array_with(self, other: Fingerprint) -> bool:
+        theirs = other._plain_samples()
+        return any(isinstance(one, list) and one in theirs for one in self._plain_samples())
+
+    def _plain_samples(self) -> list[Any]:
+        return [one.tolist() if isinstance(one, torch.Tensor) else one for one in self._samples]
 
 
 def _values(batch: Any, depth: int) -> Iterator[Any]:

@@ -1,6 +1,7 @@
 """Finds the parts of a program's loader: its wrappers, the DataLoader inside, samplers, data set and generators."""
 from __future__ import annotations
 
+import collections
 import contextlib
 import inspect
 import itertools
@@ -17,6 +18,8 @@ from . import random_state
 _WRAPPED = ("base_dataloader", "loader", "dataloader", "data_loader", "_dataloader", "_loader")
 _PARTS = ("dataset", "sampler", "batch_sampler", "collate_fn", "transform")
 _MAX_DEPTH = 4
+_CONTAINERS = (list, tuple, set, dict, collections.OrderedDict, collections.defaultdict, collections.deque)
+_MAX_MEMBERS = 32  # a longer container holds samples, and no loaders
 
 
 def is_a(value: Any, module: str, name: str) -> bool:
@@ -56,6 +59,20 @@ def parts_of(root: Any, path: str) -> dict[str, Any]:
             if (part := _attributes(root).get(name)) is not None:
                 parts.update(parts_of(part, f"{path}.{name}"))
     return parts
+
+
+def members_of(owner: Any) -> Iterator[tuple[str, Any]]:
+    """Yields the attributes with their names. In place of a short container, it yields what is in it."""
+    def flattened(name: str, value: Any, depth: int) -> Iterator[tuple[str, Any]]:
+        if type(value) not in _CONTAINERS:
+            yield name, value
+        elif depth and len(value) <= _MAX_MEMBERS:
+            for key, item in list(value.items() if isinstance(value, dict) else enumerate(value)):
+                yield from flattened(f"{name}[{key!r}]", item, depth - 1)
+
+    with contextlib.suppress(Exception):  # the program's objects may raise anything
+        for name, value in list(_attributes(owner).items()):
+            yield from flattened(name, value, depth=2)
 
 
 class Generators:
@@ -107,6 +124,19 @@ class Loader:
 
     def length(self) -> int | None:
         return length_of(self.outer)
+
+    def inner_loaders(self) -> list[Loader]:
+        """Returns the further DataLoaders below `outer`, such as those in a list of stages."""
+        layers = [*self.wrappers, self.base]
+        seen, owners, found = set(map(id, layers)), [*layers, self.dataset], []
+        for _ in range(_MAX_DEPTH):
+            members = {id(one): one for owner in owners for _, one in members_of(owner) if id(one) not in seen}
+            seen.update(members)
+            found += [Loader(one) for one in members.values() if issubclass(type(one), DataLoader)]
+            owners = [one for one in members.values() if hasattr(type(one), "__iter__")][:_MAX_MEMBERS]
+        for inner in found:
+            inner.wrappers.insert(0, self.outer)
+        return list({id(inner.base): inner for inner in found}.values())
 
     def is_standard(self) -> bool:
         """Whether the base iterates with the code of PyTorch or torchdata, and that has the known private names."""

@@ -49,7 +49,7 @@ def find_unnamed(named_loaders: Iterable[Any]) -> Iterator[Any]:
     """Yields this process's other loaders that have yet to draw the seed of persistent workers.
 
     Loaders are told apart by their data sets, because Accelerate and Fabric leave the program's originals unused."""
-    named = {id(Loader(one).dataset) for one in named_loaders}
+    named = {id(one.dataset) for outer in map(Loader, named_loaders) for one in (outer, *outer.inner_loaders())}
     for one in instances_of(DataLoader):
         if _has_unstarted_workers(one):
             draws_globally = getattr(one, "generator", None) is None

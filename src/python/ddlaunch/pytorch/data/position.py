@@ -26,6 +26,7 @@ from .start import PassStart
 _MAX_FETCHED_AHEAD = 3  # the most batches that a wrapper in this process may have fetched ahead
 # Accelerate's state lacks the batch that it has fetched ahead. So an older state is kept, and these fetches repeated.
 _FETCHES_AFTER_ACCELERATES_STATE = 3
+_USUAL_REASONS = "; usually its data set is unseeded, it keeps an iterator, or its files were edited"
 
 
 class Layout(TypedDict, total=False):
@@ -113,7 +114,24 @@ class Pass:
         self.start = PassStart()
         self.layout = Layout()
         self.fetches = 0    # the number of fetches, including one that has found the end
-        self.mismatch = ""  # says what resume() has found changed; empty: nothing
+        self._difference = ""  # says how the batches that resume() has read differ; empty: they do not
+
+    @property
+    def mismatch(self) -> str:
+        return self.explain_mismatch()
+
+    def explain_mismatch(self, cause: str = "") -> str:
+        """Returns a clause about what resume() has found, or "". Only another length proves that data has changed."""
+        if not self._difference:
+            return ""
+        old, new = self._saved.get("layout", Layout()), describe(self._loader)
+        before, now = old.get("length"), new["length"]
+        is_divided_alike = old.get("global_batch") == new.get("global_batch") and "first" not in old
+        if before and now and before != now and is_divided_alike and not self._loader.sampler:
+            return f"the data has changed since the snapshot (an epoch had {before} batches, and has {now} now)"
+        if cause:
+            return f"the loader gave other batches when it was read again, since {cause}"
+        return f"the loader gave other batches when it was read again ({self._difference}{_USUAL_REASONS})"
 
     @property
     def index(self) -> int:
@@ -121,8 +139,13 @@ class Pass:
         return self.layout.get("first", 0) + self.fetches
 
     def last_digest(self) -> str:
+        """Returns "" after a mismatch, so that a verdict does not also say that the batch differs."""
         last = self._fingerprints.get(self.fetches - 1)
-        return last.digest() if last else ""
+        return last.digest() if last and not self._difference else ""
+
+    def is_part_of_last_batch(self, value: Any) -> bool:
+        last = self._fingerprints.get(self.fetches - 1)
+        return last is not None and last.shares_array_with(Fingerprint(value))
 
     def note_start(self) -> None:
         self.start = start.capture(self._loader, self._device)
@@ -173,7 +196,7 @@ class Pass:
             self._replay(self._shortcut())
         else:
             tries_replay = "random" in self.start and not own_state.is_complete(self._loader)
-            if not tries_replay or not self._replay(Shortcut.OWN_STATE) or self.mismatch:
+            if not tries_replay or not self._replay(Shortcut.OWN_STATE) or self._difference:
                 self._load_own_state()
         self.fetches = position["batch"]
         self._loader.generators.restore(position.get("generators", {}))
@@ -200,14 +223,14 @@ class Pass:
         self._loader.generators.restore(self._before[number].get("generators", {}))
 
     def _digests(self, batch: int) -> dict[int, str]:
-        known = self._saved.get("digests", {}) if not self.mismatch else {}
+        known = self._saved.get("digests", {}) if not self._difference else {}
         digests = {number: known[number] for number in {0, batch - 1} & known.keys()}
         for number in {0, batch - 1} & self._fingerprints.keys():
             digests[number] = self._fingerprints[number].digest()
         return digests
 
     def _rewind(self) -> None:
-        self._batches, self._fingerprints, self.mismatch = iter(()), {}, ""
+        self._batches, self._fingerprints, self._difference = iter(()), {}, ""
         self._before = dict(self._saved.get("before", {}))
         start.rewind(self._loader, self.start, self._device)
         if "random" not in self.start:
@@ -250,10 +273,10 @@ class Pass:
         next(self)
         expected = self._saved.get("digests", {}).get(number)
         if expected and expected != self._fingerprints[number].digest():
-            self.mismatch = self.mismatch or f"batch {self.index - 1} is not what it was"
+            self._difference = self._difference or f"seen at batch {self.index - 1}"
 
     def _note_early_end(self) -> None:
-        self.mismatch = f"the data ends after {self.index - 1} batches, but {index_of(self._saved)} were done"
+        self._difference = f"it ended after {self.index - 1} batches, but {index_of(self._saved)} were done"
 
     def _load_own_state(self) -> None:
         saved = self._saved

@@ -20,6 +20,7 @@ class PassStart(TypedDict, total=False):
     states: dict[str, Any]      # the state_dict() of samplers and data sets
     sampler: int                # the position of ddlaunch's Sampler
     workers: list[Any]          # the random states of persistent workers, if they were running already
+    inner_workers: list[Any]    # the same for each further loader inside; None: its workers were not running
     is_prepared: bool           # torchdata had made this pass's iterator already, for a call of state_dict()
 
 
@@ -33,6 +34,8 @@ def capture(loader: Loader, device: torch.device | None) -> PassStart:
         start["is_prepared"] = True
     elif workers.are_running(loader):
         start["workers"] = workers.capture(loader)
+    if inner := _persistent_inner_loaders(loader):
+        start["inner_workers"] = [workers.capture(one) if workers.are_running(one) else None for one in inner]
     return start
 
 
@@ -42,9 +45,10 @@ def rewind(loader: Loader, start: PassStart, device: torch.device | None) -> Non
             _set_epoch(loader.parts[path], wanted)
     if not (start.get("is_prepared") and _is_prepared(loader)):
         _drop_iterator(loader)
-    if "workers" in start and getattr(loader.base, "persistent_workers", False) and _can_start_workers(loader):
-        iter(loader.base)  # only the pass that starts the workers draws a seed for them
-        workers.restore(loader, start["workers"])
+    _start_workers(loader, start.get("workers"))
+    for inner, states in zip(_persistent_inner_loaders(loader), start.get("inner_workers", ())):  # noqa: B905
+        _drop_iterator(inner)
+        _start_workers(inner, states)
     for path, part in stateful_parts(loader).items():
         if path in start.get("states", {}):
             part.load_state_dict(copy.deepcopy(start["states"][path]))
@@ -93,9 +97,17 @@ def _is_prepared(loader: Loader) -> bool:
     return getattr(loader.base, "_initial_iter_for_state_dict", False)
 
 
-def _can_start_workers(loader: Loader) -> bool:
-    """An unknown loader with a state might count that as an epoch."""
-    return loader.is_standard() or not has_state(loader.base)
+def _persistent_inner_loaders(loader: Loader) -> list[Loader]:
+    plain = [one for one in loader.inner_loaders() if one.is_standard() and not has_state(one.base)]
+    return [one for one in plain if one.base.persistent_workers]
+
+
+def _start_workers(loader: Loader, states: list[Any] | None) -> None:
+    """Only the pass that starts persistent workers draws a seed for them."""
+    can_start = loader.is_standard() or not has_state(loader.base)  # an unknown loader might count that as an epoch
+    if states is not None and getattr(loader.base, "persistent_workers", False) and can_start:
+        iter(loader.base)
+        workers.restore(loader, states)
 
 
 def _drop_iterator(loader: Loader) -> None:

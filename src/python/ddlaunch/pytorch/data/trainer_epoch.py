@@ -43,6 +43,7 @@ class Epoch(Pass):
             position.pop("digests", None)
             begin.pop("states", None)
             begin.pop("workers", None)
+            begin.pop("inner_workers", None)
         if not is_first_epoch:
             begin.setdefault("workers", [])
         self.resume(position)

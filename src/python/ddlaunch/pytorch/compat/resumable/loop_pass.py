@@ -80,6 +80,7 @@ class LoopPass:
         warn_once(f"the data is divided differently now, so this pass continues at batch {batch}; an unknown sampler "
                   "may repeat or miss samples")
         if layout["rank"] >= old_world_size:
+            begin.pop("inner_workers", None)
             if "workers" in begin:
                 begin["workers"] = []
             sampler = getattr(self._loader.batch_sampler, "sampler", None)

@@ -1,0 +1,229 @@
+"""Loaders and loops that a resume cannot repeat, and their healthy relatives. training_cases.py runs them."""
+import functools
+import itertools
+import random
+from concurrent.futures import ThreadPoolExecutor
+
+import torch
+from ddlaunch import Batches, Training
+from ddlaunch.pytorch import check
+from loop_harness import Noisy, case, run, train, verdicts
+from torch.utils.data import DataLoader
+
+ROWS = torch.arange(48.0).reshape(24, 2) / 48
+PERSISTENT = {"num_workers": 1, "persistent_workers": True}
+
+
+def shuffled(kind=DataLoader, **options):
+    return kind(ROWS, 4, shuffle=True, **options)
+
+
+def forever(source=None):
+    while True:
+        yield from source or shuffled()
+
+
+class Reusing(DataLoader):
+    """Keeps one iterator, as the loaders of YOLO and timm do."""
+
+    def __init__(self, *args, **options):
+        super().__init__(*args, **options)
+        self.count = len(self.batch_sampler)
+        vars(self)["batch_sampler"] = forever(self.batch_sampler)
+        self.iterator = super().__iter__()
+
+    def __len__(self):
+        return self.count
+
+    def __iter__(self):
+        for _ in range(self.count):
+            yield next(self.iterator)
+
+
+class Cycling:
+    """Makes its iterators in its first pass, and has no length."""
+
+    def __init__(self, make):
+        self.make, self.sources = make, []
+
+    def __iter__(self):
+        self.sources = self.sources or [self.make(shuffled())]
+        return itertools.islice(self.sources[0], 4)
+
+
+class Restarting:
+    """Has an iterator from the start, and makes a new one for each pass."""
+
+    def __init__(self, loader):
+        self.loader, self.batches, self.unused = loader, iter(loader), forever()
+
+    def __len__(self):
+        return len(self.loader)
+
+    def __iter__(self):
+        self.batches = iter(self.loader)
+        return self
+
+    def __next__(self):
+        return next(self.batches)
+
+
+class Doubling(DataLoader):
+    def __iter__(self):
+        return (2 * batch for batch in super().__iter__())
+
+
+class Stages:
+    def __init__(self, *stages):
+        self.stages = list(stages)
+
+    def __iter__(self):
+        return iter(self.stages[0])
+
+
+def one_ahead(batches):
+    waiting = []
+    for batch in batches:
+        waiting.append(batch)
+        if len(waiting) > 1:
+            yield waiting.pop(0)
+    yield from waiting
+
+
+def epochs(make, read=lambda batches: enumerate(batches, batches.index), first=lambda batches: batches.epoch):
+    def loop(model, optimizer):
+        batches = Batches(make())
+        training = Training("", model=model, optimizer=optimizer, data=batches)
+        for _ in range(first(batches), 2):
+            for _, batch in read(batches):
+                train(model, optimizer, batch)
+                training.step_done()
+        training.finish()
+    return loop
+
+
+def steps(make, begin=lambda batches: batches.endless(), counts=(1,) * 6):
+    def loop(model, optimizer):
+        batches = Batches(make())
+        training = Training("", model=model, optimizer=optimizer, data=batches)
+        source = begin(batches)
+        for count in counts[training.step:]:
+            train(model, optimizer, torch.cat([next(source) for _ in range(count)]))
+            training.step_done()
+        training.finish()
+    return loop
+
+
+def prefetching(make, reads_first=False, is_named=False):
+    """Fetches the next batch after the backward pass, as nanochat does."""
+    def loop(model, optimizer):
+        batches, waiting = Batches(make()), {}
+        source = batches.endless()
+        if reads_first:
+            waiting["batch"] = next(source)
+        training = Training("", model=model, optimizer=optimizer, data=batches, waiting=waiting if is_named else {})
+        if not reads_first:
+            waiting["batch"] = next(source)
+        for _ in range(training.step, 5):
+            train(model, optimizer, waiting["batch"])
+            waiting["batch"] = next(source)
+            training.step_done()
+        training.finish()
+    return loop
+
+
+def after_a_look(source):
+    next(iter(source))
+    return source
+
+
+def after_an_evaluation(batches):
+    source = batches.endless()
+    with torch.no_grad():
+        next(source)
+    return source
+
+
+def in_a_thread(batches):
+    source = batches.endless()
+    with ThreadPoolExecutor(1) as pool:
+        while True:
+            yield pool.submit(next, source).result()
+
+
+@case
+def what_cannot_be_replayed_gets_one_warning_and_is_named_as_the_cause():
+    used, ahead = "generator in Batches was read before", "reads Batches ahead of its steps"
+    for loop, words, number in (
+            (epochs(lambda: shuffled(Reusing, generator=torch.Generator())), "Reusing keeps its iterator", 7),
+            (epochs(forever, lambda batches: enumerate(itertools.islice(batches, 4))), used, None),
+            (epochs(lambda: Cycling(forever)), "Cycling keeps its iterator `sources[0]`", None),
+            (epochs(lambda: Cycling(itertools.cycle)), "Cycling keeps", None),
+            (steps(lambda: after_a_look(forever())), used, None),
+            (steps(lambda: after_a_look(iter(DataLoader(ROWS)))), "iterator in Batches was read before", None),
+            (steps(forever, lambda batches: iter(after_a_look(batches))), used, 2),
+            (prefetching(forever, reads_first=True, is_named=True), used, 2),
+            (prefetching(shuffled), ahead, 0),
+            (prefetching(shuffled, reads_first=True), ahead, 2),
+            (steps(shuffled, in_a_thread), ahead, None),
+            (epochs(shuffled, lambda batches: enumerate(one_ahead(batches))), ahead, 5)):
+        logged, points, said = run(loop)
+        assert said.count("\n") == 1 and words in said and "so a resume can get other batches; " in said, (words, said)
+        assert logged == run(loop, launched=False)[0], words
+        if number is not None:
+            run(loop, points[number])
+            assert words in verdicts[0] and "data has changed" not in verdicts[0], (words, verdicts)
+
+
+@case
+def their_healthy_relatives_get_no_line():
+    for number, loop in enumerate((
+            epochs(functools.partial(shuffled, Doubling)), epochs(lambda: after_a_look(shuffled(**PERSISTENT))),
+            epochs(lambda: Restarting(shuffled())), epochs(lambda: Restarting(shuffled(**PERSISTENT))),
+            steps(forever), steps(lambda: DataLoader(ROWS, batch_sampler=forever([[0], [1]]))),
+            steps(shuffled, lambda batches: after_a_look(batches).endless()), steps(shuffled, after_an_evaluation),
+            steps(forever, counts=(3, 2, 2, 1, 2, 2)), steps(forever, counts=(2,) * 6))):
+        assert not run(loop)[2], (number, run(loop)[2])
+
+
+@case
+def a_loop_may_read_ahead_if_it_names_the_batch():
+    loop = prefetching(lambda: DataLoader(ROWS), reads_first=True, is_named=True)
+    expected, points, said = run(loop)
+    logged, _, said_later = run(loop, points[1])
+    assert (logged, said, said_later) == (expected[points[1].logged:], "", "") and not check.library.doubts
+
+
+@case
+def persistent_workers_in_a_list_of_stages_come_back():
+    loop = epochs(lambda: Stages(DataLoader(Noisy(), 2, shuffle=True, **PERSISTENT)))
+    expected, points, said = run(loop)
+    assert (said, run(loop, points[5])[0], verdicts) == ("", expected[points[5].logged:], [""]), (said, verdicts)
+
+
+@case
+def only_another_length_shows_that_the_data_has_changed():
+    rows = list(ROWS[:6])
+    loop = epochs(lambda: [row * random.SystemRandom().random() for row in rows])
+    point = run(loop)[1][1]
+    run(loop, point)
+    assert "gave other batches when it was read again (seen at batch 0; usually" in verdicts[0], verdicts
+    rows.pop()
+    run(loop, point)
+    assert "the data has changed since the snapshot (an epoch had 6 batches, and has 5 now)" in verdicts[0], verdicts
+
+
+@case
+def a_position_outside_batches_is_suggested_as_the_cause():
+    def wrapped(batches):
+        yield from batches
+
+    index, epoch = "use enumerate(batches, batches.index)", "use range(batches.epoch, epochs)"
+    for loop, words in ((epochs(shuffled, enumerate), index),
+                        (epochs(shuffled, lambda batches: enumerate(wrapped(batches), 1)), index),
+                        (epochs(shuffled, first=lambda _: 0), epoch), (epochs(shuffled), None),
+                        (epochs(shuffled, lambda batches: zip(itertools.count(), batches)), None),  # noqa: B905
+                        (steps(shuffled, counts=(1,) * 9), None)):
+        run(loop, run(loop)[1][7])
+        suggested = getattr(check.library, "suggested_cause", "")
+        assert words in suggested if words else not suggested, (words, suggested)
