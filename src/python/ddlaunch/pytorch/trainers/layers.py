@@ -31,8 +31,10 @@ class Layer:
         return plain, has_cache
 
     def _members(self) -> dict[str, Any]:
+        """Flags are left out, since Accelerate and others mark a model with them as they prepare it."""
         module = self._module
-        own = vars(module).keys() - values.inherited_names(module.__class__)
+        own = {key for key, one in vars(module).items() if type(one) is not bool}
+        own -= values.inherited_names(module.__class__)
         members = {key: vars(module)[key] for key in sorted(own) if not DEEPSPEED_ATTRIBUTE.match(key)}
         return {**members, **{key: module._buffers.get(key) for key in module._non_persistent_buffers_set}}
 
