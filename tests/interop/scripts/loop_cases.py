@@ -304,7 +304,7 @@ def what_does_not_come_back_is_named():
         assert file.closed
 
     said = run(loop)[2]
-    assert "StepLR" in said and "`batches`" in said and said.count("\n") == 2, said
+    assert "`scheduler`" in said and "`batches`" in said and said.count("\n") == 2, said
     unseeded = epochs(lambda: [torch.tensor([time.time_ns() % 10**6, 1.0]) for _ in range(3)])
     run(unseeded, run(unseeded)[1][1])
     assert "model.0.weight" in verdicts[0], verdicts

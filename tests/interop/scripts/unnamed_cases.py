@@ -1,4 +1,5 @@
-"""Loops with optimizers, schedulers and loss scalers that are not named, and the warnings that they get."""
+"""Loops with modules, optimizers, schedulers and loss scalers that are not named, and the warnings that they get."""
+import copy
 import functools
 import types
 
@@ -6,10 +7,14 @@ import torch
 import torch.distributed as dist
 from accelerate import Accelerator
 from ddlaunch import Fields, Training
+from ddlaunch.pytorch.training.module_watch import ModuleWatch
 from loop_harness import case, lines, main, run, train, verdicts
+from torch import nn
+from torch.distributed.fsdp import fully_shard
 from torch.distributed.optim import ZeroRedundancyOptimizer
 from torch.optim import SGD, Adam
 from torch.optim.lr_scheduler import ChainedScheduler, LinearLR, ReduceLROnPlateau, SequentialLR, StepLR
+from torch.optim.swa_utils import AveragedModel
 
 ROWS = torch.arange(16.0).reshape(8, 2)
 
@@ -36,13 +41,13 @@ def steps(model, stepping, count=3, **named):
     training.finish()
 
 
-@warns_of("optimiser Adam")
+@warns_of("optimiser `stepping`")
 def an_optimizer_that_only_the_model_and_the_scheduler_refer_to(model, optimizer):
     model.optimizer, owner = optimizer, types.SimpleNamespace(optimizer=optimizer, count=0)
     list(steps(model, optimizer, scheduler=StepLR(optimizer, 1), owner=Fields(owner, "count")))
 
 
-@warns_of("optimiser SGD")
+@warns_of("module `critic`", "optimiser `second`")
 def a_second_model_that_begins_to_train_late(model, optimizer):
     critic = torch.nn.Linear(2, 1)
     second = SGD(critic.parameters(), 0.001)
@@ -51,7 +56,7 @@ def a_second_model_that_begins_to_train_late(model, optimizer):
             train(critic, second, ROWS)
 
 
-@warns_of("scheduler ReduceLROnPlateau")
+@warns_of("scheduler `scheduler`")
 def a_scheduler_that_steps_once_an_epoch(model, optimizer):
     scheduler = ReduceLROnPlateau(optimizer)
     for step in steps(model, optimizer, 8, optimizer=optimizer):
@@ -64,17 +69,17 @@ def a_scheduler_that_steps_once_an_epoch(model, optimizer):
 def a_resume_is_in_doubt_although_the_repeated_steps_agree():
     points = run(a_scheduler_that_steps_once_an_epoch)[1]
     run(a_scheduler_that_steps_once_an_epoch, points[4])
-    assert verdicts == ["the scheduler ReduceLROnPlateau is not named"]
+    assert verdicts == ["the scheduler `scheduler` is not named"]
 
 
-@warns_of("scheduler ChainedScheduler")
+@warns_of("scheduler `scheduler`")
 def a_chain_of_schedulers(model, optimizer):
     scheduler = ChainedScheduler([LinearLR(optimizer), StepLR(optimizer, 1)])
     for _ in steps(model, optimizer, optimizer=optimizer):
         scheduler.step()
 
 
-@warns_of("loss scaler GradScaler")
+@warns_of("loss scaler `scaler`")
 def a_loss_scaler(model, optimizer, enabled=True):
     scaler = torch.amp.GradScaler("cpu", enabled=enabled)
     for _ in steps(model, optimizer, optimizer=optimizer):
@@ -83,7 +88,7 @@ def a_loss_scaler(model, optimizer, enabled=True):
         scaler.update()
 
 
-@warns_of("optimiser Adam")
+@warns_of("optimiser `stepping`")
 def a_compiled_step_is_not_compiled_again(model, optimizer):
     optimizer.step = torch.compile(optimizer.step, backend="aot_eager")
     for _ in range(2):
@@ -152,6 +157,135 @@ def the_shard_of_a_zero_optimizer(model, _optimizer):
     optimizer = ZeroRedundancyOptimizer(model.parameters(), Adam)
     list(steps(model, optimizer, optimizer=optimizer))
     dist.destroy_process_group()
+
+
+def copy_of(model):
+    return copy.deepcopy(model).requires_grad_(False)
+
+
+def pairs(average, model):
+    return zip(average.parameters(), model.parameters(), strict=True)
+
+
+@warns_of(*(f"module `copies.{way}`" for way in ("data", "fused", "loaded", "rebound", "replaced")))
+def averages_that_are_updated_in_many_ways(model, optimizer):
+    copies = types.SimpleNamespace(data=copy_of(model), fused=copy_of(model), loaded=copy_of(model),
+                                   rebound=copy_of(model), replaced=copy_of(model))
+    for step in steps(model, optimizer, optimizer=optimizer):
+        assert len(lines) == (5 if step == 2 else 0)
+        for mine, theirs in pairs(copies.data, model):
+            mine.data.lerp_(theirs.data, 0.1)
+        for mine, theirs in pairs(copies.rebound, model):
+            mine.data = 0.9 * mine.data + 0.1 * theirs.data
+        torch._foreach_lerp_(list(copies.fused.parameters()), [one.data for one in model.parameters()], 0.1)
+        copies.loaded.load_state_dict(model.state_dict())
+        copies.replaced.load_state_dict(copy.deepcopy(model.state_dict()), assign=True)
+
+
+@warns_of("module `average`")
+def an_average_that_is_made_late_and_updated_rarely(model, optimizer):
+    average = None
+    for step in steps(model, optimizer, 42, optimizer=optimizer):
+        if step == 18:
+            average = AveragedModel(model)
+        if step == 40:
+            assert not lines
+            average.update_parameters(model)
+
+
+@case
+def a_resume_without_the_average_is_in_doubt():
+    points = run(an_average_that_is_made_late_and_updated_rarely)[1]
+    run(lambda model, optimizer: list(steps(model, optimizer, 42, optimizer=optimizer)), points[40])
+    assert verdicts == ["the module `average` is not named"]
+
+
+class Centred(nn.Module):
+    def __init__(self, persistent=True):
+        super().__init__()
+        self.register_buffer("centre", torch.zeros(()), persistent)
+
+    def forward(self, values):
+        self.centre = self.centre + values.detach().mean()
+
+
+class Metric(Centred):
+    def reset(self):
+        self.centre.zero_()
+
+
+@warns_of("module `loss`")
+def a_loss_with_a_running_mean(model, optimizer):
+    loss = torch.compile(Centred(), backend="eager")
+    for _ in steps(model, optimizer, optimizer=optimizer):
+        loss._orig_mod(model(ROWS))
+
+
+@warns_of()
+def modules_that_lose_nothing(model, optimizer):
+    teacher, lazy, loss = copy_of(model), nn.LazyLinear(1), nn.CrossEntropyLoss(torch.tensor([1.0, torch.nan]))
+    weights, metric, cache = copy.deepcopy(model.state_dict()), Metric(), Centred(persistent=False)
+    tied, _wrapper = nn.Linear(2, 4), nn.Sequential(model[0], teacher, loss, nn.Linear(2, 2, device="meta"))
+    tied.weight, tied.bias.data = model[0].weight, model[0].bias.data
+    for step in steps(model, optimizer, 5, optimizer=optimizer):
+        scratch = copy.deepcopy(model)
+        train(scratch, SGD(scratch.parameters(), 0.001), ROWS)
+        teacher.load_state_dict(weights)
+        metric(model(ROWS))
+        cache(model(ROWS))
+        if step == 2:
+            lazy(ROWS)
+            teacher.double()
+
+
+@warns_of()
+def modules_that_are_named_indirectly(model, optimizer):
+    owner, late, head = types.SimpleNamespace(model=copy_of(model)), copy_of(model), nn.Linear(2, 1)
+    optimizer.add_param_group({"params": head.parameters()})
+    training = Training("", model=model, optimizer=optimizer, average=Fields(owner, "model"), best=None)
+    for step in range(4):
+        head(ROWS).sum().backward()
+        train(model, optimizer, ROWS)
+        owner.model.load_state_dict(model.state_dict())
+        if step > 1:
+            training.best = late.state_dict()
+            late.load_state_dict(model.state_dict())
+        training.step_done()
+    training.finish()
+
+
+@warns_of("module `average`")
+def sharded_modules(plain, _optimizer):
+    model = copy.deepcopy(plain)
+    dist.init_process_group("gloo", store=dist.HashStore(), rank=0, world_size=1)
+    teacher, average = fully_shard(copy_of(model).eval()), fully_shard(copy_of(model))
+    optimizer = Adam(fully_shard(model).parameters())
+    training = Training("", model=model, optimizer=optimizer)
+    for step in range(4):
+        (model(ROWS) - (teacher(ROWS) if step else 0)).sum().backward()
+        optimizer.step()
+        for mine, theirs in pairs(average, model):
+            mine.lerp_(theirs.detach(), 0.1)
+        training.step_done()
+    training.finish()
+    dist.destroy_process_group()
+
+
+@case
+def a_large_module_is_sampled_and_only_in_a_few_steps():
+    reads = []
+
+    class Counting(nn.Linear):
+        def __getattr__(self, name):
+            reads.append(name)
+            return super().__getattr__(name)
+
+    _teacher, watch, counts = nn.Sequential(*(Counting(1, 1) for _ in range(1000))), ModuleWatch([], dict), []
+    for step in range(1, 100):
+        reads.clear()
+        watch.after_step(step)
+        counts.append(len(reads))
+    assert 0 < counts[1] < 300 and not any(counts[20:]), counts
 
 
 if __name__ == "__main__":

@@ -1,6 +1,6 @@
-"""Finds the optimizers, schedulers and loss scalers that a loop uses, but has not named.
+"""Finds the modules, optimizers, schedulers and loss scalers that a loop uses, but has not named.
 
-The garbage collector lists them once, after the first step. A hook on all optimizers would make compiled steps compile
+The garbage collector lists them after the first step. A hook on all optimizers would make compiled steps compile
 again. One that changes in a later step carries state between steps, unlike one that each step makes anew.
 """
 from __future__ import annotations
@@ -8,7 +8,9 @@ from __future__ import annotations
 import contextlib
 import inspect
 import itertools
+import os
 import sys
+import traceback
 import weakref
 from collections.abc import Iterable
 from typing import Any
@@ -16,16 +18,24 @@ from typing import Any
 import torch
 from torch.optim import Optimizer, lr_scheduler
 
+from ..._library import Error
 from ..._lines import warn_once
+from ..._world import World
 from ..check import ResumeCheck
 from ..data.persistent import instances_of
 from ..fields import Fields
 from ..state import NamedState
+from ..state.copy_errors import warn_on_this_rank
 from ..state.discovery import core_of
+from ..state.live import values_in
+from ..state.model import wrappers_of
+from .module_watch import ModuleWatch
 
 _BASE_SCHEDULER = getattr(lr_scheduler, "LRScheduler", None) or lr_scheduler._LRScheduler
 _SCHEDULERS = (_BASE_SCHEDULER, lr_scheduler.ReduceLROnPlateau)  # unrelated in early releases of PyTorch 2
 _SCALER = getattr(torch.amp, "GradScaler", None) or torch.cuda.amp.GradScaler
+_KINDS = {"module": torch.nn.Module, "optimiser": Optimizer, "scheduler": _SCHEDULERS, "loss scaler": _SCALER}
+_STORE_TIMEOUT_S = 2
 _EARLY_STEPS = 16  # after these, only snapshots look for changes
 _MAX_DEPTH = 8
 _MAX_OBJECTS = 1 << 15  # at each depth, since a named loader may lead to a whole data set
@@ -42,6 +52,7 @@ class UnnamedObjects:
         self._state, self._check, self._steps = state, check, 0
         self._held_ids: set[int] = set()
         self._first_marks: list[tuple[weakref.ref[Any], Any]] = []  # of those that have not changed yet
+        self._modules = ModuleWatch(state.models, lambda: _held_by(state))
 
     def between_steps(self) -> None:
         """Call it before the first step, and after each."""
@@ -49,30 +60,41 @@ class UnnamedObjects:
             with contextlib.suppress(Exception):  # any object of the process may raise when it is looked at
                 self._search()
         elif self._steps <= _EARLY_STEPS:
-            self.note_changes()
+            self._compare_marks()
+        for module in self._modules.after_step(self._steps):
+            self._report(module)
         self._steps += 1
 
     def note_changes(self) -> None:
+        """Call it before a snapshot. It may wait for the GPU."""
+        self._compare_marks()
+        for module in self._modules.find_changed():
+            self._report(module)
+
+    def _compare_marks(self) -> None:
         unchanged = []
         for reference, mark in self._first_marks:
             if (one := reference()) is None:
                 continue
             if self._mark_of(one) == mark:
                 unchanged.append((reference, mark))
-            elif (clause := _clause_for(one)) not in self.doubts:
-                self.doubts.append(clause)
-                self._check.doubt(clause)
-                _warn_of(one)
+            else:
+                self._report(one)
         self._first_marks = unchanged
+
+    def _report(self, one: Any) -> None:
+        self.found_ids.add(id(one))
+        if (clause := _clause_for(one)) not in self.doubts:
+            self.doubts.append(clause)
+            self._check.doubt(clause)
+            _warn_of(clause)
 
     def _search(self) -> None:
         found = [one for one in instances_of(Optimizer, _SCALER, *_SCHEDULERS) if core_of(one) is one]
         self.found_ids = set(map(id, found))
-        named = [core_of(holder.value) for holder in self._state.holders]
-        if self.found_ids <= set(map(id, named)):
+        if self.found_ids <= {id(core_of(holder.value)) for holder in self._state.holders}:
             return
-        named += [part for engine in self._state.engines for part in (engine.optimizer, engine.lr_scheduler)]
-        self._held_ids = _ids_inside(named)
+        self._held_ids = set(_held_by(self._state))
         child_ids = {id(child) for one in found for child in vars(one).get("_schedulers", ())}
         found = [one for one in found if id(one) not in child_ids]
         self._first_marks = [(weakref.ref(one), self._mark_of(one)) for one in found if id(one) not in self._held_ids]
@@ -86,7 +108,7 @@ class UnnamedObjects:
         for optimizer_id, (scheduler, *others) in by_optimizer.items():
             is_only_one = optimizer_id in self._held_ids and not others
             if is_only_one and id(scheduler) not in self._held_ids and getattr(scheduler, "last_epoch", 0) == 0:
-                _warn_of(scheduler)
+                _warn_of(_clause_for(scheduler))
 
     def _mark_of(self, one: Any) -> Any:
         """Returns a value that changes with whatever a resume would lose of the object. It reads no tensor."""
@@ -111,16 +133,43 @@ class UnnamedObjects:
 
 
 def _clause_for(one: Any) -> str:
-    kind = "optimiser" if isinstance(one, Optimizer) else "scheduler" if isinstance(one, _SCHEDULERS) else "loss scaler"
-    variables = (f"`{name}`" for name, value in vars(sys.modules["__main__"]).copy().items() if value is one)
-    return f"the {kind} {next(variables, type(one).__name__)} is not named"
+    kind = next(name for name, classes in _KINDS.items() if issubclass(type(one), classes))
+    return f"the {kind} {_name_of(one)} is not named"
 
 
-def _warn_of(one: Any) -> None:
-    warn_once(f"{_clause_for(one)}, so a resume loses its state; pass it along with the model")
+def _name_of(one: Any) -> str:
+    """Returns the shortest path from a variable of the program, such as `average.model`, or else the class's name."""
+    wrappers = wrappers_of(one)
+    with contextlib.suppress(Exception):  # the program's objects may raise anything
+        for frame, _ in traceback.walk_stack(sys._getframe()):
+            is_ours = frame.f_globals.get("__name__", "").startswith("ddlaunch.")
+            for path, value in () if is_ours else values_in("", {**frame.f_globals, **frame.f_locals}):
+                if any(value is wrapper for wrapper in wrappers):
+                    return f"`{path[1:]}`"
+    return type(wrappers[-1]).__name__
 
 
-def _ids_inside(objects: list[Any]) -> set[int]:
+def _warn_of(clause: str) -> None:
+    """The first rank that has found the object prints the line, since rank 0 may lack that object."""
+    line = f"{clause}, so a resume loses its state; pass it along with the model"
+    if os.environ.get("WORLD_SIZE", "1") != "1":
+        with contextlib.suppress(Error):
+            store = World.from_environment().connect_store(_STORE_TIMEOUT_S)
+            if store.add(f"ddlaunch/unnamed/{clause}", 1, _STORE_TIMEOUT_S) == 1:
+                warn_on_this_rank(line)
+            return
+    warn_once(line)
+
+
+def _held_by(state: NamedState) -> dict[int, Any]:
+    """Returns the named objects and all that their state may contain, by id."""
+    named = [core_of(holder.value) for holder in state.holders]
+    named += [part for engine in state.engines for part in (engine.optimizer, engine.lr_scheduler)]
+    groups = [group for optimizer in state.optimizers for group in getattr(optimizer, "param_groups", ())]
+    return {**_objects_inside(named), **{id(one): one for group in groups for one in group["params"]}}
+
+
+def _objects_inside(objects: list[Any]) -> dict[int, Any]:
     seen = {id(one): one for one in objects}
     for _ in range(_MAX_DEPTH):
         share = max(_MAX_OBJECTS // max(len(objects), 1), 64)
@@ -131,7 +180,7 @@ def _ids_inside(objects: list[Any]) -> set[int]:
         new = {id(one): one for one in members if id(one) not in seen}
         seen.update(new)
         objects = list(new.values())
-    return set(seen)
+    return seen
 
 
 def _objects_in(value: Any) -> Iterable[Any]:
@@ -148,8 +197,8 @@ def _objects_in(value: Any) -> Iterable[Any]:
     if isinstance(value, torch.nn.Module):
         methods = ("state_dict", "get_extra_state")
         if all(getattr(type(value), name) is getattr(torch.nn.Module, name) for name in methods):
-            return value.parameters()
-        members += value.parameters()
+            return [*value.parameters(), *value.buffers()]
+        members += [*value.parameters(), *value.buffers()]
     with contextlib.suppress(AttributeError, TypeError, ValueError):
         variables = inspect.getclosurevars(inspect.getattr_static(value, "state_dict"))
         members += [*variables.nonlocals.values(), *variables.globals.values()]

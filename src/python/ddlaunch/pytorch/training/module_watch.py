@@ -1,0 +1,152 @@
+"""Notices changes in the modules that a loop has not named, such as an average of the weights.
+
+It compares samples of their values, since a write through `.data` leaves a tensor's version alone. Reading them waits
+for the GPU, so that happens only at snapshots, and in a few steps after a search for modules.
+"""
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+import gc
+import itertools
+import random
+import sys
+import weakref
+from collections.abc import Callable, Iterator
+from typing import Any
+
+import torch
+import torch.fx
+
+from ..state.tensors import as_plain, has_own_memory, local_of, span_of
+
+_STEPS_TO_COMPARE = (1, 2, 4, 8, 16)  # counted from the last search
+_MAX_TENSORS = 256  # the modules share this number
+_LAST_TENSORS = 4  # these are always sampled, since a model often trains only its head
+_SAMPLE_SIZE = 256
+
+
+@dataclasses.dataclass
+class _Sample:
+    """Some values of a layer's tensor. The tensor is looked up each time, because the program may replace it."""
+
+    outermost: weakref.ref[Any]
+    layer: weakref.ref[Any]
+    key: str
+    form: Any = None
+    values: Any = None
+
+    def tensor(self) -> Any:
+        return getattr(self.layer(), self.key, None)
+
+    def module(self) -> Any:
+        """The outermost module may have been a wrapper that lived for only one step."""
+        return self.layer() if (outermost := self.outermost()) is None else outermost
+
+    def renew(self) -> bool:
+        """Returns whether the values have changed. A cast, a cache that grows and FSDP's gathering do not count."""
+        with contextlib.suppress(Exception):  # the layer may be gone, or its tensor may be lazy
+            tensor = local_of(self.tensor())
+            if _address_of(tensor) and span_of(tensor) == tensor.numel():
+                flat = as_plain(tensor).as_strided((tensor.numel(),), (1,))
+                values = flat[::(len(flat) // _SAMPLE_SIZE) | 1].clone().view(torch.uint8).cpu()
+                form = (tensor.dtype, tensor.shape, tensor.stride())
+                has_changed = form == self.form and not torch.equal(values, self.values)
+                self.form, self.values = form, values
+                return has_changed
+        return False
+
+
+class ModuleWatch:
+    """`models` are the named ones. `find_held` is slower, and returns all that the named objects hold, by id."""
+
+    def __init__(self, models: list[Any], find_held: Callable[[], dict[int, Any]]) -> None:
+        self._models, self._find_held = models, find_held
+        self._samples: list[_Sample] = []
+        self._reported: weakref.WeakValueDictionary[int, Any] = weakref.WeakValueDictionary()
+        self._classes: set[type] = set()
+        self._references = -1  # the fewest references to those classes since the last search
+        self._searches = self._searched_step = 0
+
+    def after_step(self, step: int) -> list[Any]:
+        """Returns the modules that it has found changed. `step` is 1 after this process's first step.
+
+        Each instance refers to its class, which reveals a model that is copied later. A search takes up to a
+        tenth of a second, so only one is added whenever the number of steps doubles."""
+        references = self._count_references()
+        searches = self._searches < step.bit_length() and references > self._references
+        self._references = min(self._references, references)
+        changed = self.find_changed() if searches or step - self._searched_step in _STEPS_TO_COMPARE else []
+        if searches:
+            self._searches, self._searched_step = self._searches + 1, step
+            with contextlib.suppress(Exception):  # any module of the process may raise when it is looked at
+                self._search()
+            self._references = self._count_references()
+        return changed
+
+    def find_changed(self) -> list[Any]:
+        """Returns the outermost module for each unnamed tensor that has changed since the last comparison."""
+        changed = [one for one in self._samples if one.renew()]
+        if not changed:
+            return []
+        held = self._find_held()  # the program may have assigned a module to named state since the search
+        addresses = {_address_of(local_of(one)) for one in held.values() if issubclass(type(one), torch.Tensor)}
+        lost = [one for one in changed if _address_of(local_of(one.tensor())) not in addresses]
+        settled = set(map(id, changed)) | {id(one.outermost) for one in lost}
+        self._samples = [one for one in self._samples if settled.isdisjoint((id(one), id(one.outermost)))]
+        modules = {id(one.module()): one.module() for one in lost}
+        self._reported.update(modules)
+        return list(modules.values())
+
+    def _count_references(self) -> int:
+        return sum(map(sys.getrefcount, self._classes))
+
+    def _search(self) -> None:
+        modules = [one for one in _all_modules() if "_modules" in vars(one)]
+        self._classes = set(map(type, modules))
+        inner_ids = {id(child) for one in modules for child in torch.nn.Module.children(one)}
+        seen_ids = {id(layer) for model in (*self._models, *self._reported.values()) for layer in model.modules()}
+        groups = [list(_samples_in(one, seen_ids)) for one in modules if id(one) not in inner_ids]
+        held = self._find_held() if any(groups) else {}
+        groups = [[one for one in group if id(one.tensor()) not in held] for group in groups]
+        groups = [one for one in groups if one][:_MAX_TENSORS]
+        self._samples = []
+        for group in groups:
+            others = group[:-_LAST_TENSORS]
+            self._samples += group[-_LAST_TENSORS:]
+            self._samples += random.Random(0).sample(others, min(len(others), _MAX_TENSORS // len(groups)))
+        for sample in self._samples:
+            sample.renew()
+
+
+def _all_modules() -> list[Any]:
+    """gc.get_referrers() would be slow for hundreds of classes.
+
+    No Python code runs while all objects are listed, or another thread could fail to resize a tuple among them."""
+    objects: list[Any] = []  # it will contain itself, so it must be cleared, or all objects would stay alive
+    fill = map(objects.extend, itertools.starmap(gc.get_objects, [()]))
+    modules = itertools.compress(objects, map(issubclass, map(type, objects), itertools.repeat(torch.nn.Module)))
+    clear = itertools.starmap(objects.clear, [()])
+    return list(itertools.chain(filter(None, fill), modules, filter(None, clear)))
+
+
+def _samples_in(outermost: Any, seen_ids: set[int]) -> Iterator[_Sample]:
+    """Skips the layers in `seen_ids`, and adds the others. Non-persistent buffers and metrics do not count."""
+    reference = weakref.ref(outermost)
+    for layer in torch.nn.Module.modules(outermost):
+        is_metric = callable(getattr(type(layer), "reset", None)) and next(layer.parameters(), None) is None
+        is_graph = isinstance(layer, torch.fx.GraphModule)  # the compiler registers other objects' tensors in these
+        if id(layer) in seen_ids or is_metric or is_graph:
+            continue
+        seen_ids.add(id(layer))
+        for key, tensor in [*layer._parameters.items(), *layer._buffers.items()]:
+            if tensor is not None and key not in layer._non_persistent_buffers_set:
+                yield _Sample(reference, weakref.ref(layer), key)
+
+
+def _address_of(tensor: Any) -> int:
+    """The address of the tensor's storage. It is 0 if FSDP has freed that, or if the values cannot be read cheaply."""
+    with contextlib.suppress(Exception):
+        if has_own_memory(tensor) and tensor.device.type != "xla" and tensor.untyped_storage().size():
+            return int(tensor.untyped_storage().data_ptr())
+    return 0
