@@ -63,7 +63,7 @@ MUTATIONS = [
     Mutation("a finished chain ends", CHOICE, "if (!request_.has_program_begun)", "if (false)"),
     Mutation("--resume allows newly named state", LIFECYCLE, "resume_->is_explicit", "false"),
     Mutation("other variables need the same fresh state", CHOICE, "step = has_same_fresh_state(one)", "step = true"),
-    Mutation("other variables need agreeing steps", LIFECYCLE, "&& !agrees_closely", "&& false"),
+    Mutation("other variables need agreeing steps", LIFECYCLE, "&& steps == StepAgreement::kNone", "&& false"),
     Mutation("a probation outlasts a restart", TRACKER, "has_started = !probation_", "has_started = true"),
     Mutation("a new training gets a new key", TRACKER, "choice.predecessor == 0 ?", "true ?"),
     Mutation("a finished record wins over a stale copy", TRACKER, "one.is_finished != has_gone_on", "false"),

@@ -11,6 +11,8 @@
 namespace ddl::sim {
 namespace {
 
+using state::StepAgreement;
+using state::UserLine;
 using Variables = std::map<std::string, std::uint64_t>;
 
 class Sweep {
@@ -72,8 +74,17 @@ private:
         if (lifecycle.is_on_probation()) {
             EXPECT_EQ(job.disk_of(0)[call.place()].record, record);
             job.pass("on probation");
-            job.dice.one_in(8) ? lifecycle.on_finish() : lifecycle.on_verdict(state.task == own.task);
+            const auto steps = state.task != own.task
+                                   ? StepAgreement::kNone
+                                   : job.dice.one_of({StepAgreement::kExact, StepAgreement::kApproximate});
+            job.dice.one_in(8) ? lifecycle.on_finish() : lifecycle.on_verdict(steps);
+            const std::vector<UserLine> lines = lifecycle.take_lines();
             call.apply_effects();
+            const bool has_warned = std::ranges::any_of(lines, [](const UserLine& line) {
+                return line.level == LogLevel::kWarning &&
+                       line.text.find("since the training in /out") != std::string::npos;
+            });
+            EXPECT_EQ(has_warned, steps == StepAgreement::kApproximate);
             ++passed_probations;
         }
         EXPECT_TRUE(state.task == own.task && state.weights.seed == own.weights.seed &&

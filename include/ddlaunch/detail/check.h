@@ -38,6 +38,8 @@ DDL_API ddl_status ddl_check_observe(ddl_snapshots* snapshots, const char* name,
                                      size_t bytes);
 /* Keeps the resume from being called exact, unless `steps` whole steps agree. 0: state is known to be lost. */
 DDL_API void ddl_check_doubt(ddl_snapshots* snapshots, const char* clause, int steps);
+/* The verdict gives the clause as a likely cause, if the steps differ and no state is known to be lost. */
+DDL_API void ddl_check_suggest_cause(ddl_snapshots* snapshots, const char* clause);
 /* All ranks call it at the training's end. It gives the verdict, unless that is done. */
 DDL_API ddl_status ddl_check_conclude(ddl_snapshots* snapshots);
 

@@ -136,6 +136,7 @@ _SIGNATURES = {
     "ddl_check_reach": (c_int, [c_void_p, c_int, c_void_p, c_void_p]),
     "ddl_check_observe": (c_int, [c_void_p, c_char_p, c_char_p, c_void_p, c_size_t]),
     "ddl_check_doubt": (None, [c_void_p, c_char_p, c_int]),
+    "ddl_check_suggest_cause": (None, [c_void_p, c_char_p]),
     "ddl_check_conclude": (c_int, [c_void_p]),
     "ddl_snapshots_delay_stop": (None, [c_void_p]),
     "ddl_snapshots_allow_stop": (c_int, [c_void_p]),

@@ -45,6 +45,10 @@ void ddl_check_doubt(ddl_snapshots* snapshots, const char* clause, int steps) {
     c::status_of(snapshots, [&] { snapshots->training->check().add_doubt({clause, steps}); });
 }
 
+void ddl_check_suggest_cause(ddl_snapshots* snapshots, const char* clause) {
+    c::status_of(snapshots, [&] { snapshots->training->check().suggest_cause(clause); });
+}
+
 ddl_status ddl_check_conclude(ddl_snapshots* snapshots) {
     return c::status_of(snapshots, [&] { snapshots->training->conclude_check(); });
 }

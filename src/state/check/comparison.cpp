@@ -22,6 +22,11 @@ constexpr double kNoiseAtMinimum = 1e-6;     // the size of gradients that consi
 constexpr double kShareOfLargeObject = 0.15;
 constexpr double kShareOfLargeTensor = 0.05;
 constexpr std::ptrdiff_t kGrossPerSlight = 4;
+constexpr double kAmplifiedDeviation = 0.03;  // well above a trace of rounding
+constexpr double kStepRatioOfNoise = 1.3;     // a lost optimiser changes the size of the steps by more
+constexpr std::size_t kMinElementsOfStepSize = 24;
+
+using Elements = std::vector<ChangedElement>;
 
 bool is_gross(const ChangedElement& element) {
     return element.deviation > kGrossDeviation;
@@ -76,6 +81,22 @@ bool may_be_rounded_floats(const SamplePair& pair) {
     return close_minus_distant > 0;
 }
 
+bool spreads_from_rounding(const std::vector<Elements>& tensors) {
+    return std::ranges::count_if(tensors, has_trace_of_rounding) >= 2 &&
+           std::ranges::any_of(tensors, [](const Elements& one) { return upper_quartile(one) > kAmplifiedDeviation; });
+}
+
+bool has_steps_of_another_size(const std::vector<Elements>& tensors) {
+    std::size_t elements = 0;
+    double sum_of_logs = 0;
+    for (const Elements& tensor : tensors) {
+        elements += tensor.size();
+        sum_of_logs += log_of_step_ratio(tensor);
+    }
+    return elements >= kMinElementsOfStepSize &&
+           std::abs(sum_of_logs) > std::log(kStepRatioOfNoise) * static_cast<double>(tensors.size());
+}
+
 // The changed floating-point elements of the whole state, of each named object, and of each tensor.
 class FloatState {
 public:
@@ -88,9 +109,12 @@ public:
             }
             const std::size_t index = indexes.try_emplace(pair.repeated->label.object, indexes.size()).first->second;
             objects_.resize(indexes.size());
-            for (const ChangedElement& element : tensors_.emplace_back(changed_elements(pair, *format))) {
-                objects_[index].push_back(element);
-                all_.push_back(element);
+            tensors_of_objects_.resize(indexes.size());
+            if (Elements tensor = changed_elements(pair, *format); !tensor.empty()) {
+                objects_[index].insert(objects_[index].end(), tensor.begin(), tensor.end());
+                all_.insert(all_.end(), tensor.begin(), tensor.end());
+                tensors_of_objects_[index].push_back(tensor);
+                tensors_.push_back(std::move(tensor));
             }
         }
     }
@@ -100,7 +124,19 @@ public:
         return kGrossPerSlight * std::ranges::count_if(all_, is_slight) > std::ranges::count_if(all_, is_gross);
     }
 
-    [[nodiscard]] Comparison compare() const {
+    [[nodiscard]] bool has_rounding_errors() const {
+        return std::ranges::any_of(tensors_, has_trace_of_rounding);
+    }
+
+    // Whether one object has tensors that differ by rounding alone beside others that lie far apart. Another batch
+    // would have moved all of its tensors, and a lost optimiser would have changed the size of some object's steps.
+    [[nodiscard]] bool amplifies_rounding() const {
+        return std::ranges::any_of(tensors_of_objects_, spreads_from_rounding) &&
+               std::ranges::none_of(tensors_of_objects_, has_steps_of_another_size);
+    }
+
+    // `is_noisy`: rounding may have grown to any size, so only a trend or a NaN shows a fault.
+    [[nodiscard]] Comparison compare(bool is_noisy) const {
         const auto is_infinite = [](const ChangedElement& element) {
             return is_infinity(element.difference);
         };
@@ -110,8 +146,24 @@ public:
         Comparison result;
         const bool is_gross_real = is_gross_deviation_real();
         for (const Elements& object : objects_) {
-            keep_worse(result, compare_object(object, is_gross_real));
+            Comparison compared = compare_object(object, is_gross_real);
+            if (is_noisy && compared.cause.empty()) {
+                compared.agreement = std::min(compared.agreement, Agreement::kNoise);
+            }
+            keep_worse(result, std::move(compared));
         }
+        if (!is_noisy) {
+            keep_worse(result, compare_single_tensors());
+        }
+        if (result.agreement == Agreement::kDifferent && may_be_harmless()) {
+            result.agreement = Agreement::kUnclear;
+        }
+        return result;
+    }
+
+private:
+    [[nodiscard]] Comparison compare_single_tensors() const {
+        Comparison result;
         const double total_weight = weight_of(all_);
         for (const Elements& tensor : tensors_) {
             if (stands_out(tensor, total_weight)) {
@@ -123,14 +175,8 @@ public:
             keep_worse(result,
                        {Agreement::kDifferent, about_tensor(*first->tensor, "changed differently than before")});
         }
-        if (result.agreement == Agreement::kDifferent && may_be_harmless()) {
-            result.agreement = Agreement::kUnclear;
-        }
         return result;
     }
-
-private:
-    using Elements = std::vector<ChangedElement>;
 
     // Noise alone can fill a small object, such as a bias before a normalisation. It can also outweigh the change of
     // a momentum that has settled. But it is then small beside that momentum, and the other objects show rounding.
@@ -172,7 +218,7 @@ private:
         const double deviation = upper_quartile(object);
         std::string_view cause;
         if (differences_follow(object, &ChangedElement::change)) {
-            cause = "its steps have another size, as when a scheduler, an optimiser or a counter is not named";
+            cause = "its steps have another size, as when a scheduler, an optimiser or a counter is not saved";
         } else if (differences_follow(object, &ChangedElement::start)) {
             cause = "the difference grows with the values, as with another weight decay";
         }
@@ -201,15 +247,18 @@ private:
     Elements all_;
     std::vector<Elements> objects_;
     std::vector<Elements> tensors_;
+    std::vector<std::vector<Elements>> tensors_of_objects_;
 };
 
 }  // namespace
 
 void keep_worse(Comparison& kept, Comparison other) {
     const double deviation = std::max(kept.deviation, other.deviation);
+    const bool has_rounding_errors = kept.has_rounding_errors || other.has_rounding_errors;
     if (other.agreement > kept.agreement) {
         kept = std::move(other);
     }
+    kept.has_rounding_errors = has_rounding_errors;
     kept.deviation = deviation;
 }
 
@@ -228,14 +277,16 @@ std::string percent_of_change(double deviation) {
     return decimal(std::round(percent / unit) * unit) + " % of its change";
 }
 
-Comparison compare_state(std::span<const SamplePair> tensors) {
+Comparison compare_state(std::span<const SamplePair> tensors, bool follows_rounding_errors) {
     if (std::ranges::all_of(tensors, have_same_bits)) {
         return {};
     }
     const FloatState floats(tensors);
-    Comparison result = floats.compare();
+    const bool is_noisy = follows_rounding_errors || floats.amplifies_rounding();
+    Comparison result = floats.compare(is_noisy);
+    result.has_rounding_errors = floats.has_rounding_errors();
     // Rounding can tip a count of right answers, an 8-bit moment or the length of a list.
-    const Agreement of_integers = floats.shows_rounding() ? Agreement::kUnclear : Agreement::kDifferent;
+    const Agreement of_integers = is_noisy || floats.shows_rounding() ? Agreement::kUnclear : Agreement::kDifferent;
     for (const SamplePair& pair : tensors) {
         if (pair.earlier->tensor_bytes != pair.repeated->tensor_bytes) {
             keep_worse(result, {of_integers, about_tensor(*pair.repeated, "has another size than before")});

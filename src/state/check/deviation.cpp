@@ -14,6 +14,12 @@ constexpr double kUlpsOfRounding = 2;  // one for each step
 constexpr int kMinElementsOfTrend = 24;
 constexpr double kShareOfTrend = 0.9;
 constexpr double kCosineOfParallel = 0.97;
+// Another batch moves even the young statistics of a batch norm by about 1 % of their change. It moves any tensor by a
+// good part of what one step's change differs from the next one's.
+constexpr double kTraceInChange = 0.003;
+constexpr double kTraceInVariation = 0.015;
+constexpr std::size_t kMinElementsOfTrace = 8;
+constexpr double kMaxStepRatio = 10;
 
 double mean_change(std::span<const ChangedElement> elements) {
     double sum = 0;
@@ -36,9 +42,11 @@ std::vector<ChangedElement> changed_elements(const SamplePair& pair, const Float
         const double earlier = format.element(pair.earlier->bytes, index);
         const double repeated = format.element(pair.repeated->bytes, index);
         if (is_finite(earlier) != is_finite(repeated)) {
-            elements.push_back({pair.repeated, weight, start, 0, HUGE_VAL, 0});
+            elements.push_back({pair.repeated, weight, start, 0, HUGE_VAL, 0, 0});
         } else if (is_finite(earlier) && (earlier != start || repeated != start)) {
-            elements.push_back({pair.repeated, weight, start, earlier - start, repeated - earlier, 0});
+            const double next = index < pair.next.size() / format.bytes() ? format.element(pair.next, index) : HUGE_VAL;
+            const double variation = is_finite(next) ? std::abs((next - earlier) - (earlier - start)) : 0;
+            elements.push_back({pair.repeated, weight, start, earlier - start, repeated - earlier, 0, variation});
         }
     }
     // An element whose gradient's terms nearly cancel has as much noise as the others, so the mean is its measure.
@@ -70,6 +78,31 @@ double upper_quartile(std::vector<ChangedElement> elements) {
         }
     }
     return 0;
+}
+
+// It makes no allowance for the last digit, since that would also cover a tensor that has hardly changed.
+bool has_trace_of_rounding(std::span<const ChangedElement> tensor) {
+    double distance = 0;
+    double change = 0;
+    double variation = 0;
+    for (const ChangedElement& element : tensor) {
+        distance += std::abs(element.difference);
+        change += std::abs(element.change);
+        variation += element.variation;
+    }
+    return tensor.size() >= kMinElementsOfTrace && distance > 0 &&
+           distance <= std::max(kTraceInChange * change, kTraceInVariation * variation);
+}
+
+double log_of_step_ratio(std::span<const ChangedElement> tensor) {
+    double earlier = 0;
+    double repeated = 0;
+    for (const ChangedElement& element : tensor) {
+        earlier += std::abs(element.change);
+        repeated += std::abs(element.change + element.difference);
+    }
+    const double ratio = repeated < kMaxStepRatio * earlier ? repeated / earlier : kMaxStepRatio;
+    return std::log(std::max(ratio, 1 / kMaxStepRatio));
 }
 
 bool differences_follow(std::span<const ChangedElement> elements, double ChangedElement::*member) {

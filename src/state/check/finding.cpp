@@ -10,6 +10,10 @@
 namespace ddl::state {
 namespace {
 
+std::string joined_clauses(const std::string& first, std::string_view separator, const std::string& second) {
+    return concat({first, first.empty() || second.empty() ? "" : separator, second});
+}
+
 // The outcome of all comparisons of one rank.
 class RepeatedSteps {
 public:
@@ -27,46 +31,59 @@ public:
         find_unloaded_tensor();
         for (const Doubt& doubt : evidence.doubts) {
             if (doubt.settling_steps == 0 || doubt.settling_steps > steps_) {
-                doubts_ += concat({doubts_.empty() ? "" : ", and ", doubt.clause});
+                doubts_ = joined_clauses(doubts_, ", and ", doubt.clause);
             }
         }
     }
 
     [[nodiscard]] Finding finding() const {
-        const Agreement worst = std::max(state_.agreement, observed_.agreement);
-        const bool is_explained = hint_.agreement == Agreement::kDifferent || !unloaded_.empty();
-        if (worst == Agreement::kDifferent || (state_.agreement == Agreement::kUnclear && is_explained)) {
-            return {Finding::Kind::kDifferent, "differs from the run before it: " + symptom() + "; " + cause(), true};
-        }
-        if (worst == Agreement::kUnclear) {
-            const std::string rest = doubts_.empty() ? "" : "; " + doubts_;
-            return unchecked(Finding::Kind::kUndecided, symptom() + ", which may be noise or lost state" + rest);
-        }
-        if (!doubts_.empty()) {
-            const std::string rest = "; the named state is off by about " + percent_of_change(state_.deviation);
-            return unchecked(Finding::Kind::kUndecided, doubts_ + (state_.deviation > kFloat32Deviation ? rest : ""));
-        }
-        if (!unloaded_.empty()) {
-            return unchecked(Finding::Kind::kUndecided, unloaded_);
-        }
-        if (!has_state_changed_) {
-            return unchecked(Finding::Kind::kNoEvidence, obstacle());
-        }
-        const std::string subject = steps_ == 2   ? "two repeated steps"
-                                    : steps_ == 1 ? "one repeated step"
-                                                  : "one update";
-        if (worst == Agreement::kSameBits) {
-            return {Finding::Kind::kExact, "was exact: " + subject + " changed the named state as before"};
-        }
-        return {Finding::Kind::kRounding,
-                concat({"was equal up to rounding: after ", subject, ", the named state is as before to about ",
-                        percent_of_change(state_.deviation)}),
-                std::max(state_.deviation, observed_.deviation) > kFloat32Deviation};
+        const Finding::Kind kind = kind_of_steps();
+        return {kind, describe(kind), kind == Finding::Kind::kDifferent ? cause() : "",
+                joined_clauses(doubts_, ", and ", unloaded_)};
     }
 
 private:
-    static Finding unchecked(Finding::Kind kind, const std::string& reason) {
-        return {kind, "could not be checked: " + reason};
+    [[nodiscard]] Finding::Kind kind_of_steps() const {
+        const Agreement worst = std::max(state_.agreement, observed_.agreement);
+        const bool is_explained = hint_.agreement == Agreement::kDifferent || !unloaded_.empty();
+        if (worst == Agreement::kDifferent || (state_.agreement >= Agreement::kNoise && is_explained)) {
+            return Finding::Kind::kDifferent;
+        }
+        if (state_.agreement == Agreement::kNoise) {  // an observed value, such as the loss, then has that noise too
+            return Finding::Kind::kNoise;
+        }
+        if (worst == Agreement::kUnclear) {
+            return Finding::Kind::kUndecided;
+        }
+        if (!has_state_changed_) {
+            return Finding::Kind::kNoEvidence;
+        }
+        return worst == Agreement::kSameBits ? Finding::Kind::kExact : Finding::Kind::kRounding;
+    }
+
+    [[nodiscard]] std::string describe(Finding::Kind kind) const {
+        const std::string_view steps = steps_ == 2   ? "two repeated steps"
+                                       : steps_ == 1 ? "one repeated step"
+                                                     : "one update";
+        switch (kind) {
+            case Finding::Kind::kNoEvidence:
+                return obstacle();
+            case Finding::Kind::kExact:
+                return concat({steps, " changed the saved state as before"});
+            case Finding::Kind::kRounding:
+                return concat(
+                    {"after ", steps, ", the saved state is as before to about ", percent_of_change(state_.deviation)});
+            case Finding::Kind::kNoise:
+            case Finding::Kind::kUndecided:
+                if (kind == Finding::Kind::kNoise && doubts_.empty()) {
+                    return symptom() +
+                           ", which looks like rounding errors that the network amplifies; for a strict check, use "
+                           "deterministic kernels and turn off cudnn.benchmark";
+                }
+                return symptom() + ", which may be noise or lost state";
+            default:
+                return symptom();
+        }
     }
 
     void pair_samples() {
@@ -77,11 +94,15 @@ private:
             const auto found = earlier_[moment].find(id);
             return found == earlier_[moment].end() ? nullptr : found->second;
         };
+        const auto bytes_at = [&find](Moment moment, const Sample& tensor) {
+            const Sample* const found = find(moment, tensor.id);
+            return found != nullptr && found->tensor_bytes == tensor.tensor_bytes ? found->bytes : std::string_view();
+        };
         for (const Sample& sample : evidence_.repeated) {
             if (const Sample* const earlier = find(sample.moment, sample.id)) {
-                const Sample* const start = find(Moment::kSnapshot, sample.id);
-                const bool has_start = start != nullptr && start->tensor_bytes == earlier->tensor_bytes;
-                pairs_[sample.moment].push_back({earlier, &sample, has_start ? start->bytes : std::string_view()});
+                const bool is_first = sample.moment == Moment::kFirstUpdate || sample.moment == Moment::kFirstStep;
+                pairs_[sample.moment].push_back({earlier, &sample, bytes_at(Moment::kSnapshot, *earlier),
+                                                 is_first ? bytes_at(Moment::kSecondStep, *earlier) : ""});
             }
         }
     }
@@ -93,7 +114,8 @@ private:
         }
         has_compared_state_ = true;
         steps_ = moment == Moment::kSecondStep ? 2 : moment == Moment::kFirstStep ? 1 : 0;
-        add_comparison(state_, compare_state(pairs), moment);
+        const bool follows_rounding_errors = steps_ == 2 && state_.has_rounding_errors;
+        add_comparison(state_, compare_state(pairs, follows_rounding_errors), moment);
         if (pairs.size() < earlier_[moment].size()) {
             add_comparison(state_, {Agreement::kUnclear, "a tensor is missing or has another type"}, moment);
         }
@@ -120,26 +142,29 @@ private:
     }
 
     [[nodiscard]] std::string symptom() const {
-        return state_.agreement >= Agreement::kUnclear ? state_.clause : observed_.clause;
+        return state_.agreement >= Agreement::kNoise ? state_.clause : observed_.clause;
     }
 
-    // What is known comes before what the values merely suggest.
+    // A guess is made only if no state is known to be lost, and if the batch and the random state are as they were.
     [[nodiscard]] std::string cause() const {
-        const bool observed_explains_state = std::min(state_.agreement, observed_.agreement) >= Agreement::kUnclear;
-        std::string known = doubts_;
-        for (const std::string& clause : {unloaded_, observed_explains_state ? observed_.clause : hint_.clause}) {
-            known += concat({known.empty() || clause.empty() ? "" : ", and ", clause});
+        const bool has_other_input =
+            state_.agreement >= Agreement::kNoise && observed_.agreement >= Agreement::kUnclear;
+        const bool has_other_hint = hint_.agreement == Agreement::kDifferent;
+        const std::string seen = has_other_input ? observed_.clause : has_other_hint ? hint_.clause : "";
+        if (!doubts_.empty() || !unloaded_.empty() || has_other_hint) {
+            return seen;
         }
-        if (known.empty()) {
-            known =
-                state_.cause.empty() ? "the program has state that no snapshot holds, or has changed" : state_.cause;
+        if (has_other_input) {
+            return joined_clauses(seen, ", perhaps because ", evidence_.suggested_cause);
         }
-        return "likely cause: " + known;
+        const std::string_view guess =
+            state_.cause.empty() ? "the program has state that no snapshot holds, or has changed" : state_.cause;
+        return joined_clauses(evidence_.suggested_cause, "; otherwise, ", std::string(guess));
     }
 
     [[nodiscard]] std::string obstacle() const {
         if (has_compared_state_) {
-            return "the repeated steps changed nothing in the sample of the named state";
+            return "the repeated steps changed nothing in the sample of the saved state";
         }
         return evidence_.obstacle.empty() ? "no step after its snapshot is on record" : evidence_.obstacle;
     }
@@ -161,6 +186,21 @@ private:
 
 Finding judge_resume(const ResumeEvidence& evidence) {
     return RepeatedSteps(evidence).finding();
+}
+
+std::string predicate_of(const Finding& finding) {
+    using Kind = Finding::Kind;
+    if (finding.kind == Kind::kDifferent) {
+        return concat({"differs from the run before it: ", finding.steps,
+                       "; likely cause: ", joined_clauses(finding.doubts, ", and ", finding.cause)});
+    }
+    if (finding.kind != Kind::kExact && finding.kind != Kind::kRounding) {
+        return "could not be checked: " + joined_clauses(finding.steps, "; besides, ", finding.doubts);
+    }
+    if (!finding.doubts.empty()) {
+        return concat({"is only partly confirmed: ", finding.steps, ", but ", finding.doubts});
+    }
+    return (finding.kind == Kind::kExact ? "was exact: " : "was equal up to rounding: ") + finding.steps;
 }
 
 }  // namespace ddl::state

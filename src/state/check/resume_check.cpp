@@ -13,26 +13,21 @@ namespace {
 
 using CheckClock = std::chrono::steady_clock;
 
-wire::ResumeCheck verdict_kind_of(Finding::Kind kind) {
-    switch (kind) {
-        case Finding::Kind::kExact:
-            return wire::ResumeCheck::kExact;
-        case Finding::Kind::kRounding:
-            return wire::ResumeCheck::kRounding;
-        case Finding::Kind::kDifferent:
-            return wire::ResumeCheck::kDiffered;
-        default:
-            return wire::ResumeCheck::kUnchecked;
+// With a doubt, only a difference keeps its own value in events and results.
+Verdict verdict_of(Finding::Kind kind, bool has_doubts, std::string line) {
+    using Kind = Finding::Kind;
+    Verdict verdict{.line = std::move(line)};
+    verdict.level = kind >= Kind::kUndecided || has_doubts ? LogLevel::kWarning : LogLevel::kInfo;
+    if (kind == Kind::kDifferent) {
+        verdict.kind = wire::ResumeCheck::kDiffered;
+    } else if (kind == Kind::kExact && !has_doubts) {
+        verdict.kind = wire::ResumeCheck::kExact;
+        verdict.steps = StepAgreement::kExact;
+    } else if (kind != Kind::kNoEvidence && kind != Kind::kUndecided) {
+        verdict.kind = kind == Kind::kRounding && !has_doubts ? wire::ResumeCheck::kRounding : verdict.kind;
+        verdict.steps = StepAgreement::kApproximate;
     }
-}
-
-bool is_agreement(Finding::Kind kind) {
-    return kind == Finding::Kind::kExact || kind == Finding::Kind::kRounding;
-}
-
-Verdict verdict_of(Finding::Kind kind, bool deviates_widely, std::string line) {
-    const LogLevel level = kind >= Finding::Kind::kUndecided ? LogLevel::kWarning : LogLevel::kInfo;
-    return {verdict_kind_of(kind), is_agreement(kind) && !deviates_widely, std::move(line), level};
+    return verdict;
 }
 
 void append_samples(std::vector<Sample>& to, std::vector<Sample> samples, Moment moment) {
@@ -118,19 +113,28 @@ void ResumeCheck::send_notes() {
     }
 }
 
-// The verdict is the worst finding, and ties go to the lowest rank.
+// The verdict has the worst finding about the steps, where ties go to the lowest rank. If that rank has no doubts, it
+// adds those of the lowest rank that has some.
 Verdict ResumeCheck::agree_on_verdict() {
     const ddlaunch::World& world = engine_.session().world;
-    const Finding finding = close();
-    const int priority = static_cast<int>(finding.kind) * world.world_size + (world.world_size - 1 - world.rank);
-    const std::array<int, 3> own{priority, finding.deviates_widely, finding.kind == Finding::Kind::kNoEvidence};
-    const auto [highest, deviates_widely, has_gaps] = ddlaunch::all_reduce(own, ddlaunch::Reduction::kMax);
-    const auto kind = static_cast<Finding::Kind>(highest / world.world_size);
-    Verdict verdict = verdict_of(kind, deviates_widely != 0, line_of(finding));
-    ddlaunch::broadcast(verdict.line, world.world_size - 1 - highest % world.world_size);
-    if (is_agreement(kind) && has_gaps != 0) {
+    const int ranks_from_here = world.world_size - world.rank;  // the lowest rank has the greatest number
+    Finding finding = close();
+    const std::array<int, 3> own{static_cast<int>(finding.kind) * world.world_size + ranks_from_here - 1,
+                                 finding.doubts.empty() ? 0 : ranks_from_here,
+                                 finding.kind == Finding::Kind::kNoEvidence};
+    const auto [worst, doubting, has_gaps] = ddlaunch::all_reduce(own, ddlaunch::Reduction::kMax);
+    if (doubting != 0) {
+        std::string doubts = concat({"on rank ", std::to_string(world.rank), " ", finding.doubts});
+        ddlaunch::broadcast(doubts, world.world_size - doubting);
+        if (finding.doubts.empty()) {
+            finding.doubts = std::move(doubts);
+        }
+    }
+    Verdict verdict = verdict_of(static_cast<Finding::Kind>(worst / world.world_size), doubting != 0, line_of(finding));
+    ddlaunch::broadcast(verdict.line, world.world_size - 1 - worst % world.world_size);
+    if (verdict.steps != StepAgreement::kNone && has_gaps != 0) {
         verdict.line += "; some ranks had nothing to compare";
-        verdict.agrees_closely = false;
+        verdict.steps = StepAgreement::kNone;
     }
     return verdict;
 }
@@ -138,10 +142,10 @@ Verdict ResumeCheck::agree_on_verdict() {
 Verdict ResumeCheck::verdict_of_this_rank() {
     Finding finding = close();
     if (finding.kind < Finding::Kind::kUndecided) {
-        finding = {Finding::Kind::kNoEvidence,
-                   "could not be checked: the training ended before two steps were repeated"};
+        finding.kind = Finding::Kind::kNoEvidence;
+        finding.steps = "the training ended before two steps were repeated";
     }
-    return verdict_of(finding.kind, finding.deviates_widely, line_of(finding));
+    return verdict_of(finding.kind, !finding.doubts.empty(), line_of(finding));
 }
 
 void ResumeCheck::begin(std::span<const CheckedTensor> state) {
@@ -202,7 +206,7 @@ Finding ResumeCheck::close() {
 }
 
 std::string ResumeCheck::line_of(const Finding& finding) const {
-    return concat({"the resume from step ", std::to_string(resumed_step_), " ", finding.predicate});
+    return concat({"the resume from step ", std::to_string(resumed_step_), " ", predicate_of(finding)});
 }
 
 }  // namespace ddl::state

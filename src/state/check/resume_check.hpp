@@ -9,6 +9,7 @@
 #include <optional>
 #include <span>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "state/check/finding.hpp"
@@ -22,7 +23,7 @@ enum class SamplePoint : std::uint8_t { kResume, kSnapshot, kUpdate, kStep };  /
 // The same on all ranks.
 struct Verdict {
     wire::ResumeCheck kind = wire::ResumeCheck::kUnchecked;
-    bool agrees_closely = false;  // all ranks have compared steps, which agree within float32's rounding
+    StepAgreement steps = StepAgreement::kNone;
     std::string line{};
     LogLevel level = LogLevel::kInfo;
 };
@@ -42,6 +43,9 @@ public:
     void reach(SamplePoint point, std::span<const CheckedTensor> state);
     void observe(std::span<const CheckedTensor> value);
     void add_doubt(Doubt doubt);
+    void suggest_cause(std::string clause) {
+        evidence_.suggested_cause = std::move(clause);
+    }
     void send_notes();
 
     [[nodiscard]] bool is_open() const {  // a resume awaits its verdict

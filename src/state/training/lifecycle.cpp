@@ -56,10 +56,16 @@ void Lifecycle::on_late_state(std::uint64_t digest) {
     }
 }
 
-void Lifecycle::on_verdict(bool agrees_closely) {
-    if (is_on_probation() && !agrees_closely) {
+void Lifecycle::on_verdict(StepAgreement steps) {
+    if (is_on_probation() && steps == StepAgreement::kNone) {
         fail_probation("the repeated steps have not agreed closely");
     } else if (resume_ && refusal_.empty() && std::exchange(resume_->is_on_probation, false) && tracker_) {
+        if (const std::optional<Probation> probation = tracker_->probation();
+            probation && steps == StepAgreement::kApproximate) {
+            lines_.push_back({LogLevel::kWarning,
+                              probation->change + "; the training continues, but the check could miss a small effect "
+                                                  "of that change; to start anew, pass --resume=never"});
+        }
         tracker_->on_probation_passed();
     }
 }

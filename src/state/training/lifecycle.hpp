@@ -12,6 +12,7 @@
 #include <utility>
 #include <vector>
 
+#include "state/check/finding.hpp"
 #include "state/training/tracker.hpp"
 
 namespace ddl::state {
@@ -62,7 +63,7 @@ public:
     // On probation (choice.hpp), the caller changes none of the training's files. A probation also fails if the call
     // loads nothing, or begins a snapshot, finishes or leaves before the verdict. The caller then ends the job.
     void on_late_state(std::uint64_t digest);  // on rank 0; see Origin
-    void on_verdict(bool agrees_closely);
+    void on_verdict(StepAgreement steps);
     [[nodiscard]] bool is_on_probation() const {
         return resume_ && resume_->is_on_probation;
     }

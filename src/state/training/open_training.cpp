@@ -122,7 +122,7 @@ void OpenTraining::conclude_check() {
     }
     engine_.protect_loaded(false);
     report(verdict);
-    lifecycle_.on_verdict(verdict.agrees_closely);
+    lifecycle_.on_verdict(verdict.steps);
     apply_effects();
     if (verdict.kind == wire::ResumeCheck::kDiffered && is_launch_strict()) {
         ddlaunch::barrier();  // no rank may end the job before rank 0 has reported

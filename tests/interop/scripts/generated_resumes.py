@@ -159,7 +159,7 @@ def cases_of(seed):
     yield from (Case(seed, order=orders.randrange(2), **fault) for fault in faults)
 
 
-def train(case, number, due=ddlaunch.Snapshots.due):
+def train(make_program, case, number, due=ddlaunch.Snapshots.due):
     """Returns the named tensors after the two steps behind the snapshot."""
     asked = []
 
@@ -170,7 +170,7 @@ def train(case, number, due=ddlaunch.Snapshots.due):
 
     ddlaunch.Snapshots.due = is_due
     next_launch.begin()
-    program, states = Program(case), []
+    program, states = make_program(case), []
     training = ddlaunch.Training(f"snapshots/{number}", identity=str(case), **program.named)
     batches = iter(program.data)
     program.spoil(case.spoilt if training.resumed else "")
@@ -189,14 +189,15 @@ def train(case, number, due=ddlaunch.Snapshots.due):
     return states
 
 
-def main():
-    cases = [case for seed in range(FIRST_SEED, FIRST_SEED + SEEDS) for case in cases_of(seed)]
+def main(make_cases, make_program, model_of=lambda _: ""):
+    cases = [case for seed in range(FIRST_SEED, FIRST_SEED + SEEDS) for case in make_cases(seed)]
     gc.freeze()  # each Training searches the other objects for loaders
     for number, case in enumerate(cases):
-        before, after = train(case, number), train(case, number)
-        print(json.dumps({**vars(case), "precision": case.precision, "differs": before != after}), flush=True)
+        before, after = train(make_program, case, number), train(make_program, case, number)
+        facts = {"model": model_of(case), "precision": case.precision, "differs": before != after}
+        print(json.dumps({**vars(case), **facts}), flush=True)
 
 
 if __name__ == "__main__":
     with HostKernels() if DEVICE == "cuda" else contextlib.nullcontext():
-        main()
+        main(cases_of, Program)

@@ -5,6 +5,7 @@ prints {case: "" or its traceback} as JSON.
 """
 import contextlib
 import ctypes
+import gc
 import json
 import math
 import os
@@ -17,9 +18,10 @@ from ddlaunch import _lines, _pieces
 from ddlaunch._buffers import Sink
 from ddlaunch._library import RawLifecycleOrder
 from ddlaunch.pytorch import check as _check
+from ddlaunch.pytorch.compat.resumable import steps
 from ddlaunch.pytorch.compat.resumable.progress import Progress
 from ddlaunch.pytorch.state import named
-from ddlaunch.pytorch.training import loaders, session, timing
+from ddlaunch.pytorch.training import session, timing
 from ddlaunch.pytorch.training import loop as named_loop
 from torch import nn
 
@@ -153,6 +155,9 @@ class Check:
     def ddl_check_doubt(self, _handle, clause, steps):
         self.doubts.append((clause.decode(), steps))
 
+    def ddl_check_suggest_cause(self, _handle, clause):
+        self.suggested_cause = clause.decode()
+
     def ddl_check_reach(self, _handle, point, addresses, sizes):
         if addresses is None:
             assert point == _check.Point.STEP, self.doubts
@@ -265,9 +270,10 @@ def outcome(function):
 
 
 def main():
+    gc.freeze()  # each Training searches the other objects for those that are not named
     session.open_training, session.Lifecycle = Snapshots, Lifecycle
-    for module in (loaders, named_loop, timing):
-        module.all_reduce = lambda values, _reduction: values
+    for module in (named_loop, steps, timing):
+        module.all_reduce = lambda values, *_: values
     named.all_reduce = named.broadcast = lambda value, _how: value
     _lines.library = _pieces.library = Library
     print(json.dumps({function.__name__: outcome(function) for function in CASES}))

@@ -11,6 +11,7 @@ namespace resume_check_test {
 
 using namespace ddl::state;
 using testing::HasSubstr;
+using testing::Not;
 using Kind = Finding::Kind;
 using Floats = std::vector<float>;
 
@@ -33,6 +34,34 @@ void add(ResumeEvidence& evidence, const std::string& name, const Floats& earlie
 ResumeEvidence with_weights(const Floats& repeated = {1, -2, 3}) {
     ResumeEvidence evidence;
     add(evidence, "weights", {1, -2, 3}, repeated);
+    return evidence;
+}
+
+std::string line_of(const ResumeEvidence& evidence) {
+    return predicate_of(judge_resume(evidence));
+}
+
+// Each tensor of the model is off by the given share of its change, with signs that follow no trend.
+void add_model(ResumeEvidence& evidence, const Floats& deviations, float step_size = 1,
+               Moment moment = Moment::kFirstStep) {
+    for (std::size_t tensor = 0; tensor < deviations.size(); ++tensor) {
+        Floats earlier;
+        Floats repeated;
+        for (int index = 0; index < 32; ++index) {
+            earlier.push_back(index % 2 == 0 ? 1.0F : -1.0F);
+            const float size = deviations[tensor] > 0.1F && index % 8 < 6 ? step_size : 1;
+            repeated.push_back(earlier.back() * size * (1 + (index % 4 < 2 ? 1.0F : -1.0F) * deviations[tensor]));
+        }
+        const TensorLabel label{"model", "layer" + std::to_string(tensor), "F32"};
+        evidence.earlier.push_back(sample_of(Floats(earlier.size()), Moment::kSnapshot, label));
+        evidence.earlier.push_back(sample_of(earlier, moment, label));
+        evidence.repeated.push_back(sample_of(repeated, moment, label));
+    }
+}
+
+ResumeEvidence with_model(const Floats& deviations, float step_size = 1) {
+    ResumeEvidence evidence;
+    add_model(evidence, deviations, step_size);
     return evidence;
 }
 
@@ -72,12 +101,10 @@ TEST(FloatFormat, ReadsTheLimitsOfTheNarrowTypes) {
 
 TEST(Finding, FollowsTheSizeOfTheDeviation) {
     EXPECT_EQ(judge_resume(with_weights()).kind, Kind::kExact);
-    EXPECT_FALSE(judge_resume(with_weights({1.00001F, -2, 3})).deviates_widely);
-    EXPECT_TRUE(judge_resume(with_weights({1.01F, -2, 3})).deviates_widely);
     EXPECT_EQ(judge_resume(with_weights({1.01F, -2, 3})).kind, Kind::kRounding);
     EXPECT_EQ(judge_resume(with_weights({1.2F, -2, 3})).kind, Kind::kUndecided);
     EXPECT_EQ(judge_resume(with_weights({2, -2, 3})).kind, Kind::kDifferent);
-    EXPECT_THAT(judge_resume(with_weights({1, NAN, 3})).predicate, HasSubstr("before it: `weights` has NaN"));
+    EXPECT_THAT(line_of(with_weights({1, NAN, 3})), HasSubstr("before it: `weights` has NaN"));
 }
 
 TEST(Finding, IsNeverExactWithoutAChangeOrBesideADoubt) {
@@ -87,7 +114,49 @@ TEST(Finding, IsNeverExactWithoutAChangeOrBesideADoubt) {
     for (const int steps : {0, 1, 2}) {
         ResumeEvidence evidence = with_weights();
         evidence.doubts = {{"something is lost", steps}};
-        EXPECT_EQ(judge_resume(evidence).kind, steps == 1 ? Kind::kExact : Kind::kUndecided);
+        EXPECT_EQ(line_of(evidence).starts_with("was exact"), steps == 1);
+    }
+}
+
+TEST(Finding, SaysWhatTheStepsShowedAndWhatIsLost) {
+    const auto line_with_loss = [](ResumeEvidence evidence) {
+        evidence.doubts = {{"`history` is lost"}};
+        return line_of(evidence);
+    };
+    EXPECT_EQ(line_with_loss(with_weights()),
+              "is only partly confirmed: one repeated step changed the saved state as before, but `history` is lost");
+    EXPECT_THAT(line_with_loss(with_weights({1.01F, -2, 3})), HasSubstr("% of its change, but `history` is lost"));
+    EXPECT_THAT(line_with_loss(with_weights({1.2F, -2, 3})), HasSubstr("or lost state; besides, `history` is lost"));
+    EXPECT_THAT(line_with_loss(with_weights({2, -2, 3})), HasSubstr("first step; likely cause: `history` is lost"));
+    EXPECT_THAT(line_with_loss({.obstacle = "no step"}), HasSubstr("no step; besides, `history` is lost"));
+}
+
+TEST(Finding, ShowsASuggestedCauseOnlyIfNothingKnownExplainsTheDifference) {
+    ResumeEvidence right = with_weights();
+    ResumeEvidence wrong = with_weights({2, -2, 3});
+    right.suggested_cause = wrong.suggested_cause = "the index";
+    EXPECT_THAT(line_of(right), Not(HasSubstr("the index")));
+    EXPECT_THAT(line_of(wrong), HasSubstr("likely cause: the index"));
+    add(wrong, "the random state", {1}, {2}, "HINT", Moment::kFirstInputs);
+    EXPECT_THAT(line_of(wrong), Not(HasSubstr("the index")));
+}
+
+TEST(Finding, TakesAWideDeviationForNoiseOnlyIfItGrowsFromRounding) {
+    const Floats amplified{0.0001F, 0.001F, 0.6F, 0.6F, 0.6F, 0.6F};
+    EXPECT_EQ(judge_resume(with_model(amplified)).kind, Kind::kNoise);
+    EXPECT_THAT(line_of(with_model(amplified)), HasSubstr("cudnn.benchmark"));
+    EXPECT_EQ(judge_resume(with_model({0.02F, 0.02F, 0.6F, 0.6F, 0.6F, 0.6F})).kind, Kind::kDifferent);  // a batch
+    EXPECT_EQ(judge_resume(with_model(amplified, 3)).kind, Kind::kDifferent);  // a lost optimiser
+    ResumeEvidence explained = with_model(amplified);
+    add(explained, "the random state", {1}, {2}, "HINT", Moment::kFirstInputs);
+    EXPECT_EQ(judge_resume(explained).kind, Kind::kDifferent);
+}
+
+TEST(Finding, TheSecondStepMayAmplifyTheRoundingOfTheFirst) {
+    for (const float first : {0.0F, 0.0001F}) {
+        ResumeEvidence evidence = with_model({first, first});
+        add_model(evidence, {0.6F, 0.6F}, 1, Moment::kSecondStep);
+        EXPECT_EQ(judge_resume(evidence).kind, first == 0 ? Kind::kDifferent : Kind::kNoise);
     }
 }
 
@@ -107,7 +176,7 @@ TEST(Finding, AnObservedValueMayRoundAndExplainsADifference) {
     EXPECT_EQ(judge_resume(right).kind, Kind::kRounding);
     ResumeEvidence wrong = with_weights({1.2F, -2, 3});
     add(wrong, "the batch", {1}, {2}, "I32", Moment::kFirstInputs);
-    EXPECT_THAT(judge_resume(wrong).predicate, HasSubstr("likely cause: the batch is not what it was"));
+    EXPECT_THAT(line_of(wrong), HasSubstr("likely cause: the batch is not what it was"));
 }
 
 }  // namespace resume_check_test

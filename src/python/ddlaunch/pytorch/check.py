@@ -87,8 +87,13 @@ class ResumeCheck:
         """Keeps the resume from being called exact, unless `steps` is above 0 and that many steps agree."""
         library.ddl_check_doubt(self._snapshots._handle, _encoded(clause), steps)
 
-    def on_replay_mismatch(self, what: str, steps: int = 0) -> None:
-        self.doubt(f"the data has changed since the snapshot ({what})", steps)
+    def suggest_cause(self, clause: str) -> None:
+        """The verdict shows the clause only if the resume differs, and no state is known to be lost."""
+        library.ddl_check_suggest_cause(self._snapshots._handle, _encoded(clause))
+
+    def on_replay_mismatch(self, clause: str, steps: int = 0) -> None:
+        """`clause` is the mismatch of a Pass, which says what is known of the cause."""
+        self.doubt(clause, steps)
 
     def between_steps(self) -> None:
         point, self._next_point = self._next_point, Point.STEP
