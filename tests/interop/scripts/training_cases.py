@@ -11,10 +11,12 @@ from unittest import mock
 
 import ddlaunch
 import loop_harness
+import replay_cases  # noqa: F401 (it adds its cases)
 import torch
 from ddlaunch import Batches, Fields, Training
 from ddlaunch.pytorch import check
 from ddlaunch.pytorch.state import NamedState, live
+from ddlaunch.pytorch.state.optimizer import Optimizer
 from ddlaunch.pytorch.training import gradients, optimizer_watch
 from loop_harness import Noisy, case, exact, main, note, refused, run, train, verdicts
 from torch.utils.data import DataLoader
@@ -449,6 +451,21 @@ def new_state_keeps_its_initial_value_if_that_is_allowed():
         assert "`network`" in misfit_of(renamed, points[1])
     assert logged[2] == expected[4] and said.count("\n") == 1, said
     assert all(f"`{name}`" in said for name in ("best", "average", "model.count", "model.0.extra.bias")), said
+
+
+@case
+def parameter_names_do_not_depend_on_other_models_and_those_of_0_5_still_load():
+    def loop(model, optimizer):
+        six_steps(average=copy.deepcopy(model))(model, optimizer)
+
+    def names(snapshot):
+        return {one.name for table in snapshot.tables.values() for one in table.rows if b"exp_avg" in one.name}
+
+    expected, points, _ = run(loop)
+    assert names(points[1]) == names(run(six_steps())[1][1])
+    with mock.patch.object(Optimizer, "_main_model", lambda _: None):  # it prefixed all names if there were two models
+        old = run(loop)[1][1]
+    assert names(old) != names(points[1]) and run(loop, old)[0][-1] == expected[-1] and verdicts == [""]
 
 
 @case

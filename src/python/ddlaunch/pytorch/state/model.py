@@ -167,6 +167,9 @@ class Model(Holder):
         self.replicated = set(self.replicated) - set(self.assumed)
         self.assumed, self._has_own_frozen_weights = (), True
 
+    def stop_being_copy(self) -> None:
+        self._is_copy = False
+
     def _note_lost_tensors(self, refused: dict[str, Any]) -> None:
         """Sets `loss` if load_state_dict() rejected a tensor, and the model's value differs from the saved one."""
         present = self.capture()

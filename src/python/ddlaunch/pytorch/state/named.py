@@ -23,14 +23,14 @@ from .deepspeed_engine import Engine
 from .discovery import assign_loose_parameters, find_holders, mark_trained
 from .flattening import FlatState
 from .frozen import FrozenWeights, without_gradients
-from .holder import FirstTensor, Holder
+from .holder import LAYOUT, FirstTensor, Holder
 from .loader import ALLOWING, RecordLoad
 from .model import Model
 from .objects import CallerValues, Container, Generator
 from .optimizer import Optimizer, parameters_of
 from .overlap import Overlap
 from .records import ObjectRecord, read_records
-from .resizing import Entry, Resizing
+from .resizing import Entry, Resized, Resizing
 from .size_check import SizeCheck, cause_in
 from .targets import Targets, empty_like
 from .tensors import await_work, shape_of
@@ -81,10 +81,10 @@ class NamedState:
         _world_sizes.add(self._world_size)
         self.holders = find_holders(objects, self._world_size)
         self._own = CallerValues(unpickles_anything)
-        self._has_mentioned_new_state = False
+        self._has_mentioned_new_state = self.do_copies_differ = False
         # What has been read of a snapshot, and decided for it, stays for further loads of the same one.
         self._records: MutableMapping[Snapshot, dict[int, dict[str, ObjectRecord]]] = weakref.WeakKeyDictionary()
-        self._own_entries: MutableMapping[Snapshot, set[Entry]] = weakref.WeakKeyDictionary()
+        self._resizings: MutableMapping[Snapshot, Resized] = weakref.WeakKeyDictionary()
 
         assign_loose_parameters(self._inspect())
         self.first_states = states = self._inspect()  # attach() drops them, since they may hold copies
@@ -129,6 +129,21 @@ class NamedState:
         self._size_check = SizeCheck(states, self.fixed_size_cause, self._rank, ranks if snapshots.enabled else 1)
         self._pass_on_cause()
         self._overlap.watch(self._steady_tensors, self.optimizers)
+
+    def trains_copies(self, optimizer: Any) -> bool:
+        """Whether the optimizer updates a parameter that snapshots hold only once for all ranks."""
+        models = [one for one in self.holders if isinstance(one, Model)]
+        copies = {id(model.parameters[key]) for model in models for key in model.replicated}
+        return self._world_size > 1 and not copies.isdisjoint(map(id, parameters_of(optimizer)))
+
+    def keep_copies_apart(self) -> None:
+        """Each rank saves its own copy of DDP's models from now on. All ranks call it once their updates differ."""
+        if not self.do_copies_differ:
+            self.do_copies_differ = True
+            self._size_check.compare_again()
+            for holder in self.holders:
+                if isinstance(holder, Model):
+                    holder.stop_being_copy()
 
     def settle(self) -> None:
         """Waits for the last snapshot's background copy. Call it before each is_due()."""
@@ -206,7 +221,7 @@ class NamedState:
         loads, new, misfit = [], [], None
         try:
             new = self._new_holders(snapshot) if allows_new else []
-            self._set_new_models(new)
+            self._set_saved_names(self._records_to_load(snapshot))
             loads = [one for one in self._plan(snapshot, new, allows_new) if only is None or one.holder.name in only]
         except Misfit as error:
             misfit = str(error)
@@ -218,7 +233,7 @@ class NamedState:
             while loads:  # each is dropped after its turn, with the tensors that its object has replaced
                 self._carry_out(loads.pop(0), snapshot)
         finally:
-            self._set_new_models([])
+            self._set_saved_names({})
             for holder in self.holders:
                 holder.dummy_steps.made.clear()
 
@@ -238,7 +253,7 @@ class NamedState:
 
     def _records_of(self, snapshot: Snapshot, owner: int) -> dict[str, ObjectRecord]:
         if not snapshot.has_pieces:
-            raise Misfit("it has no named state, and loading it could run code")
+            raise Misfit("it does not list its objects, and loading it could run code")
         known = self._records.setdefault(snapshot, {})
         records = known.get(owner) or read_records(snapshot, owner)
         if owner in (0, self._rank):
@@ -263,10 +278,13 @@ class NamedState:
         absent = [holder for holder in self.holders if holder.name not in records]
         return [holder for holder in absent if not (holder.is_trained and holder.kind in unused_kinds)]
 
-    def _set_new_models(self, new: list[Holder]) -> None:
+    def _set_saved_names(self, records: dict[str, ObjectRecord]) -> None:
         for holder in self.holders:
             if isinstance(holder, Optimizer):
-                holder.new_models = [one for one in new if isinstance(one, Model)]
+                record = records.get(holder.name)
+                layout = record.pickles.get(LAYOUT) if record and record.kind == holder.kind else None
+                groups = unpickle(layout, Permits()) if layout else ()
+                holder.saved_names = {name for group in groups for name in group}
 
     def _mention_new_state(self, new: list[Holder]) -> None:
         names = [holder.name for holder in new]
@@ -274,32 +292,34 @@ class NamedState:
         self._has_mentioned_new_state = True
         rank = all_reduce(int(os.environ.get("RANK", "0")) if names else -1, "max")  # pipeline stages differ
         if rank >= 0:
-            warn(f"newly named state keeps its initial value: {broadcast(some_names(names), rank)}")
+            warn(f"state that the snapshot lacks keeps its initial value: {broadcast(some_names(names), rank)}")
 
     def _plan(self, snapshot: Snapshot, new: list[Holder], allows_new: bool) -> list[RecordLoad]:
         states, is_new = self._inspect(is_loading=True), self._rank >= snapshot.world_size
         is_resized = snapshot.world_size != self._world_size
-        own_entries = self._find_own_entries(snapshot, states) if is_resized else set()
-        records = self._records_to_load(snapshot)
-        if unused := records.keys() - {holder.name for holder in (*self.holders, self._own)}:
-            warn_once(f"the snapshot has {quoted_names(sorted(unused))}, which the program no longer names")
+        resized = self._resize(snapshot, states) if is_resized else Resized()
+        records = {**self._records_to_load(snapshot), **resized.inherited}
+        if unused := records.keys() - {holder.name for holder in (*self.holders, self._own)} - resized.elsewhere:
+            warn_once(f"the snapshot has {quoted_names(sorted(unused))}, which the program no longer keeps")
         targets, loads = Targets(states, self.device, self._frozen.checksums), []
         for state in states:
             holder = state.holder
             source = self._records_of(snapshot, 0) if is_resized and holder.resizes_itself else records
+            if holder.name in resized.elsewhere:
+                continue
             if holder.name not in source:
                 if holder in new or (is_new and not holder.is_trained):  # only some ranks may have it
                     continue
-                raise Misfit(f"the snapshot has nothing named `{holder.name}`")
-            kept: set[str] = set()
+                raise Misfit(f"the snapshot lacks `{holder.name}`")
+            kept = {key for key in state.entries if holder.name_of(key) in resized.elsewhere}  # a None in a dict
             if is_new and not isinstance(holder, Generator):
-                kept = {entry.key for entry in own_entries if entry.holder == holder.name}
+                kept |= {entry.key for entry in resized.own if entry.holder == holder.name}
             if "" not in kept:
                 loads.append(RecordLoad(snapshot, source[holder.name], state, targets, kept, allows_new))
         return loads
 
-    def _find_own_entries(self, snapshot: Snapshot, states: list[FlatState]) -> set[Entry]:
-        if snapshot not in self._own_entries:
+    def _resize(self, snapshot: Snapshot, states: list[FlatState]) -> Resized:
+        if snapshot not in self._resizings:
             records_of = functools.partial(self._records_of, snapshot)
             resizing = Resizing(snapshot, records_of, states, self._rank, self._world_size,
                                 is_survivor=len(_world_sizes) > 1)
@@ -308,8 +328,8 @@ class NamedState:
             if resizing.misfit:
                 raise Misfit(resizing.misfit)
             resizing.announce()
-            self._own_entries[snapshot] = resizing.own
-        return self._own_entries[snapshot]
+            self._resizings[snapshot] = resizing.result
+        return self._resizings[snapshot]
 
     def _carry_out(self, load: RecordLoad, snapshot: Snapshot) -> None:
         holder, entries = load.holder, load.read()
@@ -320,7 +340,7 @@ class NamedState:
             else:
                 holder.load(entries)
         is_new = self._rank >= snapshot.world_size
-        if is_new and isinstance(holder, Generator) and Entry(holder.name, "") in self._own_entries[snapshot]:
+        if is_new and isinstance(holder, Generator) and Entry(holder.name, "") in self._resizings[snapshot].own:
             saved_by = functools.partial(self._read_generator, snapshot)
             self._seeding.join(holder.name, snapshot.step, snapshot.world_size, saved_by)
 

@@ -8,6 +8,7 @@ import torch
 from ..._lines import warn_once
 from ..data import random_state
 from .dummy_steps import DummySteps
+from .flattening import FlatState
 from .holder import LAYOUT, Holder, InPlace, Section
 from .nesting import items_of, nested_in, refill_nested
 
@@ -175,7 +176,7 @@ class NamedDict(Container):
         for key in self.value.keys() - members.keys() - set(self._skipped):
             del self.value[key]
         for key, member in members.items():
-            self.value[key] = member
+            self.value[key] = self._skipped.get(key, member)
 
 
 class NamedFields(Container):
@@ -184,6 +185,16 @@ class NamedFields(Container):
 
     def _assign(self, members: Any) -> None:
         self.value.load_state_dict(members)
+
+
+def names_with_state(states: list[FlatState]) -> list[str]:
+    """Leaves out each name for which the program has passed None, as it does where only other ranks have the object."""
+    return [state.holder.name for state in states
+            if not (isinstance(state.holder, NamedFields) and _is_none(state.holder.name, state.entries[""]))]
+
+
+def _is_none(name: str, members: dict[str, Any]) -> bool:
+    return members.keys() == {name} and members[name] is None
 
 
 class Attribute(Holder):

@@ -51,7 +51,7 @@ class Optimizer(Holder):
         self._parameters: dict[str, Any] = {}  # of the models and the optimizer at the last capture, by name
         self._groups: list[list[str]] = []
         self.loose: dict[str, Any] = {}  # the parameters that no other holder has; each is an entry such as "#3"
-        self.new_models: list[Model] = []  # during a load: those that the snapshot lacks
+        self.saved_names: set[str] = set()  # during a load: what the snapshot calls the parameters
 
     def parameters(self) -> list[Any]:
         return list(parameters_of(self.value))
@@ -129,11 +129,11 @@ class Optimizer(Holder):
     def _name_parameters(self) -> None:
         names: dict[int, str] = {}
         self._parameters, replicated = {}, set()
-        saved = [one for one in self._models if one not in self.new_models]
-        for model in saved + self.new_models:
+        main = self._main_model()
+        for model in sorted(self._models, key=lambda one: one is not main):
             for key, parameter in model.parameters.items():
-                name = key if saved == [model] else model.name_of(key)
-                if name in self._parameters:  # a new model is named like a layer of the saved one
+                name = key if model is main else model.name_of(key)
+                if name in self._parameters:  # another model is named like a layer of the main one
                     name += " (new)"
                 self._parameters[names.setdefault(id(parameter), name)] = parameter
                 if key in model.replicated:
@@ -145,6 +145,24 @@ class Optimizer(Holder):
                 self._parameters[f"#{number}"] = parameter
         self._groups = [[names[id(one)] for one in group["params"]] for group in self.value.param_groups]
         self.replicated = ("state",) if self.is_of_pytorch and replicated.issuperset(map(id, parameters)) else ()
+
+    def _main_model(self) -> Model | None:
+        """Returns the model whose parameters go by their bare keys. Those of the others get their model's name too.
+
+        It is the model that has all the optimizer's parameters, so a model that only some ranks have changes no name.
+        A load follows the snapshot instead, since the program or an older release may have chosen otherwise."""
+        own = set(map(id, self.parameters()))
+        shares = {model: len(own.intersection(map(id, model.parameters.values()))) for model in self._models}
+        named = len(own.intersection(id(one) for model in self._models for one in model.parameters.values()))
+        complete = [model for model in self._models if shares[model] == named]
+        main = max(complete, key=lambda model: bool(model.replicated), default=None)
+
+        def matches(candidate: Model | None) -> int:
+            names = (key if model is candidate else model.name_of(key) for model in self._models
+                     for key, one in model.parameters.items() if id(one) in own)
+            return len(self.saved_names.intersection(names))
+
+        return max([main, None, *self._models], key=matches) if self.saved_names else main
 
     def _add_groups(self, groups: list[list[str]]) -> None:
         """Adds the groups that the program had added while it trained."""

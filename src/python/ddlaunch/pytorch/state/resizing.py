@@ -11,13 +11,13 @@ from collections.abc import Callable, Iterator
 
 import torch
 
-from ..._collectives import all_reduce
+from ..._collectives import all_reduce, broadcast
 from ..._lines import quoted_names, say, warn
 from ..._pieces import Kind, load_pieces
 from ..._snapshots import Snapshot
 from .checksums import digest_of, memory_checksum
 from .flattening import FlatState
-from .objects import Generator
+from .objects import Generator, names_with_state
 from .rebuilding import torch_constant
 from .records import ObjectRecord, SavedTensor, element_bytes
 from .tensors import is_dtensor
@@ -34,20 +34,30 @@ class Entry:
     key: str
 
 
+@dataclasses.dataclass
+class Resized:
+    """What one rank loads differently at another world size."""
+
+    own: set[Entry] = dataclasses.field(default_factory=set)  # the entries that no other rank gets
+    inherited: dict[str, ObjectRecord] = dataclasses.field(default_factory=dict)  # what it takes from the old last rank
+    elsewhere: set[str] = dataclasses.field(default_factory=set)  # the objects that only another rank has now
+
+
 class Resizing:
     """Compares the ranks' entries to find those that belong to one rank only.
 
-    The constructor is collective. `own` then has the entries that no other rank gets."""
+    The constructor is collective."""
 
     def __init__(self, snapshot: Snapshot, records_of: Callable[[int], dict[str, ObjectRecord]],
                  states: list[FlatState], rank: int, world_size: int, is_survivor: bool) -> None:
         self._snapshot, self._grows = snapshot, world_size > snapshot.world_size
         self._states = {state.holder.name: state for state in states}
         self._is_new_rank = rank >= snapshot.world_size
-        self.own: set[Entry] = set()
+        self.result = Resized()
         self.misfit: str | None = None
         first = records_of(0)
-        entries = [Entry(name, key) for name, record in first.items() for key in record.pickles]
+        single = self._place_single_objects(records_of, rank, world_size)
+        entries = [Entry(name, key) for name, record in first.items() if name not in single for key in record.pickles]
         in_doubt = _maxima([int(self._is_in_doubt(entry, first[entry.holder])) for entry in entries])
         entries = [entry for number, entry in enumerate(entries) if in_doubt[number]]
         share = range(rank, snapshot.world_size, world_size)
@@ -61,14 +71,39 @@ class Resizing:
 
     def announce(self) -> None:
         holders = {name: state.holder for name, state in self._states.items()}
-        streams = sorted(entry.holder for entry in self.own if isinstance(holders[entry.holder], Generator))
+        own = self.result.own
+        streams = sorted(entry.holder for entry in own if isinstance(holders[entry.holder], Generator))
         if streams and self._grows:
             say(f"new ranks get random streams of their own for {quoted_names(streams)}, unless seeded alike")
-        for name in sorted({entry.holder for entry in self.own} - set(streams)):
-            names = sorted(holders[name].name_of(entry.key) for entry in self.own if entry.holder == name)
+        for name in sorted({entry.holder for entry in own} - set(streams)):
+            names = sorted(holders[name].name_of(entry.key) for entry in own if entry.holder == name)
             more = f" and {len(names) - _MAX_NAMES} more" if len(names) > _MAX_NAMES else ""
             effect = "new ranks keep what they began with" if self._grows else "that of the ranks that left is dropped"
             warn(f"each rank has its own {quoted_names(names[:_MAX_NAMES])}{more}, so {effect}")
+
+    def _place_single_objects(self, records_of: Callable[[int], dict[str, ObjectRecord]], rank: int,
+                              world_size: int) -> set[str]:
+        """Returns the untrained objects that only the first or the last rank has, and notes who loads them.
+
+        Such an object, as an average of the weights, belongs to the job. It moves if another rank is the last now."""
+        last, old_last = world_size - 1, self._snapshot.world_size - 1
+        present = names_with_state(list(self._states.values()))
+        untrained = [name for name in present if not self._states[name].holder.is_trained]
+        own, old = records_of(rank if rank <= old_last else 0), records_of(old_last) if rank == last else {}
+        single = {name for name in untrained if not last and self._has(own, name) != self._has(old, name)}
+        for end, neighbour in ((0, 1), (last, last - 1)) if last else ():
+            single |= set(broadcast(untrained, end)) - set(broadcast(present, neighbour))
+        if rank >= old_last:
+            self.result.elsewhere = single.difference(present)
+        for name in single.intersection(present):
+            if self._has(old, name) and not self._has(own, name):
+                self.result.inherited[name] = old[name]
+        return single
+
+    def _has(self, records: dict[str, ObjectRecord], name: str) -> bool:
+        """Whether an old rank had the object. If it passed None, the snapshot holds that in a dict."""
+        none = FlatState(self._states[name].holder, {"": {name: None}})
+        return name in records and records[name].pickles.get("") != none.pickles[""]
 
     def _is_in_doubt(self, entry: Entry, record: ObjectRecord) -> bool:
         if entry.holder not in self._states:
@@ -92,7 +127,7 @@ class Resizing:
         else:
             is_own = has_differed or differs_now
         if is_own:
-            self.own.add(entry)
+            self.result.own.add(entry)
         is_needed = holder.must_be_equal(entry.key) or (has_weights and self._is_new_rank)
         if is_own and is_needed and not self.misfit:
             advice = "; name the models and optimisers in it one by one" if has_weights else ""

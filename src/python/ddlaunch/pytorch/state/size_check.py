@@ -11,6 +11,7 @@ from ..._collectives import all_reduce, broadcast
 from .checksums import checksum_or_random, digest_of
 from .flattening import FlatState, Leaf
 from .holder import Holder
+from .objects import names_with_state
 from .optimizer import Optimizer
 from .shards import box_of
 from .tensors import collects_gradients, dtype_name, is_dtensor
@@ -42,11 +43,15 @@ class SizeCheck:
         self.cause, self._is_needed = cause, False
         if world_size > 1:
             # A new rank is expected to name what the last one does, and not what only rank 0 has.
-            self._common = broadcast([state.holder.name for state in states], world_size - 1)
+            self._common = broadcast(names_with_state(states), world_size - 1)
             holders = [state.holder for state in states]
             is_foreign = any(isinstance(one, Optimizer) and not one.is_of_pytorch for one in holders)
             has_weights = any(map(self._entries_with_weights, states))
             self._agree(cause, is_foreign or has_weights or any(map(self._unproven, states)))
+
+    def compare_again(self) -> None:
+        """All ranks call it when further state may have begun to differ. The next snapshot then compares it."""
+        self._snapshots, self._is_needed = 0, self._world_size > 1
 
     def before_snapshot(self, states: list[FlatState]) -> None:
         self._snapshots += 1
