@@ -1,6 +1,7 @@
 """ddlaunch.Training with DDP, FSDP2, DeepSpeed and Accelerate."""
 import collections
 import json
+import os
 import signal
 from pathlib import Path
 
@@ -76,6 +77,26 @@ def test_only_unnamed_objects_that_lose_state_get_a_warning(run, env, trainer_py
     assert outcomes and not any(outcomes.values()), "\n".join(filter(None, outcomes.values()))
 
 
+AVERAGES = """
+import copy, os, ddlaunch, torch
+model = torch.nn.Linear(1, 1)
+on_all, on_one = copy.deepcopy(model), copy.deepcopy(model) if os.environ["RANK"] == "1" else None
+training = ddlaunch.Training("snapshots", model=model)
+for _ in range(3):
+    for average in filter(None, (on_all, on_one)):
+        average.bias.data += 1
+    training.step_done()
+training.finish()
+"""
+
+
+@RELEASE
+def test_an_unnamed_module_gets_one_line_whichever_ranks_have_it(run, ddlaunch, env, tmp_path):
+    (tmp_path / "train.py").write_text(AVERAGES)
+    job = run(agent(ddlaunch, ["train.py"], workers_here=2), env=env).expect(0, 120)
+    assert (job.err.count("`on_all`"), job.err.count("`on_one`")) == (1, 1), job.err
+
+
 def test_traits_tell_folds_and_trials_apart_and_survive_a_restart(run, env, trainer_python):
     outcomes = json.loads(run([trainer_python, SCRIPTS / "trait_cases.py"], env=env).expect(0, 120).out)
     assert outcomes and not any(outcomes.values()), "\n".join(filter(None, outcomes.values()))
@@ -110,6 +131,49 @@ def test_fsdp_goes_from_three_nodes_to_two_to_four(cluster, ddlaunch, env, tmp_p
     for kept in {one["step"]: one for one in steps}.values():
         epochs[kept["epoch"]] += kept["samples"]
     assert len(epochs) >= 2 and all(sorted(samples) == list(range(120)) for samples in epochs.values()), epochs
+
+
+@RELEASE
+def test_averages_on_the_first_and_on_the_last_rank_survive_other_world_sizes(run, ddlaunch, env):
+    for steps, ranks in enumerate([2, 3, 2, 1, 2], 1):
+        command = agent(ddlaunch, [SCRIPTS / "ranks_differ.py", "sizes", str(steps)], "--max-restarts=0",
+                        workers_here=ranks)
+        job = run(command, env={**env, "GLOO_SOCKET_IFNAME": "lo"}).expect(3, 120)
+        lines = [json.loads(line) for line in job.out.splitlines()]
+        assert [count for line in lines for count in line["counts"]] == [steps] * 6, job.err
+        assert [line["updates"] for line in lines] == [steps] * ranks
+        assert job.err.count("resuming from") == (steps > 1) and "`last`" not in job.err, job.err
+        assert "`first" not in job.err and "`omitted`" not in job.err, job.err
+
+
+@RELEASE
+@pytest.mark.parametrize("wrapper", ["none", "ddp"])
+def test_ranks_that_update_at_different_steps_pass_a_rehearsal_and_a_stop(run, ddlaunch, env, tmp_path, wrapper):
+    def start():
+        command = agent(ddlaunch, [SCRIPTS / "ranks_differ.py", "skipping", wrapper], "--max-restarts=0", job_id)
+        job = run(command, env={**env, "GLOO_SOCKET_IFNAME": "lo"})
+        wait_until(lambda: job.out.count('"step"') >= 2, lambda: job.err, 120)
+        return job
+
+    job_id = f"--rdzv-id=skipping{os.getpid()}"
+    first = start()
+    run([ddlaunch, "restart", job_id]).expect(0, 120)
+    assert "was exact" in first.err, first.err
+    first.signal(signal.SIGTERM)
+    first.wait(120)
+    second = start()
+    (tmp_path / "enough").touch()
+    reached = max(json.loads(line).get("step", 0) for line in first.out.splitlines())
+    assert min(told(second, "start")) >= reached - 1 and "warning" not in second.err, first.err + second.err
+    assert "different steps" not in first.err and "failed" not in first.err, first.err
+
+
+@RELEASE
+def test_resumable_with_a_rank_that_skips_updates(run, ddlaunch, env):
+    command = agent(ddlaunch, [SCRIPTS / "ranks_differ.py", "resumable"], "--max-restarts=1", workers_here=2)
+    job = run(command, env={**env, "GLOO_SOCKET_IFNAME": "lo"}).expect(0, 120)
+    assert list(collections.Counter(job.out.splitlines()).values()) == [2, 2], job.out
+    assert "step 3 was exact" in job.err, job.err
 
 
 @pytest.fixture

@@ -1,49 +1,56 @@
-"""Finds the gradients that one optimizer accumulates while another makes steps. A snapshot would lose them."""
+"""Finds the gradients that an optimizer accumulates while another one, on any rank, makes steps.
+
+A snapshot would lose them."""
 from __future__ import annotations
 
 import contextlib
+import itertools
 import weakref
 from typing import Any
 
 from ..._lines import warn_once
+from ..state import NamedState
 from ..state.optimizer import parameters_of, unwrapped
-from ..state.tensors import local_of
+from ..state.tensors import is_dtensor, local_of
 from .optimizer_watch import is_compiling
 
 MAX_WAIT = 128  # steps
 
 
 class _Gradients:
-    """Follows the gradients of one optimizer."""
+    """Follows the gradients of one optimizer.
 
-    def __init__(self, optimizer: Any) -> None:
-        self.optimizer = optimizer
+    If it `is_alone` on its rank, nothing else adds to its gradients, and the first shows whether all have been used."""
+
+    def __init__(self, optimizer: Any, is_alone: bool) -> None:
+        self.optimizer, self._is_alone = optimizer, is_alone
         self.hook = unwrapped(optimizer, "optimizer").register_step_post_hook(self._on_step)
-        self.idle_steps = 0  # the training's steps since the optimizer's last one
+        self.last_update = -1  # the training's step in which the optimizer made its last one
         self.are_discarded = False  # whether the program dropped the accumulated gradients before its last step
         self._has_stepped = False
         self._carried: Any = None  # a weak reference to a gradient that it had after the last step, if it was idle
         self._note_used()
 
-    def on_step_done(self) -> None:
+    def on_step_done(self, step: int, has_any_stepped: bool) -> None:
         if self._has_stepped:
-            self._has_stepped, self.idle_steps, self._carried = False, 0, None
+            self._has_stepped, self.last_update, self._carried = False, step, None
             self._note_used()
-        else:
-            self.idle_steps += 1
+        elif has_any_stepped or self._is_alone:
             self._carried = next((weakref.ref(one.grad) for one in self._with_gradients()), None)
 
     def are_pending(self, just_updated: set[int]) -> bool:
         """Whether a parameter whose id is not in `just_updated` has got a gradient since the optimizer's last step."""
-        gradients = (one.grad for one in self._with_gradients() if id(one) not in just_updated)
-        fresh = (one for one in gradients if self._used.get((id(one), one._version)) is None)
-        return any(one.is_sparse or local_of(one).any() for one in fresh)
+        for gradient in (one.grad for one in self._with_gradients() if id(one) not in just_updated):
+            is_fresh = self._used.get((id(gradient), gradient._version)) is None
+            if (is_fresh or self._is_alone) and (gradient.is_sparse or local_of(gradient).any()):
+                return is_fresh
+        return False
 
     def _with_gradients(self) -> Any:
         return (one for one in parameters_of(self.optimizer) if one.grad is not None)
 
     def _note_used(self) -> None:
-        gradients = (one.grad for one in self._with_gradients())
+        gradients = (one.grad for one in itertools.islice(self._with_gradients(), 1 if self._is_alone else None))
         self._used: Any = weakref.WeakValueDictionary({(id(one), one._version): one for one in gradients})
 
     def _on_step(self, *_: Any) -> None:
@@ -58,27 +65,35 @@ class PendingGradients:
     If optimizers take turns, as in a GAN, one of them may always have gradients. So a snapshot waits for only one step
     of an optimizer that discards them, and for MAX_WAIT steps in all."""
 
-    def __init__(self, optimizers: list[Any]) -> None:
+    def __init__(self, optimizers: list[Any], state: NamedState) -> None:
         self._watched: list[_Gradients] = []
         self._has_given_up = False  # a wait has reached MAX_WAIT; a snapshot without gradients resets this
-        for optimizer in optimizers if len(optimizers) > 1 else ():
+        for optimizer in optimizers:
             with contextlib.suppress(AttributeError):  # a wrapper that has not initialised its base has no hooks
-                self._watched.append(_Gradients(optimizer))
+                self._watched.append(_Gradients(optimizer, is_alone=len(optimizers) == 1))
+        self._of_copies = [one for one in self._watched if state.trains_copies(one.optimizer)]
+        self.skips = 0  # a digest of the steps in which one of those made no update
+        parameters = (one for optimizer in optimizers for one in parameters_of(optimizer))
+        self._are_hidden = bool(state.engines) or any(map(is_dtensor, parameters))  # they use tensors of their own
+        self._step, self._has_stepped = 0, False
 
-    @property
-    def are_possible(self) -> bool:
-        return bool(self._watched)
-
-    def on_step_done(self) -> None:
+    def on_step_done(self, step: int, has_stepped: bool) -> None:
+        """`has_stepped` says whether any optimizer or engine of this rank has made an update."""
+        self._step, self._has_stepped = step, has_stepped
         for gradients in self._watched:
-            gradients.on_step_done()
+            gradients.on_step_done(step, has_stepped)
+        for number, gradients in enumerate(self._of_copies):
+            if gradients.last_update != step:
+                self.skips = hash((self.skips, step, number)) >> 1
 
-    def put_off(self, waited: int) -> bool:
-        """Whether a snapshot that has been due for `waited` steps should wait for another."""
-        updated = {id(parameter) for one in self._watched if not one.idle_steps
+    def put_off(self, due_since: int, waited: int) -> bool:
+        """Whether a snapshot should wait. It fell due at the step `due_since`, and `waited` steps with updates ago."""
+        if self._has_stepped and len(self._watched) < 2:
+            return False
+        updated = {id(parameter) for one in self._watched if one.last_update == self._step
                    for parameter in parameters_of(one.optimizer)}
-        awaited = [one for one in self._watched if not (one.are_discarded and one.idle_steps <= waited)]
-        if not any(one.are_pending(updated) for one in awaited):
+        awaited = [one for one in self._watched if not (one.are_discarded and one.last_update >= due_since)]
+        if not (self._are_hidden and not self._has_stepped) and not any(one.are_pending(updated) for one in awaited):
             self._has_given_up = False
             return False
         if waited >= MAX_WAIT:
@@ -88,5 +103,6 @@ class PendingGradients:
         return not self._has_given_up
 
     def close(self) -> None:
+        self._of_copies = []
         while self._watched:
             self._watched.pop().hook.remove()

@@ -13,7 +13,6 @@ from ..._lines import warn, warn_once
 from ..._snapshots import Fact, is_debugging
 from ..refusal import refuse
 from ..state import NamedState, Unsupported
-from .gradients import PendingGradients
 from .loaders import Loaders, loaders_in
 from .session import MAX_ITERATIONS_WITHOUT_STEP, Options, Resume, Session, say_that_snapshots_stay
 from .timing import Timing
@@ -36,12 +35,10 @@ class NamedLoop:
         # Shapes do not name the training: one that differs is an error of the load, which names the tensor.
         self._session = Session(state, options, "named state", loaders_in(objects))
         self._loaders = Loaders(objects, state, self._session.check)
-        gradients = PendingGradients(self._session.optimizer_watch.optimizers)
-        self._timing = Timing(self._session, self._loaders, gradients)
+        self._timing = Timing(self._session, self._loaders)
         self._options, self._pid = options, os.getpid()
         self._last_taken = -1  # the step under which this process has taken its last snapshot
         self._loaded_step = 0  # the step under which the loaded snapshot was taken
-        self._calls_without_step = 0
         self._is_finished = self._is_closed = False
 
     def start(self, own_step: int | None) -> Position | None:
@@ -77,21 +74,15 @@ class NamedLoop:
         self._check_that_a_step_fits()
         session = self._session
         self._loaders.on_step_done()
-        if not session.optimizer_watch.poll():  # a snapshot holds no gradients
-            self._calls_without_step += 1
-            if self._calls_without_step == MAX_ITERATIONS_WITHOUT_STEP:
-                warn_once("no snapshots are taken: step_done() is called, but no named optimiser makes a step")
-            if not session.optimizer_watch.sees_steps:  # poll() has guessed, and may guess otherwise after a resume
-                session.end_step()
-            return
-        self._calls_without_step = 0
-        session.end_step()
-        if self._timing.is_due(step):
+        if self._timing.on_step_done(step):
             self._take(step, step, expects_step=session.optimizer_watch.sees_steps)
+        elif min(self._timing.idle_calls, step - max(self._last_taken, 0)) == MAX_ITERATIONS_WITHOUT_STEP:
+            warn_once("no snapshots are taken: step_done() is called, but no named optimiser makes a step")
 
     def finish(self, step: int) -> None:
         self._check_that_it_is_open()
         self._session.check.conclude()
+        self._timing.finish()
         if self._is_finished:  # the code before the loop has run again, and may have drawn random numbers
             self._loaders.restore_random_state()
         self._is_finished = True
@@ -118,6 +109,9 @@ class NamedLoop:
         self._loaders.on_loaded()
         # The check needs steps to end where they did before, also if the first iterations make no update.
         self._session.optimizer_watch.has_ever_stepped = start.values.get("sees_steps", False)
+        self._timing.on_loaded(start.values["step"], start.values.get("stride", 0))
+        if start.values.get("copies_differ"):
+            self._session.state.keep_copies_apart()
         if is_elastic:  # a surviving process still has the gradients of the interrupted step
             for model in self._session.state.models:
                 model.zero_grad()
@@ -139,7 +133,9 @@ class NamedLoop:
             atexit.register(self._say_that_snapshots_stay)
         self._last_taken = label
         watch = self._session.optimizer_watch
-        values = {"step": step, "is_finished": self._is_finished, "sees_steps": watch.sees_steps}
+        values = {"step": step, "is_finished": self._is_finished, "sees_steps": watch.sees_steps,
+                  "stride": self._timing.stride, "copies_differ": self._session.state.do_copies_differ}
+        self._timing.on_snapshot(step)
         self._session.take(label, values, expects_step, lambda: {"optimizer_steps": watch.steps_made()})
 
     def _say_that_snapshots_stay(self) -> None:

@@ -1,46 +1,141 @@
-"""Decides after which steps a Training takes a snapshot, with the same answer on all ranks."""
+"""Decides where a Training's steps end and when it takes a snapshot, with the same answer on all ranks.
+
+A rank may skip an update, or make its updates at other calls of step_done() than the rest. So what a rank has seen of
+its own optimizers goes into the votes, but never decides whether the rank takes part in one.
+"""
 from __future__ import annotations
+
+import collections
+import dataclasses
 
 from ..._collectives import all_reduce
 from .gradients import PendingGradients
 from .loaders import Loaders
-from .session import Session
+from .session import ARRIVAL_SECONDS, Session
+
+_CHECKED_STEPS = 2
+_REGULAR_GAPS = 3  # a rank's updates are regular if this many gaps between them were equal
+_UNKNOWN = 1 << 40  # a rank that sees no updates votes for this number of calls
+
+
+@dataclasses.dataclass
+class _Vote:
+    """The outcome of a vote has the greatest value that any rank gave for each member."""
+
+    is_training: int = True
+    has_updated: int = False
+    is_idle: int = False
+    has_gradients: int = False
+    is_at_last_batch: int = False
+    negated_stride: int = -_UNKNOWN
+    negated_calls_to_update: int = -_UNKNOWN
+    skips: int = 0
+    negated_skips: int = 0
+
+    @property
+    def ends_step(self) -> bool:
+        """Ranks that see no updates, such as those without an optimizer, decide only if no rank sees any."""
+        return bool(self.has_updated or not self.is_idle)
 
 
 class Timing:
-    """Puts a snapshot off while gradients are pending, and at an epoch's last batch.
+    """Puts a snapshot off until some rank has made an update and none has unused gradients, and past an epoch's end.
 
-    After a resume at that batch, the code behind the inner loop would miss variables such as `loss`. With one optimizer
-    and loaders in lockstep, each rank knows the answer. Otherwise the ranks vote, but only while a snapshot is due."""
+    After a resume at an epoch's last batch, the code behind the inner loop would miss variables such as `loss`.
 
-    def __init__(self, session: Session, loaders: Loaders, gradients: PendingGradients) -> None:
-        self._session, self._loaders, self._gradients = session, loaders, gradients
-        self._needs_votes: bool | None = None  # whether the ranks must vote; None until the first step has ended
+    The ranks vote while a snapshot is due, and that vote also sets `stride`. A loop with regular updates needs no other
+    vote. Without a stride, the ranks also vote on the ends of the two steps that the check of a resume compares."""
+
+    def __init__(self, session: Session, loaders: Loaders) -> None:
+        self._session, self._loaders, self._watch = session, loaders, session.optimizer_watch
+        self._gradients = PendingGradients(self._watch.optimizers, session.state)
+        self.stride = 0  # the calls of step_done() that make a step on all ranks; 0 if the updates are irregular
+        self._origin = 0  # the strides count from this call
+        self._steps_to_check = self._steps_to_verdict = 0
+        self._gaps = collections.deque([0], _REGULAR_GAPS)  # the calls from each of this rank's updates to its next
+        self.idle_calls = 0  # the calls since this rank's last update
+        self._due_since: int | None = None
+        self._next_vote = 0  # no rank expects an update before this call
         self._waited = 0  # the steps for which a snapshot has been due
         self._was_put_off_for_epoch = False
 
-    def is_due(self, step: int) -> bool:
-        """All ranks call it after each step of an optimizer."""
-        if self._needs_votes is None:
-            self._needs_votes = self._session.snapshots.enabled and self._may_ranks_differ()
-        if not self._needs_votes:
-            return not self._waits_for_epoch(self._loaders.is_at_last_batch()) and self._session.state.is_due(step)
-        self._gradients.on_step_done()
-        if not self._waited and not self._session.state.is_due(step):
-            return False
-        votes = [int(self._gradients.put_off(self._waited)), int(self._loaders.is_at_last_batch())]
-        has_gradients, is_at_last_batch = all_reduce(votes, "max")
-        waits = has_gradients or self._waits_for_epoch(bool(is_at_last_batch))
-        self._waited = self._waited + 1 if waits else 0
-        return not waits
+    def on_loaded(self, step: int, stride: int) -> None:
+        """The check needs the repeated steps to end where they did before."""
+        self.stride = stride
+        self.on_snapshot(step)
+        self._steps_to_verdict = self._steps_to_check
+
+    def on_snapshot(self, step: int) -> None:
+        self._origin, self._due_since, self._waited = step, None, 0
+        self._steps_to_check = _CHECKED_STEPS if self._session.snapshots.enabled else 0
+
+    def on_step_done(self, step: int) -> bool:
+        """Tells the session if a step has ended, and returns whether to take a snapshot now."""
+        has_stepped = self._note_updates(step)
+        ends_step = has_stepped or not self._watch.sees_steps  # poll() may guess otherwise after a resume
+        is_on_stride = (step - self._origin) % (self.stride or 1) == 0
+        if self._steps_to_check:
+            if not (is_on_stride if self.stride else self._vote(self._activity(ends_step)).ends_step):
+                return False
+            self._steps_to_check -= 1
+            self._steps_to_verdict = max(self._steps_to_verdict - 1, 0)
+            self._session.end_step()
+        elif ends_step:
+            self._session.end_step()
+        if self._due_since is None and is_on_stride and self._session.state.is_due(step):
+            self._due_since = self._next_vote = step
+        return self._due_since is not None and step >= self._next_vote and self._agrees(step, has_stepped)
+
+    def finish(self) -> None:
+        """Answers the votes of ranks that make more steps, so that they put their snapshot off until they finish."""
+        while self._session.snapshots.enabled and self._vote(_Vote(is_training=False, has_gradients=True)).is_training:
+            pass
 
     def close(self) -> None:
         self._gradients.close()
 
-    def _may_ranks_differ(self) -> bool:
-        return bool(all_reduce(int(self._gradients.are_possible), "max")) or not self._loaders.are_in_lockstep()
+    def _note_updates(self, step: int) -> bool:
+        has_stepped = self._watch.poll()
+        self._gradients.on_step_done(step, has_stepped)
+        self.idle_calls += 1
+        if has_stepped:
+            self._gaps.append(self.idle_calls)
+            self.idle_calls = 0
+        return has_stepped
+
+    def _activity(self, has_stepped: bool) -> _Vote:
+        return _Vote(has_updated=has_stepped and self._watch.sees_steps, is_idle=not has_stepped)
+
+    def _agrees(self, step: int, has_stepped: bool) -> bool:
+        """Votes on whether the snapshot that is due is taken at this call."""
+        own = self._activity(has_stepped)
+        own.has_gradients = self._gradients.put_off(self._due_since or 0, self._waited)
+        own.is_at_last_batch = self._loaders.is_at_last_batch()
+        if self._watch.sees_steps:
+            stride = self._gaps[0] if len(set(self._gaps)) == 1 else 0
+            own.negated_stride, own.negated_calls_to_update = -stride, -max(stride - self.idle_calls, 1)
+        outcome = self._vote(own)
+        if not outcome.ends_step or outcome.has_gradients or self._waits_for_epoch(bool(outcome.is_at_last_batch)):
+            self._waited += outcome.ends_step
+            self._next_vote = step + _calls(outcome.negated_calls_to_update)
+            return False
+        if not self._steps_to_verdict:
+            self.stride = _calls(outcome.negated_stride)
+        return True
+
+    def _vote(self, own: _Vote) -> _Vote:
+        """Each vote also shows whether the ranks have skipped the same updates of their DDP models."""
+        own.skips, own.negated_skips = self._gradients.skips, -self._gradients.skips
+        outcome = _Vote(*all_reduce(list(vars(own).values()), "max", ARRIVAL_SECONDS))
+        if outcome.skips != -outcome.negated_skips:
+            self._session.state.keep_copies_apart()
+        return outcome
 
     def _waits_for_epoch(self, is_at_last_batch: bool) -> bool:
         """A snapshot never waits twice in a row, since each step may be an epoch's last."""
         self._was_put_off_for_epoch = is_at_last_batch and not self._was_put_off_for_epoch
         return self._was_put_off_for_epoch
+
+
+def _calls(negated: int) -> int:
+    return 1 if negated == -_UNKNOWN else -negated
