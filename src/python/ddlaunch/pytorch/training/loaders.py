@@ -2,20 +2,23 @@
 from __future__ import annotations
 
 import functools
+import itertools
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
 from torch.utils.data import DataLoader
 
-from ..._collectives import all_reduce
-from ..._lines import say
+from ..._lines import say, warn_once
 from ..check import ResumeCheck
-from ..data import random_state
+from ..data import outside_position, random_state
 from ..data.batches import Batches
 from ..data.loader import length_of
 from ..data.persistent import PersistentWorkers, find_unnamed
+from ..data.read_ahead import READS_AHEAD
 from ..fields import Fields
 from ..state import NamedState, is_a
+
+_MAX_NAMED_VALUES = 256  # this many are searched for a batch that was read ahead
 
 
 class _BareLoader:
@@ -56,7 +59,8 @@ class Loaders:
     """Detects the last batch of an epoch, and the moment at which a resumed loader continues.
 
     The code between a Training and the inner loop runs again after a resume, and may draw random numbers. So the
-    random state is restored once more when the first loader goes on."""
+    random state is restored once more when the first loader goes on. This class also reports what a Batches has found
+    that a resume cannot repeat."""
 
     def __init__(self, objects: dict[str, Any], state: NamedState, check: ResumeCheck) -> None:
         named = {id(one): one for one in _flattened(objects)}.values()
@@ -69,12 +73,20 @@ class Loaders:
         for batches in self._batches:
             batches.on_continue = functools.partial(self._on_continue, batches)
         wrapped = [one for one in named if isinstance(one, Batches)]
+        self._objects, self._wrapped = objects, wrapped
+        for batches in wrapped:
+            if not batches._read_ahead.steps:  # a resume would replay an iterator that the program has moved already
+                batches._look_for_used_iterator()
         check.batch_digest = lambda: "".join(one._pass.last_digest() for one in wrapped if one._pass)
         _mention_unnamed_workers(named)
 
     def on_loaded(self) -> None:
         for loader in self._bare:
             loader.watch_next_iterator()
+        for batches in self._wrapped:
+            batches._on_first_fetch = functools.partial(self._suggest_cause, batches)
+            if batches._has_read_ahead:
+                self._check.doubt(READS_AHEAD.cause)
         self._restorers = [functools.partial(random_state.restore, random_state.capture(self._device), self._device)]
         for generator in self._generators:
             state = random_state.get_state(generator)
@@ -85,21 +97,34 @@ class Loaders:
         for restore in self._restorers:
             restore()
 
-    def are_in_lockstep(self) -> bool:
-        """Whether all ranks are reading each loader, and will reach its end together. All call it after a step."""
-        numbers = [number for one in self._batches for number in (length_of(one) or 0, one.index)]
-        are_equal = all(map(_is_equal_on_all_ranks, [len(numbers), *numbers]))
-        return are_equal and all(one.index for one in self._batches)
-
     def on_step_done(self) -> None:
         self._restorers = []
+        for batches in self._wrapped:
+            batches._on_first_fetch = None
+            if batches._read_ahead.end_step() and not self._has_last_batch(batches):
+                self._check.doubt(READS_AHEAD.cause)
+                batches._flaw = batches._flaw or READS_AHEAD
+            if flaw := batches._flaw:
+                warn_once(f"{flaw.cause}, so a resume can get other batches; {flaw.remedy}")
 
     def is_at_last_batch(self) -> bool:
         return any(one.is_at_last_batch for one in self._batches)
 
     def detach(self) -> None:
         for batches in self._batches:
-            batches.on_continue = None
+            batches.on_continue = batches._on_first_fetch = None
+
+    def _has_last_batch(self, batches: Batches) -> bool:
+        """A loop may read ahead if it names the batch that is waiting."""
+        values = itertools.islice(_flattened(self._objects), _MAX_NAMED_VALUES)
+        return batches._pass is not None and any(map(batches._pass.is_part_of_last_batch, values))
+
+    def _suggest_cause(self, batches: Batches) -> None:
+        known = batches._known  # reading the index adds to it
+        clause = outside_position.likely_cause(batches._epoch, batches.index, known)
+        batches._known = known
+        if clause or batches is self._first:  # the loop's own pass withdraws what a look at a batch has suggested
+            self._check.suggest_cause(clause)
 
     def _on_continue(self, batches: Batches | _BareLoader) -> None:
         if self._first is None or self._first is batches:
@@ -130,8 +155,3 @@ def _flattened(value: Any, depth: int = 4) -> Iterator[Any]:
             yield from _flattened(item, depth - 1)
     else:
         yield value
-
-
-def _is_equal_on_all_ranks(number: int) -> bool:
-    most, negated_least = all_reduce([number, -number], "max")
-    return bool(most == -negated_least)
