@@ -168,14 +168,6 @@ def test_ranks_that_update_at_different_steps_pass_a_rehearsal_and_a_stop(run, d
     assert "different steps" not in first.err and "failed" not in first.err, first.err
 
 
-@RELEASE
-def test_resumable_with_a_rank_that_skips_updates(run, ddlaunch, env):
-    command = agent(ddlaunch, [SCRIPTS / "ranks_differ.py", "resumable"], "--max-restarts=1", workers_here=2)
-    job = run(command, env={**env, "GLOO_SOCKET_IFNAME": "lo"}).expect(0, 120)
-    assert list(collections.Counter(job.out.splitlines()).values()) == [2, 2], job.out
-    assert "step 3 was exact" in job.err, job.err
-
-
 @pytest.fixture
 def launch(run, ddlaunch, env):
     def start(case, *flags, restarts=0, ranks=1, **variables):

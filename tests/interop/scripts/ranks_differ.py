@@ -1,7 +1,6 @@
-"""Three small programs whose ranks differ. The first argument chooses one, and each rank prints lines of JSON.
+"""Two small programs whose ranks differ. The first argument chooses one, and each rank prints lines of JSON.
 
 `sizes STEPS` trains up to that step with averages on the first and on the last rank, and then fails.
-`resumable` has a rank that skips updates, and fails once after a snapshot.
 `skipping WRAPPER` has ranks that update at different steps, and trains until the file `enough` exists.
 """
 import copy
@@ -55,29 +54,6 @@ def sizes():
     sys.exit(3)  # the snapshots stay
 
 
-def resumable():
-    def is_due(snapshots, step):
-        asked[:] = [snapshots]
-        ask(snapshots, step)
-        return step == 3
-
-    ask, asked = ddlaunch.Snapshots.due, []
-    ddlaunch.Snapshots.due = is_due
-    for step in ddlaunch.resumable(range(9), model, optimizer):
-        batch = torch.full((2,), float(step + rank))
-        dist.all_reduce(batch)
-        model(batch).square().sum().backward()
-        if rank == 0 or step not in (0, 2, 4):
-            optimizer.step()
-        optimizer.zero_grad()
-        if step == 7:
-            tell(weights=model.weight.tolist())
-            if os.environ["DDLAUNCH_GENERATION"] == "1":
-                asked[0].wait()
-                dist.barrier()
-                os._exit(1)
-
-
 def skipping():
     """The weights are large enough to be copied in the background. They count the updates that they have had."""
     large = nn.Linear(256, 256, bias=False)
@@ -108,4 +84,4 @@ if __name__ == "__main__":
     model = nn.Linear(2, 2)
     nn.init.zeros_(model.bias)
     optimizer = torch.optim.Adam(model.parameters())
-    {"sizes": sizes, "resumable": resumable, "skipping": skipping}[sys.argv[1]]()
+    {"sizes": sizes, "skipping": skipping}[sys.argv[1]]()

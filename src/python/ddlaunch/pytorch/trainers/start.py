@@ -19,11 +19,10 @@ from ..compat import release_0_3
 from ..fresh_state import of_global_generators
 from ..state.tensors import shape_of
 from ..traits import of_tensors
+from ..training.session import ARRIVAL_SECONDS
 from . import own_checkpoints
 from .folder import INSIDE, Folder
 from .own_checkpoints import Fallback, OwnCheckpoint, Remarks
-
-ARRIVAL_SECONDS = 24 * 3600  # one rank may prepare the data for long
 
 
 @dataclasses.dataclass

@@ -42,7 +42,7 @@ from .optimizer_watch import OptimizerWatch
 from .unnamed import UnnamedObjects
 
 MAX_ITERATIONS_WITHOUT_STEP = 2000  # far more than any gradient accumulation
-ARRIVAL_SECONDS = 24 * 3600  # the limit of a vote, before which one rank may evaluate or save for long
+ARRIVAL_SECONDS = 24 * 3600  # the limit of an agreement, since one rank may prepare data, evaluate or save for long
 
 
 @dataclasses.dataclass

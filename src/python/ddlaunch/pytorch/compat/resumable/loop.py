@@ -111,7 +111,6 @@ class Loop:
             yield from self._numbers() if self._is_numbered else self._items()
             self._passes, self._number = 0, self._number + 1
             self._check.conclude()
-            self._counter.finish()
             if self._step >= 0 and self._session.lifecycle.wants_last_snapshot():
                 self._take(max(self._step + 1, self._step_now()), None, is_last=True)
             self._snapshots.finish()
