@@ -151,18 +151,26 @@ def test_plain_data_of_layers_comes_back_unless_it_describes_a_cache():
     class Caching(torch.nn.Module):
         length, table = 0, None
 
+    class CachingInside(torch.nn.Module):
+        def __init__(self):
+            super().__init__()
+            self.length, self.tables = 2, {"cosines": torch.ones(2)}
+
     class Forward(Callback):
         def on_step(self, model):
             model[1].p /= 2
             model[2].calls += 1
             model[2].norms.append(torch.tensor(model[2].calls))
             model[3].length, model[3].table = 4, torch.ones(4)
+            model[4].length, model[4].tables["cosines"] = 4, torch.ones(4)
 
     for steps in (1, 2, 2):
-        model = torch.nn.Sequential(torch.nn.Linear(2, 2), torch.nn.Dropout(0.5), Counting(), Caching())
+        model = torch.nn.Sequential(torch.nn.Linear(2, 2), torch.nn.Dropout(0.5), Counting(), Caching(),
+                                    CachingInside())
         train("layers", Forward(), steps, model)
         assert (model[1].p, model[2].norms) == (0.5 ** (steps + 1), [1, 2][:steps])
     assert model[3].length == 0 and is_named("model.3.length") and not is_named("calls")
+    assert model[4].length == 2 and is_named("model.4.length"), lines
 
 
 def test_new_settings_and_a_callbacks_own_choice_are_not_overruled():

@@ -14,7 +14,7 @@ class Layer:
 
     def __init__(self, path: str, module: Any, inspector: values.Inspector) -> None:
         self._path, self._module, self._inspector = path, module, inspector
-        self._first_marks = {key: _mark(one) for key, one in self._members().items()}
+        self._first_marks = {key: self._mark(one) for key, one in self._members().items()}
 
     def plain_data(self) -> dict[Place, Any]:
         return {Place(self._path, key): one for key, one in self._members().items() if self._is_plain(one)}
@@ -23,7 +23,7 @@ class Layer:
         """Returns the plain data that may have changed, and whether anything else has, such as a cache of tensors."""
         plain, has_cache = {}, False
         for key, value in self._members().items():
-            is_changed = key not in self._first_marks or self._first_marks[key] != _mark(value)
+            is_changed = key not in self._first_marks or self._first_marks[key] != self._mark(value)
             if (is_changed or isinstance(value, values.MUTABLE)) and self._is_plain(value):
                 plain[Place(self._path, key)] = value
             else:
@@ -44,11 +44,10 @@ class Layer:
             return self._inspector.is_too_large(value)
         return not values.is_array(value) and values.are_scalars(parts)
 
-
-def _mark(value: Any) -> Any:
-    """The mark differs once the value has been replaced or resized. It keeps no object alive."""
-    if type(value) in _SCALARS:
-        return (value,)  # a NaN equals itself only within a tuple
-    if isinstance(value, (*values.MUTABLE, tuple)):
-        return id(value), len(value)
-    return id(value), values.is_array(value) and not getattr(value, "is_nested", False) and value.shape
+    def _mark(self, value: Any) -> Any:
+        """The mark differs once the value or a tensor in it has been replaced or resized. It keeps no object alive."""
+        if type(value) in _SCALARS:
+            return (value,)  # a NaN equals itself only within a tuple
+        arrays = [value] if values.is_array(value) else values.arrays_in(self._inspector.parts_of(value) or [])
+        length = len(value) if isinstance(value, (*values.MUTABLE, tuple)) else None
+        return id(value), length, [(id(one), not getattr(one, "is_nested", False) and one.shape) for one in arrays]
