@@ -2,11 +2,16 @@
 import functools
 import itertools
 import random
+import sys
+import threading
 from concurrent.futures import ThreadPoolExecutor
+from unittest import mock
 
 import torch
 from ddlaunch import Batches, Training
 from ddlaunch.pytorch import check
+from ddlaunch.pytorch.data import outside_position, workers
+from ddlaunch.pytorch.data.loader import Loader
 from loop_harness import Noisy, case, run, train, verdicts
 from torch.utils.data import DataLoader
 
@@ -199,6 +204,32 @@ def persistent_workers_in_a_list_of_stages_come_back():
     loop = epochs(lambda: Stages(DataLoader(Noisy(), 2, shuffle=True, **PERSISTENT)))
     expected, points, said = run(loop)
     assert (said, run(loop, points[5])[0], verdicts) == ("", expected[points[5].logged:], [""]), (said, verdicts)
+
+
+@case
+def the_workers_of_an_unfinished_inner_pass_are_left_alone_under_accelerate():
+    outer = Stages(shuffled(**PERSISTENT))
+    outer.kept = iter(outer)
+    with mock.patch("ddlaunch.pytorch.data.loader.is_of_accelerate", lambda one: one is outer):
+        assert [workers.capture(one) for one in Loader(outer).inner_loaders()] == [[]]
+
+
+@case
+def the_search_for_an_enumerate_does_not_disturb_another_thread():
+    is_done, interval = threading.Event(), sys.getswitchinterval()
+
+    def make_tuples():
+        while not is_done.is_set():
+            tuple(number for number in range(5000))
+
+    with ThreadPoolExecutor(1) as pool:
+        sys.setswitchinterval(1e-5)
+        result, _objects = pool.submit(make_tuples), [[] for _ in range(50_000)]
+        for _ in range(20):
+            outside_position.likely_cause(0, 1, frozenset())
+        is_done.set()
+        sys.setswitchinterval(interval)
+        result.result()
 
 
 @case

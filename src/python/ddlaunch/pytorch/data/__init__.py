@@ -7,6 +7,7 @@ position                            Pass: one pass over a loader, which tells it
 start, replay, fingerprint          rewind a pass, read its batches again, and compare them
 kept_iterators, read_ahead          find the loaders and loops that a replay cannot continue
 outside_position                    looks for an index or epoch that a resumed loop counts from 0
+instances                           lists the objects of a class in this process
 own_state                           uses a loader's own state_dict() instead
 random_state, seeding               the generators' states, and the streams of new ranks
 loader, division, workers           what is known of the loaders of PyTorch and other libraries

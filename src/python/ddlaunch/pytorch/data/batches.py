@@ -60,7 +60,7 @@ class Batches(StandIn):
     _has_trained = False              # whether a pass has ended that was no mere look at the first batch
     _looks = _expected_looks = 0      # such looks before the first epoch: in this process, and before the restart
     _epoch = 0
-    _known: frozenset[str] = frozenset()  # of "epoch" and "index", those that the program has read since the load
+    _known: frozenset[str] = frozenset()  # it has "epoch" and "index" if the program has read them since the load
     _flaw: Flaw | None = None             # the first reason that was found why a resume can give other batches
     _unfinished: int | None = None        # the id() of the loader, while it has given batches and has not ended
     _has_read_ahead = False               # the loaded state counts batches that were not trained on

@@ -134,8 +134,8 @@ class Loader:
             seen.update(members)
             found += [Loader(one) for one in members.values() if issubclass(type(one), DataLoader)]
             owners = [one for one in members.values() if hasattr(type(one), "__iter__")][:_MAX_MEMBERS]
-        for inner in found:
-            inner.wrappers.insert(0, self.outer)
+        for inner in found:  # its owner counts as an unknown wrapper, since it may go on with an unfinished pass
+            inner.wrappers.insert(0, object())
         return list({id(inner.base): inner for inner in found}.values())
 
     def is_standard(self) -> bool:

@@ -2,8 +2,8 @@
 from __future__ import annotations
 
 import contextlib
-import gc
-from typing import Any
+
+from .instances import instances_of
 
 
 def likely_cause(epoch: int, index: int, known: frozenset[str]) -> str:
@@ -19,8 +19,7 @@ def likely_cause(epoch: int, index: int, known: frozenset[str]) -> str:
 
 def _has_new_enumerate() -> bool:
     """Whether an enumerate() that counts from 0 or 1 is waiting for its first item."""
-    found: list[Any] = [one for one in gc.get_objects() if type(one) is enumerate]
-    for one in found:
+    for one in instances_of(enumerate):
         with contextlib.suppress(SystemError):  # it is still being made
             source, count = one.__reduce__()[1]
             if count == 0 or (count == 1 and getattr(source, "gi_running", False)):

@@ -5,13 +5,13 @@ the first pass of a process, so a resumed training would draw one number more th
 """
 from __future__ import annotations
 
-import gc
 from collections.abc import Iterable, Iterator
 from typing import Any
 
 from torch.utils.data import DataLoader
 
 from . import random_state, workers
+from .instances import instances_of
 from .loader import Loader
 
 
@@ -57,18 +57,6 @@ def find_unnamed(named_loaders: Iterable[Any]) -> Iterator[Any]:
                 yield one
 
 
-def instances_of(*bases: type[Any]) -> list[Any]:
-    """Searches all objects of this process, except those that gc.freeze() has hidden."""
-    classes = {kind for base in bases for kind in _with_subclasses(base)}
-    return [one for one in gc.get_referrers(*classes) if type(one) in classes]  # an instance refers to its class
-
-
 def _has_unstarted_workers(base: Any) -> bool:
     attributes = getattr(base, "__dict__", {})
     return attributes.get("persistent_workers", False) and attributes.get("_iterator") is None
-
-
-def _with_subclasses(root: type[Any]) -> Iterator[type]:
-    yield root
-    for subclass in root.__subclasses__():
-        yield from _with_subclasses(subclass)

@@ -72,7 +72,7 @@ class PendingGradients:
             with contextlib.suppress(AttributeError):  # a wrapper that has not initialised its base has no hooks
                 self._watched.append(_Gradients(optimizer, is_alone=len(optimizers) == 1))
         self._of_copies = [one for one in self._watched if state.trains_copies(one.optimizer)]
-        self.skips = 0  # a digest of the steps in which one of those made no update
+        self.skips = 0  # a digest of the steps in which an optimizer of a DDP model made no update
         parameters = (one for optimizer in optimizers for one in parameters_of(optimizer))
         self._are_hidden = bool(state.engines) or any(map(is_dtensor, parameters))  # they use tensors of their own
         self._step, self._has_stepped = 0, False
@@ -87,7 +87,7 @@ class PendingGradients:
                 self.skips = hash((self.skips, step, number)) >> 1
 
     def put_off(self, due_since: int, waited: int) -> bool:
-        """Whether a snapshot should wait. It fell due at the step `due_since`, and `waited` steps with updates ago."""
+        """Whether a snapshot should wait. It fell due at the step `due_since`, and has waited for `waited` updates."""
         if self._has_stepped and len(self._watched) < 2:
             return False
         updated = {id(parameter) for one in self._watched if one.last_update == self._step

@@ -7,8 +7,6 @@ from __future__ import annotations
 
 import contextlib
 import dataclasses
-import gc
-import itertools
 import random
 import sys
 import weakref
@@ -18,6 +16,7 @@ from typing import Any
 import torch
 import torch.fx
 
+from ..data.instances import instances_of
 from ..state.tensors import as_plain, has_own_memory, local_of, span_of
 
 _STEPS_TO_COMPARE = (1, 2, 4, 8, 16)  # counted from the last search
@@ -102,7 +101,7 @@ class ModuleWatch:
         return sum(map(sys.getrefcount, self._classes))
 
     def _search(self) -> None:
-        modules = [one for one in _all_modules() if "_modules" in vars(one)]
+        modules = [one for one in instances_of(torch.nn.Module) if "_modules" in vars(one)]
         self._classes = set(map(type, modules))
         inner_ids = {id(child) for one in modules for child in torch.nn.Module.children(one)}
         seen_ids = {id(layer) for model in (*self._models, *self._reported.values()) for layer in model.modules()}
@@ -117,17 +116,6 @@ class ModuleWatch:
             self._samples += random.Random(0).sample(others, min(len(others), _MAX_TENSORS // len(groups)))
         for sample in self._samples:
             sample.renew()
-
-
-def _all_modules() -> list[Any]:
-    """gc.get_referrers() would be slow for hundreds of classes.
-
-    No Python code runs while all objects are listed, or another thread could fail to resize a tuple among them."""
-    objects: list[Any] = []  # it will contain itself, so it must be cleared, or all objects would stay alive
-    fill = map(objects.extend, itertools.starmap(gc.get_objects, [()]))
-    modules = itertools.compress(objects, map(issubclass, map(type, objects), itertools.repeat(torch.nn.Module)))
-    clear = itertools.starmap(objects.clear, [()])
-    return list(itertools.chain(filter(None, fill), modules, filter(None, clear)))
 
 
 def _samples_in(outermost: Any, seen_ids: set[int]) -> Iterator[_Sample]:

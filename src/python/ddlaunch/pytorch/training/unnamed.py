@@ -22,7 +22,7 @@ from ..._library import Error
 from ..._lines import warn_once
 from ..._world import World
 from ..check import ResumeCheck
-from ..data.persistent import instances_of
+from ..data.instances import instances_of
 from ..fields import Fields
 from ..state import NamedState
 from ..state.copy_errors import warn_on_this_rank
