@@ -4,6 +4,7 @@
 // what, which, why and what to try: "rank 3: chdir /data: No such file or directory".
 #pragma once
 
+#include <cstddef>
 #include <string>
 #include <utility>
 
@@ -13,7 +14,8 @@ namespace ddl {
 
 struct Error {
     std::string message;
-    bool is_missing = false;  // what was to be read is not there: a file, or the rest of a stream
+    bool is_missing = false;       // what was to be read is not there: a file, or the rest of a stream
+    std::size_t remedy_bytes = 0;  // so many bytes at the end of `message` say what to do; see base/message.hpp
 
     friend bool operator==(const Error&, const Error&) = default;
 };

@@ -158,6 +158,10 @@ std::size_t colour_length(std::string_view text) {
     return end != std::string_view::npos && text[end] == 'm' ? end + 1 : 0;
 }
 
+std::size_t character_columns(char32_t code) {
+    return code < 0x1100 || code == 0xfffd ? 1 : 2;
+}
+
 // Cursor and terminal obey the control characters of both sets (U+0080 on are the second); marks of direction and line
 // separators make a line look like another one.
 bool misleads(char32_t c) {
@@ -219,6 +223,32 @@ std::string printable(std::string_view text, std::string_view kept) {
         text.remove_prefix(character.size);
     }
     return coloured ? result.append(kPlainColours) : result;
+}
+
+std::size_t columns_of(std::string_view text) {
+    std::size_t columns = 0;
+    while (!text.empty()) {
+        const Character one = first_character(text);
+        const std::size_t colour = colour_length(text);
+        columns += colour == 0 ? character_columns(one.value) : 0;
+        text.remove_prefix(colour == 0 ? one.size : colour);
+    }
+    return columns;
+}
+
+std::string cut_to_columns(std::string_view text, std::size_t columns) {
+    if (columns_of(text) <= columns) {
+        return std::string(text);
+    }
+    const std::size_t dots = std::min<std::size_t>(columns, 3);
+    for (std::size_t size = 0, used = dots;;) {
+        const Character one = first_character(text.substr(size));
+        used += character_columns(one.value);
+        if (used > columns) {
+            return std::string(text.substr(0, size)).append(dots, '.');
+        }
+        size += one.size;
+    }
 }
 
 std::string signal_name(int signal) {

@@ -1,6 +1,7 @@
 // Small text helpers that several layers need. Pure.
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -14,6 +15,10 @@ namespace ddl {
 [[nodiscard]] bool starts_with_any(std::string_view text, std::initializer_list<std::string_view> prefixes);
 // For lines of ours that quote others: what a terminal obeys becomes text ("\x1b"), except `kept`; of ESC only colours.
 [[nodiscard]] std::string printable(std::string_view text, std::string_view kept = {});
+// Returns the width of a printable text on a terminal. Scripts that may be wide count as wide.
+[[nodiscard]] std::size_t columns_of(std::string_view text);
+// Cuts a text without colours to that width. It then ends in "...".
+[[nodiscard]] std::string cut_to_columns(std::string_view text, std::size_t columns);
 [[nodiscard]] std::string join(const std::vector<std::string>& parts, std::string_view separator);
 
 // The whole text as a decimal integer (a sign is allowed, blanks are not); nullopt on anything else or overflow.

@@ -364,7 +364,7 @@ private:
     [[nodiscard]] static std::string command_of(const state::Description& description) {
         const std::string task = description.array_task.empty() ? "" : " (array task " + description.array_task + ")";
         constexpr std::size_t kIdentityColumns = 200;
-        const std::string identity = run::cut_to_columns(printable(description.identity), kIdentityColumns);
+        const std::string identity = cut_to_columns(printable(description.identity), kIdentityColumns);
         return printable(state::command_text(description.arguments) + task) +
                (identity.empty() ? "" : concat({" (identity ", identity, ")"}));
     }

@@ -1,8 +1,12 @@
 #include "commands/subcommands.hpp"
 
+#include <unistd.h>
+
 #include <cstdio>
 
+#include "base/message_layout.hpp"
 #include "base/text.hpp"
+#include "os/terminal.hpp"
 #include "plan/make_plan.hpp"
 
 namespace ddl::commands {
@@ -12,7 +16,16 @@ int print(const std::string& text) {
 }
 
 int complain(const Error& error) {
-    std::fprintf(stderr, "ddlaunch: %s\n", printable(error.message, "\n").c_str());
+    // Only the first of several lines has the prefix, and only the last can have a remedy.
+    const UserMessage whole = message_of(error);
+    const std::vector<std::string_view> lines = split(whole.what, '\n');
+    for (std::size_t index = 0; index < lines.size(); ++index) {
+        const UserMessage line{.what = std::string(lines[index]),
+                               .remedy = index + 1 == lines.size() ? whole.remedy : ""};
+        const LogLevel level = index == 0 ? LogLevel::kError : LogLevel::kInfo;
+        std::fputs(render(index == 0 ? "ddlaunch: " : "", level, line, os::style_of(STDERR_FILENO), false).c_str(),
+                   stderr);
+    }
     return plan::kUsageError;
 }
 

@@ -199,7 +199,7 @@ void Node::on_link_interrupted(const std::string& why) {
         return;
     }
     if (settings_.agent.speaks_for_others()) {
-        emit(Say{Severity::kWarning, "the connection to the coordinator failed (" + why + "); connecting again"});
+        emit(Say{Severity::kWarning, {"the connection to the coordinator failed (" + why + "); connecting again"}});
     }
     to_election(LeaderUnreachable{});
 }
@@ -528,7 +528,7 @@ void Node::on_probe_answer(const wire::Message& message) {
     }
     if (finding == Finding::kAnotherHosts) {
         const std::string why = "node " + answer->leader.name + " is already the coordinator, so this node joins it";
-        emit(Say{Severity::kInfo, why});
+        emit(Say{Severity::kInfo, {why}});
         coordinator_ ? to_election(OtherHosts{why}) : dial();
     }
 }
@@ -547,8 +547,9 @@ void Node::give_up_port(bool held_by_own_job) {
         to_agent(SystemFailed{std::move(why)});
         return;
     }
-    emit(Say{Severity::kInfo, "the port of " + settings_.coordinator.endpoint_text +
-                                  " is not available; this job runs without it, so no spare can join"});
+    emit(Say{Severity::kInfo,
+             {"the port of " + settings_.coordinator.endpoint_text +
+              " is not available; this job runs without it, so no spare can join"}});
     to_election(BecameHost{});
 }
 

@@ -1,9 +1,10 @@
-// One line for people, as an effect of core.
+// One message for people, as an effect of core.
 #pragma once
 
 #include <string>
 
 #include "base/log_level.hpp"
+#include "base/message.hpp"
 
 namespace ddl::core {
 
@@ -11,7 +12,7 @@ using Severity = LogLevel;
 
 struct Say {
     Severity severity = Severity::kInfo;
-    std::string text;
+    UserMessage message;
 
     friend bool operator==(const Say&, const Say&) = default;
 };

@@ -10,6 +10,7 @@
 #include <cstdlib>
 #include <cstring>
 #include <string>
+#include <string_view>
 
 #include "os/procfs.hpp"
 
@@ -84,6 +85,20 @@ ssize_t read_copied_terminal(int ours, int model, std::span<char> buffer) {
             pass_settings_on(ours, model);
         }
     }
+}
+
+// A terminal whose size nobody has set, such as that of `ssh -tt` in a script, gets no line breaks.
+TerminalStyle style_of(int fd) {
+    constexpr std::size_t kUnlimited = 1U << 16U;
+    const auto variable = [](const char* name) {
+        const char* const value = std::getenv(name);
+        return std::string_view(value != nullptr ? value : "");
+    };
+    winsize size{};
+    if (::ioctl(fd, TIOCGWINSZ, &size) != 0 || variable("TERM") == "dumb") {
+        return {};
+    }
+    return {size.ws_col > 0 ? size.ws_col : kUnlimited, variable("NO_COLOR").empty()};
 }
 
 void copy_window_size(int from, int to) {

@@ -9,6 +9,7 @@
 #include <optional>
 #include <span>
 
+#include "base/message_layout.hpp"
 #include "base/result.hpp"
 #include "os/fd.hpp"
 
@@ -17,6 +18,9 @@ namespace ddl::os {
 // A terminal whose input is meant for this process: the shell that has put a job into the background reads it itself.
 // It stays ours while a child's process group has it (run::TerminalGroup).
 [[nodiscard]] bool is_our_terminal(int fd);
+
+// Says how messages to `fd` are laid out. A terminal with TERM=dumb counts as a file, and NO_COLOR turns colours off.
+[[nodiscard]] TerminalStyle style_of(int fd);
 
 // The settings of the terminal `fd`, to be put back after programs that died while they had changed them (an editor
 // line without echo).

@@ -7,6 +7,7 @@
 #include <csignal>
 #include <utility>
 
+#include "base/message_layout.hpp"
 #include "base/text.hpp"
 #include "core/deadline.hpp"
 #include "core/rounds/restart_policy.hpp"
@@ -241,7 +242,7 @@ LiveParts Driver::live_parts() {
             [this](core::NodeEvent event) { happened(std::move(event)); },
             [this](const std::string& text) { say_once(text); },
             [this](LogLevel level, const std::string& text) {
-                perform(core::Say{level, text});
+                perform(core::Say{level, {text}});
             },
             leave};
 }
@@ -259,7 +260,7 @@ SnapshotService::Callbacks Driver::snapshot_callbacks() {
             [this] { return live_.follows(); },
             count_spares,
             [this](LogLevel level, const std::string& text) {
-                perform(core::Say{level, text});
+                perform(core::Say{level, {text}});
             },
             [this](const core::SnapshotKeeper::Warning& warning) { warn_of_state(warning); },
             [this](const core::SnapshotNeeds& needs) {
@@ -289,7 +290,7 @@ wire::StatusSource Driver::status_source() {
 // For the parts that have warnings of their own.
 std::function<void(const std::string&)> Driver::warner() {
     return [this](const std::string& text) {
-        perform(core::Say{LogLevel::kWarning, text});
+        perform(core::Say{LogLevel::kWarning, {text}});
     };
 }
 
@@ -319,7 +320,7 @@ core::ProgramSigns Driver::program_signs() const {
 void Driver::say_of_flags(const std::vector<core::Say>& lines) {
     for (const core::Say& line : lines) {
         perform(line);
-        snapshots_.notes().record(wire::EventKind::kWarning, line.text);
+        snapshots_.notes().record(wire::EventKind::kWarning, line.message.line());
     }
 }
 
@@ -611,9 +612,9 @@ void Driver::perform(const core::SweepFamilies& effect) {
 
 void Driver::perform(const core::Say& effect) {
     pump_.end_line();
-    console_.say(effect.severity, effect.text);
+    console_.say(effect.severity, effect.message);
     if (effect.severity != LogLevel::kWarning) {  // the console copies every warning there
-        parts_.events.write({.event = wire::EventKind::kSaid, .text = effect.text}, effect.severity);
+        parts_.events.write({.event = wire::EventKind::kSaid, .text = effect.message.line()}, effect.severity);
     }
 }
 
@@ -667,19 +668,20 @@ void Driver::perform(const core::Report& effect) {
     const std::vector<wire::ResumeNote> resumes = snapshots_.notes().resumes();
     wire::JobStatus past = live_.whole_history();
     past.store = served_store;
-    const std::string on_history =
-        earliest_failure(over, past.history) + resume_report(resumes, has_worker_failed(over), plan_.typed_command);
-    const std::string report = failure_report(over, exit.code, os::wall_now(), served_store, on_history);
+    ReportLines on_history = earliest_failure(over, past.history);
+    std::ranges::move(resume_report(resumes, has_worker_failed(over), plan_.typed_command),
+                      std::back_inserter(on_history));
+    const ReportLines report = failure_report(over, exit.code, os::wall_now(), served_store, on_history);
     if (exit.output == Output::kReportToStarter) {
-        farewell_.report = report;
+        farewell_.report = render(report);
     } else if (exit.output == Output::kReport && !exit.stopped_by.empty()) {
         stop_report_ = report;
     } else if (exit.output == Output::kReport || exit.output == Output::kOneLine) {
         pump_.end_line();
-        console_.print(exit.output == Output::kReport ? report : verdict(over, exit.code));
-    } else if (const std::string account = account_report(over) + on_history;
-               exit.output == Output::kAccount && !account.empty()) {
-        console_.print(account);
+        console_.print(exit.output == Output::kReport ? report : ReportLines{verdict(over, exit.code)});
+    } else if (exit.output == Output::kAccount) {
+        console_.print(account_report(over));
+        console_.print(on_history);
     }
     result_ = result_text(plan_.result_file, over, parts_.result_file, past, node_.coordinates(), resumes,
                           exit.stopped_by, saved_work());
@@ -755,11 +757,13 @@ void Driver::finish_snapshots() {
         write_result(true);
     }
     if (!stop_report_.empty()) {
-        stop_report_.insert(stop_report_.size() - 1, core::as_hint(written));  // before the newline
+        if (!written.empty()) {
+            stop_report_.insert(stop_report_.end() - 1, {.message = {written}});  // the exit code stays last
+        }
         pump_.end_line();
         console_.print(stop_report_);
     } else if (!written.empty() && !has_job_succeeded_ && node_.coordinates()) {
-        perform(core::Say{LogLevel::kInfo, written});
+        perform(core::Say{LogLevel::kInfo, {written}});
     }
 }
 

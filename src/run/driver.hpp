@@ -180,7 +180,7 @@ private:
     wire::Farewell farewell_;       // for a starter
     std::optional<int> exit_code_;  // set once this node's part is over
     bool has_job_succeeded_ = false;
-    std::string stop_report_;  // a stopped job's report, which is printed once its snapshots are on disk
+    ReportLines stop_report_;  // a stopped job's report, which is printed once its snapshots are on disk
     bool may_leave_ = false;
     bool loop_stopped_ = false;
 };

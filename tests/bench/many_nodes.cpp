@@ -378,7 +378,7 @@ private:
         } else if (const auto* signal = std::get_if<core::SignalWorkers>(&effect)) {
             later_.emplace_back([this, &member, workers = signal->local_ranks] { end_workers(member, workers); });
         } else if (const auto* line = std::get_if<core::Say>(&effect)) {
-            member.last_line = line->text;
+            member.last_line = line->message.line();
         } else if (const auto* report = std::get_if<core::Report>(&effect)) {
             member.last_line = "ended: " + report->over.why;
         } else if (const auto* finish = std::get_if<core::Finish>(&effect)) {

@@ -86,8 +86,8 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     static_cast<void>(stacks::frames_of_py_spy(text));
     fuzz::promise(join(core::lines_of_ras_answer(text), "\n").size() <= size, "nothing is added to NCCL's status");
     fuzz::promise(is_plain(wire::describe_stranger(text) + wire::describe_no_store(text)), "a stranger is quoted");
-    const std::string cell = run::cut_to_columns(run::plain_text(text), 20);
-    fuzz::promise(plan::is_utf8(cell) && run::columns_of(cell) <= 20, "a cell fits its column");
+    const std::string cell = cut_to_columns(run::plain_text(text), 20);
+    fuzz::promise(plan::is_utf8(cell) && columns_of(cell) <= 20, "a cell fits its column");
     const auto message = run::decode_file_message(text);
     fuzz::promise(!message || run::decode_file_message(run::encode(*message)) == message, "a message comes back");
     return 0;

@@ -92,7 +92,7 @@ private:
     static void perform(const core::EtcdTrouble& /*effect*/) {
     }
     static void perform(const core::Say& effect) {
-        print("say " + effect.text);
+        print("say " + effect.message.line());
     }
 
     void read() {

@@ -506,7 +506,7 @@ void Cluster::perform(Node& node, const core::SweepFamilies& effect) {
 }
 
 void Cluster::perform(Node& node, const core::Say& effect) {
-    said_.push_back({node.options.name, effect.text});
+    said_.push_back({node.options.name, effect.message.line()});
 }
 
 void Cluster::perform(Node& node, const core::Report& effect) {
@@ -551,7 +551,7 @@ void Cluster::perform(const core::DropPeer& effect) {
 }
 
 void Cluster::perform(const core::Say& effect) {
-    said_.push_back({host_, effect.text});
+    said_.push_back({host_, effect.message.line()});
 }
 
 void Cluster::perform(const core::CoordinationEnded& /*effect*/) {

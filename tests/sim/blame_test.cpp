@@ -14,6 +14,7 @@
 #include <iomanip>
 #include <iostream>
 
+#include "base/message_layout.hpp"
 #include "run/output/report.hpp"
 #include "sim/blame_job.hpp"
 #include "sim/seeds.hpp"
@@ -209,7 +210,7 @@ struct Verdict {
 };
 
 std::string report_of(const Outcome& outcome) {
-    return outcome.over ? run::failure_report(*outcome.over, outcome.over->exit_code) : "";
+    return outcome.over ? render(run::failure_report(*outcome.over, outcome.over->exit_code)) : "";
 }
 
 Verdict check(const Round& round, const Outcome& outcome) {

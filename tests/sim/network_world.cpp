@@ -370,7 +370,7 @@ void World::perform(int slot, const core::SweepFamilies& /*effect*/) {
 }
 
 void World::perform(int slot, const core::Say& effect) {
-    say(slot, "says: " + effect.text);
+    say(slot, "says: " + effect.message.line());
 }
 
 void World::perform(int slot, const core::Report& effect) {

@@ -4,6 +4,7 @@
 #include <csignal>
 #include <utility>
 
+#include "base/message_layout.hpp"
 #include "base/text.hpp"
 #include "core/rounds/restart_policy.hpp"
 #include "os/clock.hpp"
@@ -66,7 +67,7 @@ int Starter::run(const std::vector<std::string>& environment) {
     }
     const HostEnd end = job_end(ends);
     if (!end.report.empty()) {
-        console_.print(end.report);
+        console_.print(parse_plain_report(end.report));
     }
     return end.code;
 }

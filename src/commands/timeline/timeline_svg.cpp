@@ -70,8 +70,7 @@ private:
     }
 
     void text(Pixels x, Pixels y, const char* style, std::string_view words, Pixels room = kPictureWidth) {
-        const std::string shown =
-            run::cut_to_columns(run::plain_text(words), static_cast<std::size_t>(room / kLetterWidth));
+        const std::string shown = cut_to_columns(run::plain_text(words), static_cast<std::size_t>(room / kLetterWidth));
         svg_ += run::filled("<text x='{}' y='{}' class='{}'>{}<title>{}</title></text>\n",
                             {x, y, style, run::xml_text(shown), shown == words ? "" : run::xml_text(words)});
     }

@@ -60,7 +60,7 @@ struct AgentContext {
         emit(ToCoordinator{std::move(message)});
     }
     void say(Severity severity, std::string text) {
-        emit(Say{severity, std::move(text)});
+        emit(Say{severity, {std::move(text)}});
     }
     // True once: a deadline that has come is cleared.
     [[nodiscard]] bool due(std::optional<Instant>& deadline) const {

@@ -515,7 +515,7 @@ void EtcdElection::succeeded(EtcdCall::Kind kind) {
 }
 
 void EtcdElection::say(Severity severity, std::string text) {
-    effects_.emplace_back(Say{severity, std::move(text)});
+    effects_.emplace_back(Say{severity, {std::move(text)}});
 }
 
 void EtcdElection::answer(const std::optional<RoundWritten>& round) {

@@ -111,7 +111,7 @@ std::vector<ElectionEffect> ServiceElection::on_other_elected(const FollowLeader
     lapsed_.reset();
     const std::string text = "node " + other.leader.name + " coordinates now";
     if (std::exchange(session_term_, std::nullopt)) {
-        std::vector<ElectionEffect> effects = {Say{Severity::kInfo, text}, Follow{other.leader}};
+        std::vector<ElectionEffect> effects = {Say{Severity::kInfo, {text}}, Follow{other.leader}};
         if (tolerant_) {
             effects.emplace_back(LeaderGone{0});
         }

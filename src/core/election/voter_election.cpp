@@ -215,8 +215,8 @@ void VoterElection::on_leader_lost(bool ended) {
     const wire::RoundConfig& round = ballot_.rounds().front();
     if (round.voters.size() == 2 && campaign_.may_stand(ballot_)) {
         emit(Say{Severity::kWarning,
-                 "cannot elect a new coordinator: that needs the vote of a third node or a spare; waiting for " +
-                     round.voters.front().name + " to come back"});
+                 {"cannot elect a new coordinator: that needs the vote of a third node or a spare; waiting for " +
+                  round.voters.front().name + " to come back"}});
     }
 }
 
@@ -285,7 +285,7 @@ void VoterElection::follow(const Claim& claim) {
     searching().welcome_by = now_ + kWelcomeLimit;
     campaign_.plan(ballot_, now_ + kWelcomeLimit);
     if (claim.term > 0 || ballot_.latest().counter > 0) {  // else this is how the job begins
-        emit(Say{Severity::kInfo, "node " + claim.leader.name + " (" + claim.leader.address + ") coordinates now"});
+        emit(Say{Severity::kInfo, {"node " + claim.leader.name + " (" + claim.leader.address + ") coordinates now"}});
     }
     // Nobody waits for the node that had the coordinator of the last round: it counts as lost.
     const bool awaited = !ballot_.rounds().front().was_opened_by(self_);
@@ -313,9 +313,9 @@ void VoterElection::stand() {
     const std::size_t size = round.voters.size();
     if (campaign_.current() && size > 2 && take_if_due(searching().stuck_at, now_)) {
         emit(Say{Severity::kWarning,
-                 "cannot elect a new coordinator: " + std::to_string(count_votes(round, campaign_.current()->votes)) +
-                     " of the " + std::to_string(size) + " voting nodes are left, " + std::to_string(size / 2 + 1) +
-                     " are needed; waiting for " + round.voters.front().name + " to come back"});
+                 {"cannot elect a new coordinator: " + std::to_string(count_votes(round, campaign_.current()->votes)) +
+                  " of the " + std::to_string(size) + " voting nodes are left, " + std::to_string(size / 2 + 1) +
+                  " are needed; waiting for " + round.voters.front().name + " to come back"}});
     }
     campaign_.begin_trial(ballot_, next_term(), now_);
     for (const auto& [voter, line] : calls_) {
@@ -331,7 +331,7 @@ void VoterElection::proceed(Campaign::Progress progress) {
     } else if (progress == Campaign::Progress::kElected) {
         const Campaign::Try won = *campaign_.current();
         emit(Say{Severity::kWarning,
-                 "this node is the new coordinator (election term " + std::to_string(won.term) + ")"});
+                 {"this node is the new coordinator (election term " + std::to_string(won.term) + ")"}});
         lead({won.term, won.predecessor, own_contact().address}, {own_contact(), won.term, false, ballot_.latest()});
         report_ended_voters();
         announce_leader();

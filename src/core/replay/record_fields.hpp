@@ -9,6 +9,12 @@
 #include "core/node.hpp"
 #include "wire/agent_message_fields.hpp"
 
+namespace ddl {
+
+DDL_FIELDS(UserMessage, what, why, outcome, remedy)
+
+}  // namespace ddl
+
 namespace ddl::wire {
 
 DDL_FIELDS(Verdict, kind, why)
@@ -96,7 +102,7 @@ DDL_FIELDS(LookAtWorker, local_rank)
 DDL_FIELDS(EndingWorker, local_rank, pid, was_signalled)
 DDL_FIELDS(LookForSaves, workers)
 DDL_FIELDS(SweepFamilies, signal, at_once, ends_dumps)
-DDL_FIELDS(Say, severity, text)
+DDL_FIELDS(Say, severity, message)
 DDL_FIELDS(Report, over, told_elsewhere)
 DDL_FIELDS(Finish, exit_code)
 DDL_FIELDS(ToPort, peer, message)

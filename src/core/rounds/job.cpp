@@ -45,7 +45,7 @@ void Job::send(PeerId peer, wire::Message message) {
 }
 
 void Job::say(Severity severity, std::string text) {
-    emit(Say{severity, std::move(text)});
+    emit(Say{severity, {std::move(text)}});
 }
 
 void Job::notify_all(const std::string& text, bool warning) {

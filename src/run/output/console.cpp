@@ -13,7 +13,10 @@
 
 #include <utility>
 
+#include "base/concat.hpp"
 #include "base/text.hpp"
+#include "os/terminal.hpp"
+#include "os/wall_clock.hpp"
 
 namespace ddl::run {
 namespace {
@@ -30,12 +33,12 @@ spdlog::level::level_enum spdlog_level(LogLevel level) {
 // "%*" in a pattern: what `text` gives for a line.
 class Field : public spdlog::custom_flag_formatter {
 public:
-    using Text = std::function<std::string(spdlog::level::level_enum)>;
+    using Text = std::function<std::string()>;
 
     explicit Field(Text text) : text_(std::move(text)) {
     }
-    void format(const spdlog::details::log_msg& line, const std::tm& /*time*/, spdlog::memory_buf_t& to) override {
-        const std::string text = text_(line.level);
+    void format(const spdlog::details::log_msg& /*line*/, const std::tm& /*time*/, spdlog::memory_buf_t& to) override {
+        const std::string text = text_();
         to.append(text.data(), text.data() + text.size());
     }
     [[nodiscard]] std::unique_ptr<custom_flag_formatter> clone() const override {
@@ -71,28 +74,18 @@ private:
     Console::Write write_;
 };
 
-std::string kind(spdlog::level::level_enum level) {
-    return level == spdlog::level::err ? "error: " : level == spdlog::level::warn ? "warning: " : "";
-}
-
 }  // namespace
 
-// ---- with spdlog ------------------------------------------------------------------------------------------------
+// ---- launcher.log, with spdlog ----------------------------------------------------------------------------------
 
 class Console::Log {
 public:
-    Log(const std::string& host, LogLevel least, ConsoleOutput& output, bool has_file)
-        : logger_(printable(host), std::make_shared<Sink>(formatter("ddlaunch[%n]: %T %*%v", kind),
-                                                          [&output](std::string_view line) { output.say(line); })) {
-        logger_.sinks().front()->set_level(spdlog_level(least));
-        logger_.set_level(spdlog_level(has_file ? LogLevel::kDebug : least));
+    explicit Log(const std::string& host)
+        : logger_(printable(host),
+                  std::make_shared<Sink>(formatter("%Y-%m-%dT%T.%e%z %l %n %*: %v", [this] { return round_; }),
+                                         [this](std::string_view line) { to_file(line); })) {
+        logger_.set_level(spdlog::level::debug);
         logger_.set_error_handler([](const std::string& /*what*/) {});  // its own one writes to stderr, and may wait
-        if (has_file) {
-            file_ = std::make_shared<Sink>(formatter("%Y-%m-%dT%T.%e%z %l %n %*: %v",
-                                                     [this](spdlog::level::level_enum /*level*/) { return round_; }),
-                                           [this](std::string_view line) { to_file(line); });
-            logger_.sinks().push_back(file_);
-        }
     }
 
     void begin_round(std::uint64_t round, Write file) {
@@ -113,12 +106,6 @@ public:
         logger_.log(spdlog_level(level), text);
     }
 
-    void to_file_alone(LogLevel level, std::string_view text) {
-        if (file_) {
-            file_->log({logger_.name(), spdlog_level(level), spdlog::string_view_t(text.data(), text.size())});
-        }
-    }
-
 private:
     void to_file(std::string_view line) {
         if (write_file_) {
@@ -132,11 +119,10 @@ private:
     std::string early_;
     bool in_round_ = false;
     Write write_file_;
-    std::shared_ptr<Sink> file_;
     spdlog::logger logger_;
 };
 
-// ---- without ----------------------------------------------------------------------------------------------------
+// ---- stderr -----------------------------------------------------------------------------------------------------
 
 Console::Console(std::string host, LogLevel least, ConsoleOutput& output)
     : host_(std::move(host)), least_(least), output_(output) {
@@ -146,7 +132,7 @@ Console::~Console() = default;
 
 Console::Log& Console::log() const {
     if (!log_) {
-        log_ = std::make_unique<Log>(host_, least_, output_, has_file_);
+        log_ = std::make_unique<Log>(host_);
     }
     return *log_;
 }
@@ -163,14 +149,18 @@ void Console::end_file() {
     }
 }
 
-void Console::say(LogLevel level, std::string_view text) const {
-    if (has_file_ || shows(level)) {
-        log().say(level, printable(text));
+void Console::say(LogLevel level, const UserMessage& message) const {
+    if (shows(level)) {
+        const std::string prefix = concat({"ddlaunch[", printable(host_), "]: ", os::time_of_day(os::wall_now()), " "});
+        output_.say(render(prefix, level, message, os::style_of(output_.inherited_fd())));
+    }
+    if (has_file_) {
+        log().say(level, printable(message.line()));
     }
     if (level == LogLevel::kWarning && warning_listener_) {
-        warning_listener_(std::string(text));
+        warning_listener_(message.line());
     } else if (level == LogLevel::kWarning && early_warnings_.size() < kMaxEarlyWarnings) {
-        early_warnings_.emplace_back(text);
+        early_warnings_.push_back(message.line());
     }
 }
 
@@ -183,15 +173,15 @@ void Console::copy_warnings_to(std::function<void(const std::string&)> listener)
     }
 }
 
-void Console::print(std::string_view text) const {
-    std::string whole = printable(text, "\n\t\x1b");
-    if (!whole.empty() && whole.back() != '\n') {
-        whole += '\n';
+void Console::print(const ReportLines& report) const {
+    if (report.empty()) {
+        return;
     }
-    output_.say(whole);
+    output_.say(render(report, os::style_of(output_.inherited_fd())));
     if (has_file_) {
-        for (const std::string_view line : split(trim(whole), '\n')) {
-            log().to_file_alone(LogLevel::kError, printable(line));
+        const std::string plain = render(report);
+        for (const std::string_view line : split(trim(plain), '\n')) {
+            log().say(LogLevel::kError, printable(line));
         }
     }
 }

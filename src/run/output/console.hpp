@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "base/log_level.hpp"
+#include "base/message_layout.hpp"
 #include "run/output/console_output.hpp"
 
 namespace ddl::run {
@@ -46,7 +47,10 @@ public:
     [[nodiscard]] bool shows(LogLevel level) const {
         return level >= least_;
     }
-    void say(LogLevel level, std::string_view text) const;
+    void say(LogLevel level, const UserMessage& message) const;
+    void say(LogLevel level, std::string_view text) const {
+        say(level, UserMessage{std::string(text)});
+    }
     void debug(std::string_view text) const {
         say(LogLevel::kDebug, text);
     }
@@ -60,8 +64,8 @@ public:
         say(LogLevel::kError, text);
     }
 
-    // Text that brings its own layout (the failure report): as it is, with a newline at its end.
-    void print(std::string_view text) const;
+    // Prints a report at any log level, in one write().
+    void print(const ReportLines& report) const;
 
 private:
     class Log;

@@ -2,8 +2,6 @@
 
 #include <algorithm>
 #include <array>
-#include <cerrno>
-#include <csignal>
 #include <cstdio>
 #include <cstring>
 #include <iterator>
@@ -20,6 +18,7 @@
 #include "core/stacks/deadlock.hpp"
 #include "core/stacks/traces.hpp"
 #include "ddlaunch/version.h"
+#include "run/output/hints.hpp"
 #include "run/views/account_text.hpp"
 
 namespace ddl::run {
@@ -27,8 +26,8 @@ namespace {
 
 using wire::Death;
 using wire::DeathKind;
+using Depth = ReportLine::Depth;
 
-constexpr std::string_view kMargin = "ddlaunch:   ";
 constexpr std::size_t kMaxFurther = 8;
 
 std::string rank_on_node(const Death& death) {
@@ -73,175 +72,20 @@ std::string what_happened(const Death& death) {
     return "ended";
 }
 
-bool mentions(const Death& death, std::string_view text) {
-    const auto has = [text](const std::string& line) {
-        return line.find(text) != std::string::npos;
-    };
-    return has(death.message) || std::any_of(death.stderr_tail.begin(), death.stderr_tail.end(), has);
+void add_detail(ReportLines& report, std::string text) {
+    report.push_back({Depth::kDetail, {std::move(text)}});
 }
 
-std::string hint_for_signal(int number, bool said_why) {
-    switch (number) {
-        case SIGKILL:
-            return "ddlaunch did not send this SIGKILL; the usual cause is running out of memory (dmesg | grep -i "
-                   "oom, memory.events of the cgroup); otherwise a user or the scheduler sent it";
-        case SIGABRT:
-            return "the program aborted (failed assertion, uncaught C++ exception, a watchdog of its "
-                   "communication library)" +
-                   std::string(said_why ? "; the reason is in the lines above" : "");
-        case SIGSEGV:
-            return "invalid memory access, or a stack overflow; run with ulimit -c unlimited for a core dump";
-        case SIGBUS:
-            return "most often /dev/shm or a disk under a mapped file is full (df -h /dev/shm; containers: --shm-size)";
-        case SIGFPE:
-            return "arithmetic error, most often an integer division by zero";
-        case SIGILL:
-            return "the program uses instructions that this CPU lacks; build it for this machine";
-        case SIGUSR1:
-        case SIGUSR2:
-        case SIGXCPU:
-            return "the process that got this signal had no handler for it; if that was a wrapper script, start the "
-                   "program in it with exec";
-        case SIGTERM:
-        case SIGINT:
-        case SIGHUP:
-            return "ddlaunch did not send this signal; it came from the program itself or from outside the job";
-        default:
-            return "";
-    }
-}
-
-std::string hint_for_start(int error) {
-    switch (error) {
-        case ENOENT:
-            return "check the path on every node; names without a slash are looked up in PATH";
-        case EACCES:
-            return "check the permissions: run chmod +x FILE, and make sure that its file system is not mounted noexec";
-        case EAGAIN:
-            return "too many processes or threads (ulimit -u, pids.max of the cgroup)";
-        case EMFILE:
-        case ENFILE:
-            return "too many open files (ulimit -n)";
-        case ENOMEM:
-            return "the node has no memory left for another process";
-        default:
-            return "";
-    }
-}
-
-// gRPC, which JAX uses, gives no reason. PyTorch's wording depends on its version.
-bool is_about_taken_port(std::string_view line) {
-    constexpr std::array kPhrases{"Failed to add port to server", "ddress already in use", "EADDRINUSE"};
-    return std::ranges::any_of(kPhrases, [line](const char* phrase) { return line.find(phrase) != line.npos; });
-}
-
-bool has_number(std::string_view line, std::string_view number) {
-    constexpr std::string_view kDigits = "0123456789";
-    for (std::size_t at = line.find_first_of(kDigits); at != line.npos; at = line.find_first_of(kDigits)) {
-        line.remove_prefix(at);
-        const std::string_view digits = line.substr(0, line.find_first_not_of(kDigits));
-        if (digits == number) {
-            return true;
-        }
-        line.remove_prefix(digits.size());
-    }
-    return false;
-}
-
-// A bare strerror() names no port. It counts only as the last line of rank 0, which is the rank that would listen.
-std::string hint_for_taken_port(const Death& death, std::string_view served_store) {
-    if (served_store.empty()) {
-        return "";
-    }
-    const std::string port(served_store.substr(served_store.rfind(':') + 1));
-    const std::string advice = "MASTER_PORT (" + port +
-                               "), where ddlaunch serves the workers' store; --worker-store=worker leaves that port "
-                               "to rank 0";
-    const auto names_port = [&port](std::string_view line) {
-        return is_about_taken_port(line) && has_number(line, port);
-    };
-    if (std::ranges::any_of(death.stderr_tail, names_port) ||
-        std::ranges::any_of(split(death.message, '\n'), names_port)) {
-        return "it tried to listen on " + advice;
-    }
-    const bool is_bare =
-        death.rank == 0 && !death.stderr_tail.empty() && death.stderr_tail.back().ends_with("Address already in use");
-    return is_bare ? "it may have tried to listen on " + advice : "";
-}
-
-std::string hint_for(const Death& death, std::string_view served_store) {
-    if (!death.hardware.empty()) {
-        return "hardware fault on " + death.node + ": " + death.hardware;
-    }
-    if (death.kind == DeathKind::kNodeLost) {
-        return death.status == 0
-                   ? "check ddlaunch's output on that node, and the node's power, network and memory"
-                   : "--node-check or exclude_this_node() found this node faulty; repair it before the next job";
-    }
-    if (death.kind == DeathKind::kStartFailed) {
-        return hint_for_start(death.status);
-    }
-    if (death.memory_ran_out) {
-        return "before that, the kernel killed a process on this node because the memory ran out: possibly one that "
-               "this worker had started (a data loader), or another worker";
-    }
-    if (std::string hint = hint_for_taken_port(death, served_store); !hint.empty()) {
-        return hint;
-    }
-    if (mentions(death, "MemoryError") || mentions(death, "std::bad_alloc") ||
-        mentions(death, "Cannot allocate memory")) {
-        return "it ran out of memory (limits: ulimit -v, memory.max of the cgroup)";
-    }
-    if (mentions(death, "BdbQuit") || mentions(death, "EOFError: EOF when reading a line")) {
-        return "its standard input was empty; all ranks share piped input, and only rank 0 of a one-node job reads the "
-               "terminal; --stdin all lets every rank read it, and --stdin " +
-               std::to_string(death.rank) + " this rank only";
-    }
-    const core::Words words = core::last_words(death).kind;
-    if (mentions(death, "connectFullMesh") && (mentions(death, "[127.") || mentions(death, "[::1]"))) {
-        return "Gloo offered its peers a loopback address, which it does where a host's name resolves to one "
-               "(/etc/hosts); on several nodes, set GLOO_SOCKET_IFNAME to the interface that leads to the others";
-    }
-    if (death.told_to_end) {
-        return death.kind == DeathKind::kHung && death.ran_on
-                   ? "it may have failed, and left its process group to tidy up; look for an error in its output"
-                   : "";
-    }
-    if (words == core::Words::kPeerMemory) {
-        return "no other rank failed, so suspect the program's own access to another GPU's memory, or the NVLink";
-    }
-    if (words == core::Words::kPeerLost || words == core::Words::kTimedOut) {
-        return words == core::Words::kPeerLost
-                   ? "this rank lost its connection to another, but no other rank failed: one may have "
-                     "ended too early, with code 0"
-                   : "this rank timed out while it waited for another rank";
-    }
-    // Shells and wrappers report the signal of the program inside in their exit code.
-    const bool of_a_child = death.kind == DeathKind::kExited && death.status > 128 && death.status < 128 + 32;
-    const std::string hint = death.kind == DeathKind::kSignalled
-                                 ? hint_for_signal(death.status, !death.stderr_tail.empty())
-                             : of_a_child ? hint_for_signal(death.status - 128, !death.stderr_tail.empty())
-                                          : "";
-    if (of_a_child && !hint.empty()) {
-        return "code " + std::to_string(death.status) + " stands for " + signal_name(death.status - 128) + ": " + hint;
-    }
-    return hint;
-}
-
-// Of a rank that did not fail first: what it says leads nowhere.
-std::string hint_for_later(const Death& death, const Death& first, std::string_view served_store) {
-    const core::Words words = core::last_words(death).kind;
-    const bool survivor = words == core::Words::kPeerLost || words == core::Words::kTimedOut;
-    const bool aborted = (death.kind == DeathKind::kSignalled && death.status == SIGABRT) ||
-                         (death.kind == DeathKind::kExited && death.status == 128 + SIGABRT);
-    return survivor || aborted ? "it ended because of an earlier failure: look at " + who(first)
-                               : hint_for(death, served_store);
-}
-
-void add_block(std::string& report, std::string_view heading, const std::vector<std::string>& lines) {
-    report.append(kMargin).append(heading).append("\n");
+// The last line that has `error` in it is marked as the cause.
+void add_block(ReportLines& report, std::string heading, const std::vector<std::string>& lines,
+               std::string_view error = {}) {
+    add_detail(report, std::move(heading));
+    const auto cause = std::find_if(lines.rbegin(), lines.rend(), [error](const std::string& line) {
+        return !error.empty() && line.find(error) != std::string::npos;
+    });
     for (const std::string& line : lines) {
-        report.append(kMargin).append("  ").append(line).append("\n");
+        const bool is_cause = cause != lines.rend() && &line == &*cause;
+        report.push_back({Depth::kQuotation, {line}, is_cause ? LogLevel::kError : LogLevel::kInfo});
     }
 }
 
@@ -257,86 +101,89 @@ os::WallTime time_of(const Death& death, os::WallTime now) {
     return now - std::chrono::duration_cast<os::WallTime::duration>(death.age);
 }
 
-std::string first_cause(const Death& first, os::WallTime now, std::string_view served_store) {
-    std::string report = "ddlaunch: " + os::time_of_day(time_of(first, now)) + " first failure: " + who(first) + " " +
-                         what_happened(first);
-    const std::vector<std::string> message =
-        first.message.empty() ? std::vector<std::string>{} : lines_of(first.message);
-    if (message.size() == 1) {
-        report += ": " + message[0];
-    }
-    report += "\n";
+// Adds what the worker has printed, and where it has crashed.
+void add_evidence(ReportLines& report, const Death& first, const std::vector<std::string>& message) {
     if (message.size() > 1) {
-        add_block(report, "its error file says:", message);
+        add_block(report, "its error file says:", message, core::last_words(first.message, {}).error);
     }
     // A traceback in the error file is on stderr as well.
     if (!first.stderr_tail.empty()) {
         const std::string error = core::last_words("", first.stderr_tail).error;
         const bool said = message.size() > 1 && first.message.find(error) != std::string::npos;
         if (!said) {
-            add_block(report, "its last lines on stderr:", first.stderr_tail);
+            add_block(report, "its last lines on stderr:", first.stderr_tail, error);
         }
     } else if (message.empty() && !core::is_only_stopped(first) &&
                ((first.kind == DeathKind::kExited && first.status != 0) || first.kind == DeathKind::kSignalled)) {
-        report.append(kMargin).append("it wrote nothing to stderr\n");
+        add_detail(report, "it wrote nothing to stderr");
     }
     if (!first.stdout_tail.empty()) {
         add_block(report, "its last lines on stdout:", first.stdout_tail);
     } else if (first.stdout_unseen && core::exited_without_known_error(first)) {
-        report.append(kMargin).append("the reason may be in its stdout, which is not captured here (see --tee)\n");
+        add_detail(report, "the reason may be in its stdout, which is not captured here (see --tee)");
     }
     if (!first.stack.frames.empty()) {
         add_block(report,
                   first.stack.source + (first.stack.thread.empty() ? "" : " (thread " + first.stack.thread + ")") + ":",
                   wire::stack_lines(first.stack.frames));
     } else if (!first.stack.source.empty()) {
-        report.append(kMargin).append(first.stack.source).append("\n");
+        add_detail(report, first.stack.source);
     }
     if (!first.log_file.empty()) {
-        report.append(kMargin).append("its stderr: ").append(first.node + ":" + first.log_file).append("\n");
+        add_detail(report, concat({"its stderr: ", first.node, ":", first.log_file}));
     }
-    if (const std::string hint = hint_for(first, served_store); !hint.empty()) {
-        report.append(kMargin).append("hint: ").append(hint).append("\n");
+}
+
+void add_first_cause(ReportLines& report, const Death& first, os::WallTime now, std::string_view served_store) {
+    const std::vector<std::string> message =
+        first.message.empty() ? std::vector<std::string>{} : lines_of(first.message);
+    report.push_back(
+        {Depth::kHeadline,
+         {concat({"first failure: ", who(first), " ", what_happened(first)}), message.size() == 1 ? message[0] : ""},
+         LogLevel::kError,
+         os::time_of_day(time_of(first, now))});
+    add_evidence(report, first, message);
+    if (std::string hint = hint_for(first, served_store); !hint.empty()) {
+        report.push_back({Depth::kDetail, {.remedy = std::move(hint)}});
     }
     if (first.undecided) {
-        report.append(kMargin).append(
-            "the evidence does not show which node is at fault, so this counts against none\n");
+        add_detail(report, "the evidence does not show which node is at fault, so no node is blamed");
     }
-    return report;
 }
 
 std::string after(const Death& first, const Death& later) {
-    const double gap = std::max(0.0, seconds(first.age - later.age));
+    constexpr double kSmallestGap = 0.0005;
+    const double gap = seconds(first.age - later.age);
     std::array<char, 32> text{};
     std::snprintf(text.data(), text.size(), "%.3f s later: ", gap);
-    return text.data();
+    return gap < kSmallestGap ? "at the same time: " : text.data();
 }
 
-std::string further_failures(const std::vector<Death>& deaths, os::WallTime now) {
-    std::string report;
+void add_further_failures(ReportLines& report, const std::vector<Death>& deaths, os::WallTime now) {
     for (std::size_t i = 1; i < deaths.size() && i <= kMaxFurther; ++i) {
-        report.append(kMargin).append(os::time_of_day(time_of(deaths[i], now))).append(", ");
-        report.append(after(deaths[0], deaths[i]));
-        report.append(who(deaths[i])).append(" ").append(what_happened(deaths[i])).append("\n");
+        add_detail(report, concat({os::time_of_day(time_of(deaths[i], now)), ", ", after(deaths[0], deaths[i]),
+                                   who(deaths[i]), " ", what_happened(deaths[i])}));
     }
     if (deaths.size() > kMaxFurther + 1) {
-        report.append(kMargin).append("and " + std::to_string(deaths.size() - kMaxFurther - 1) + " more\n");
+        add_detail(report, "and " + std::to_string(deaths.size() - kMaxFurther - 1) + " more");
     }
-    return report;
+}
+
+bool has_dumped_flight_recorder(const Death& death) {
+    const std::string output = death.message + join(death.stderr_tail, "\n");
+    constexpr std::array kPhrases{"FlightRecorderHook: dumping", "flight recorder dump before", "dump debug info",
+                                  "Watchdog caught collective"};
+    return std::ranges::any_of(kPhrases, [&output](const char* phrase) { return output.find(phrase) != output.npos; });
 }
 
 // The program may have changed the variable, so only a worker could tell its value.
-std::string own_dumps(const wire::JobOver& over) {
-    const bool has_dumped = std::ranges::any_of(over.deaths, [](const Death& death) {
-        return mentions(death, "FlightRecorderHook: dumping") || mentions(death, "flight recorder dump before") ||
-               mentions(death, "dump debug info") || mentions(death, "Watchdog caught collective");
-    });
-    if (!has_dumped || std::ranges::any_of(over.traces, [](const wire::Trace& trace) { return !trace.dump.empty(); })) {
-        return "";
+void add_own_dumps(ReportLines& report, const wire::JobOver& over) {
+    if (std::ranges::any_of(over.deaths, has_dumped_flight_recorder) &&
+        std::ranges::all_of(over.traces, [](const wire::Trace& trace) { return trace.dump.empty(); })) {
+        add_detail(report,
+                   "PyTorch dumps its flight recorder to $TORCH_FR_DUMP_TEMP_FILE and the rank's number; "
+                   "by default ~/.cache/torch/comm_lib_trace_rank_RANK, and before 2.9 /tmp/nccl_trace_rank_RANK");
     }
-    return std::string(kMargin) +
-           "PyTorch dumps its flight recorder to $TORCH_FR_DUMP_TEMP_FILE and the rank's number; "
-           "by default ~/.cache/torch/comm_lib_trace_rank_RANK, and before 2.9 /tmp/nccl_trace_rank_RANK\n";
 }
 
 const char* origin_name(wire::ExitOrigin origin) {
@@ -353,24 +200,25 @@ const char* origin_name(wire::ExitOrigin origin) {
 
 nlohmann::ordered_json json_of(const Death& death, const Death& first, os::WallTime now,
                                std::string_view served_store) {
-    return {{"kind", name_of(death.kind)},
-            {"rank", death.rank},
-            {"local_rank", death.local_rank},
-            {"node", death.node},
-            {"pid", death.pid},
-            {"status", death.status},
-            {"time", os::iso_time(time_of(death, now))},
-            {"age_s", seconds(death.age)},
-            {"message", death.message},
-            {"stderr_tail", death.stderr_tail},
-            {"hint", &death == &first ? hint_for(death, served_store) : hint_for_later(death, first, served_store)},
-            {"error_file", death.error_file},
-            {"log_file", death.log_file},
-            {"hardware", death.hardware},
-            {"told_to_end", death.told_to_end},
-            {"undecided", death.undecided},
-            {"stdout_tail", death.stdout_tail},
-            {"stack", wire::stack_text({death.stack.frames})}};
+    return {
+        {"kind", name_of(death.kind)},
+        {"rank", death.rank},
+        {"local_rank", death.local_rank},
+        {"node", death.node},
+        {"pid", death.pid},
+        {"status", death.status},
+        {"time", os::iso_time(time_of(death, now))},
+        {"age_s", seconds(death.age)},
+        {"message", death.message},
+        {"stderr_tail", death.stderr_tail},
+        {"hint", &death == &first ? hint_for(death, served_store) : hint_for_later(death, who(first), served_store)},
+        {"error_file", death.error_file},
+        {"log_file", death.log_file},
+        {"hardware", death.hardware},
+        {"told_to_end", death.told_to_end},
+        {"undecided", death.undecided},
+        {"stdout_tail", death.stdout_tail},
+        {"stack", wire::stack_text({death.stack.frames})}};
 }
 
 nlohmann::ordered_json json_of(const wire::ResumeNote& resume) {
@@ -416,67 +264,66 @@ void add_saved_work(nlohmann::ordered_json& result, const core::SavedWork& work,
 
 }  // namespace
 
-std::string verdict(const wire::JobOver& over, int reported) {
+ReportLine verdict(const wire::JobOver& over, int reported) {
     const std::string as = reported == over.exit_code
                                ? ""
                                : ", which ddlaunch returns as " + std::to_string(reported) + " (see --exit-code)";
-    const std::string line = "ddlaunch: exit code " + std::to_string(over.exit_code) + as + ": ";
+    const std::string code = "exit code " + std::to_string(over.exit_code) + as;
     if (over.origin == wire::ExitOrigin::kSuccess) {
-        return line + "every rank exited with code 0\n";
+        return {.message = {code + ": every rank exited with code 0"}};
     }
     if (over.origin == wire::ExitOrigin::kWorker && !over.deaths.empty()) {
         const auto with_status = std::find_if(over.deaths.begin(), over.deaths.end(), core::has_own_status);
         const Death& first = with_status == over.deaths.end() ? over.deaths[0] : *with_status;
-        if (core::fell_silent(first)) {
-            return line + "the job hung\n";
-        }
         const bool rank = first.kind != DeathKind::kNodeLost && first.rank >= 0;
-        return line + "taken from " + (rank ? rank_on_node(first) : who(first)) + "\n";
+        return {.message = {core::fell_silent(first)
+                                ? code + ": the job hung"
+                                : code + ": taken from " + (rank ? rank_on_node(first) : who(first))}};
     }
-    if (core::is_stopped_by_signal(over) && !over.why.empty()) {
-        return line + printable(over.why) + "\n";
+    if (over.origin == wire::ExitOrigin::kWorker) {
+        return {.message = {.what = code + ": taken from a worker", .outcome = over.why}};
     }
-    return line +
-           (over.origin == wire::ExitOrigin::kWorker ? "taken from a worker" : "set by ddlaunch, not by a worker") +
-           (over.why.empty() ? "" : "; " + printable(over.why)) + "\n";
+    return {.message = {code, over.why.empty() ? "set by ddlaunch, not by a worker" : over.why},
+            .level = core::is_stopped_by_signal(over) ? LogLevel::kInfo : LogLevel::kError};
 }
 
-std::string earliest_failure(const wire::JobOver& over, const std::vector<wire::JobEvent>& history) {
+ReportLines earliest_failure(const wire::JobOver& over, const std::vector<wire::JobEvent>& history) {
     const auto first = std::ranges::find(history, wire::EventKind::kRestart, &wire::JobEvent::event);
     if (first == history.end() || over.deaths.empty() || (over.account && first->round == over.account->rounds)) {
-        return "";
+        return {};
     }
     // A restart's text goes on with the log file or with the decision.
     const Death& last = over.deaths.front();
     const std::string error = core::lasting_part(core::describe_with_error(last));
     if (starts_with_any(core::lasting_part(first->text), {error + ";", error + " ("}) &&
         first->status.value_or(last.status) == last.status) {
-        return "";
+        return {};
     }
-    const std::string cause = first->text.substr(0, first->text.rfind("; restart "));
-    return concat({"ddlaunch: round ", std::to_string(first->round.value_or(1)),
-                   " had another failure: ", printable(cause), "\n"});
+    return {{.message = {concat({"round ", std::to_string(first->round.value_or(1)), " had another failure"}),
+                         first->text.substr(0, first->text.rfind("; restart "))}}};
 }
 
-std::string account_report(const wire::JobOver& over) {
-    std::string report;
+ReportLines account_report(const wire::JobOver& over) {
+    ReportLines report;
     if (over.account && over.account->rounds > 1) {
         for (const std::string& line : account_lines(*over.account)) {
-            report.append(report.empty() ? "ddlaunch: the job " : kMargin).append(line).append("\n");
+            report.push_back(report.empty() ? ReportLine{.message = {"the job " + line}}
+                                            : ReportLine{Depth::kDetail, {line}});
         }
     }
     return report;
 }
 
-std::string failure_report(const wire::JobOver& over, int reported, os::WallTime now, std::string_view served_store,
-                           std::string_view on_history) {
-    std::string report;
+ReportLines failure_report(const wire::JobOver& over, int reported, os::WallTime now, std::string_view served_store,
+                           const ReportLines& on_history) {
+    ReportLines report;
     if (over.origin == wire::ExitOrigin::kWorker && over.restart_count > 0 && over.account) {
-        report = "ddlaunch: round " + std::to_string(over.account->rounds) +
-                 " failed, and no restart is left (--max-restarts)\n";
+        report.push_back({.message = {"round " + std::to_string(over.account->rounds) +
+                                      " failed, and no restart is left (--max-restarts)"}});
     }
     if (!over.deaths.empty()) {
-        report += first_cause(over.deaths[0], now, served_store) + further_failures(over.deaths, now);
+        add_first_cause(report, over.deaths[0], now, served_store);
+        add_further_failures(report, over.deaths, now);
         if (!over.traces.empty()) {
             std::vector<std::string> lines;
             for (const wire::Trace& trace : over.traces) {
@@ -484,9 +331,12 @@ std::string failure_report(const wire::JobOver& over, int reported, os::WallTime
             }
             add_block(report, "what the ranks were doing:", lines);
         }
-        report += own_dumps(over);
+        add_own_dumps(report, over);
     }
-    return report + account_report(over) + std::string(on_history) + verdict(over, reported);
+    std::ranges::move(account_report(over), std::back_inserter(report));
+    std::ranges::copy(on_history, std::back_inserter(report));
+    report.push_back(verdict(over, reported));
+    return report;
 }
 
 std::string result_json(const wire::JobOver& over, os::WallTime now, const wire::JobStatus& past, bool by_coordinator,

@@ -1,12 +1,13 @@
 // The texts that explain how a job ended: same on every node, first cause first.
 //
-// Pure: values in, text out. A launcher-stopped worker never appears. Hints are given for what a number alone does not
-// say (SIGKILL and memory, SIGABRT, SIGSEGV, SIGBUS, start failures).
+// Pure: values in, lines out, which base/message_layout.hpp renders. A launcher-stopped worker never appears. The hints
+// come from hints.hpp.
 #pragma once
 
 #include <string>
 #include <string_view>
 
+#include "base/message.hpp"
 #include "core/snapshots/saved_work.hpp"
 #include "os/wall_clock.hpp"
 #include "wire/agent_message.hpp"
@@ -15,22 +16,22 @@
 
 namespace ddl::run {
 
-// Several lines for the console; the last one always says exit code and who decided it:
-//   "ddlaunch: exit code 7: taken from rank 3 on n1"  /  "ddlaunch: exit code 64: set by ddlaunch, …".
+// Several lines for the console; the last one always says exit code and its reason:
+//   "exit code 7: taken from rank 3 on n1"  /  "exit code 64: too few nodes joined …".
 // `reported`: the exit status of this process, which --exit-code=class makes another number. `now`: when `over` was
 // made, from which the deaths' ages count. `served_store`: MASTER_ADDR:MASTER_PORT if an agent listened there.
 // `on_history`: the lines of earliest_failure() and of resume_report.hpp.
-[[nodiscard]] std::string failure_report(const wire::JobOver& over, int reported, os::WallTime now = os::wall_now(),
-                                         std::string_view served_store = {}, std::string_view on_history = {});
+[[nodiscard]] ReportLines failure_report(const wire::JobOver& over, int reported, os::WallTime now = os::wall_now(),
+                                         std::string_view served_store = {}, const ReportLines& on_history = {});
 
 // Returns a line on the job's earliest failure if that differs from the last round's, which it may have caused.
-[[nodiscard]] std::string earliest_failure(const wire::JobOver& over, const std::vector<wire::JobEvent>& history);
+[[nodiscard]] ReportLines earliest_failure(const wire::JobOver& over, const std::vector<wire::JobEvent>& history);
 
 // Its lines on where the time went. Empty for a job of one round.
-[[nodiscard]] std::string account_report(const wire::JobOver& over);
+[[nodiscard]] ReportLines account_report(const wire::JobOver& over);
 
 // Its last line alone.
-[[nodiscard]] std::string verdict(const wire::JobOver& over, int reported);
+[[nodiscard]] ReportLine verdict(const wire::JobOver& over, int reported);
 
 // --result-file: one JSON object (documented in docs/reference/outputs.md). `past.store` is read as `served_store`.
 [[nodiscard]] std::string result_json(const wire::JobOver& over, os::WallTime now = os::wall_now(),

@@ -10,6 +10,7 @@
 #include <cstring>
 #include <ctime>
 
+#include "base/message_layout.hpp"
 #include "os/fd.hpp"
 #include "os/write_all.hpp"
 #include "run/output/report.hpp"
@@ -124,7 +125,8 @@ FileText result_text(const std::string& path, const wire::JobOver& over, const s
 
 FileText own_error_text(const std::string& path, const wire::JobOver& over) {
     return {wire::kErrorFileVariable, path,
-            wire::error_report(over.why, failure_report(over, over.exit_code), std::time(nullptr)), std::nullopt};
+            wire::error_report(over.why, render(failure_report(over, over.exit_code)), std::time(nullptr)),
+            std::nullopt};
 }
 
 Result<void> replace_file(const FileText& target) {

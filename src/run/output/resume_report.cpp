@@ -1,50 +1,54 @@
 #include "run/output/resume_report.hpp"
 
-#include <utility>
-
-#include "base/concat.hpp"
-#include "base/text.hpp"
 #include "plan/shell_words.hpp"
 #include "run/views/view_text.hpp"
 
 namespace ddl::run {
 namespace {
 
-std::string way_back(const wire::ResumeNote& resume, const plan::TypedCommand& command) {
-    return filled(
-        "ddlaunch: the training has started {} times in a row from the snapshot of step {}. If that state is bad, as "
-        "after a NaN, go back:\n"
-        "ddlaunch:   {}{} {}\n"
-        "ddlaunch:   to see all choices: ddlaunch snapshots list {}\n",
-        {resume.resumes, resume.step, command.before_resume, printable(resume.earlier_choice),
-         printable(command.after_resume), printable(plan::shell_word(resume.directory))});
+constexpr std::ptrdiff_t kShownTrainings = 3;
+
+ReportLines way_back(const wire::ResumeNote& resume, const plan::TypedCommand& command) {
+    return {
+        {.message = {filled("the training has started {} times in a row from the snapshot of step {}. If that state "
+                            "is bad, as after a NaN, go back:",
+                            {resume.resumes, resume.step})}},
+        {.depth = ReportLine::Depth::kDetail,
+         .message = {filled("{}{} {}", {command.before_resume, resume.earlier_choice, command.after_resume})},
+         .is_command = true},
+        {ReportLine::Depth::kDetail,
+         {"to see all choices: ddlaunch snapshots list " + plan::shell_word(resume.directory)}}};
 }
 
-std::string last_few(std::vector<std::string> texts) {
-    constexpr std::ptrdiff_t kShown = 3;
-    if (const std::ptrdiff_t others = std::ssize(texts) - kShown; others > 1) {
-        texts.erase(texts.begin(), texts.begin() + others);
-        texts.push_back(
-            filled("ddlaunch: likewise for {} earlier trainings; --result-file lists all resumes\n", {others}));
+void add_last_few(ReportLines& report, const std::vector<ReportLines>& of_trainings) {
+    const std::ptrdiff_t others = std::ssize(of_trainings) - kShownTrainings;
+    for (auto lines = of_trainings.begin() + (others > 1 ? others : 0); lines != of_trainings.end(); ++lines) {
+        report.insert(report.end(), lines->begin(), lines->end());
     }
-    return join(texts, "");
+    if (others > 1) {
+        report.push_back(
+            {.message = {filled("likewise for {} earlier trainings; --result-file lists all resumes", {others})}});
+    }
 }
 
 }  // namespace
 
-std::string resume_report(const std::vector<wire::ResumeNote>& resumes, bool has_worker_failed,
+ReportLines resume_report(const std::vector<wire::ResumeNote>& resumes, bool has_worker_failed,
                           const plan::TypedCommand& command) {
-    std::vector<std::string> warnings;
-    std::vector<std::string> ways_back;
+    std::vector<ReportLines> warnings;
+    std::vector<ReportLines> ways_back;
     for (const wire::ResumeNote& resume : resumes) {
         if (resume.check == wire::ResumeCheck::kDiffered) {
-            warnings.push_back(concat({"ddlaunch: warning: ", printable(resume.detail), "\n"}));
+            warnings.push_back({{.message = {resume.detail}, .level = LogLevel::kWarning}});
         }
         if (has_worker_failed && resume.resumes >= 2) {
             ways_back.push_back(way_back(resume, command));
         }
     }
-    return last_few(std::move(warnings)) + last_few(std::move(ways_back));
+    ReportLines report;
+    add_last_few(report, warnings);
+    add_last_few(report, ways_back);
+    return report;
 }
 
 }  // namespace ddl::run

@@ -6,13 +6,14 @@
 #include <string>
 #include <vector>
 
+#include "base/message.hpp"
 #include "plan/launch_plan.hpp"
 #include "wire/job_note.hpp"
 
 namespace ddl::run {
 
 // Whole lines; empty: there is nothing to say. `has_worker_failed`: the job has ended because of a worker's failure.
-[[nodiscard]] std::string resume_report(const std::vector<wire::ResumeNote>& resumes, bool has_worker_failed,
+[[nodiscard]] ReportLines resume_report(const std::vector<wire::ResumeNote>& resumes, bool has_worker_failed,
                                         const plan::TypedCommand& command);
 
 }  // namespace ddl::run

@@ -6,6 +6,7 @@
 #include <array>
 #include <string_view>
 
+#include "base/message_layout.hpp"
 #include "base/text.hpp"
 #include "base/unicode.hpp"
 #include "core/rounds/restart_policy.hpp"
@@ -43,7 +44,7 @@ std::string termination_message(const wire::JobOver& over, int reported) {
         cause = std::string(kOurMessage) + printable(core::describe_with_error(over.deaths.front())) + "\n";
         fit_as_utf8(cause, kLongestCause);
     }
-    return cause + verdict(over, reported);
+    return cause + render({verdict(over, reported)});
 }
 
 void write_termination_message(const std::string& path, std::string text) {

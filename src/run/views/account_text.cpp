@@ -10,6 +10,8 @@
 namespace ddl::run {
 namespace {
 
+constexpr Duration kShortestShown = std::chrono::milliseconds(50);  // a shorter time would read "0.0s"
+
 std::string account_time(Duration time) {
     const std::int64_t ms = time / std::chrono::milliseconds(1);
     const std::int64_t tenths = (ms + 50) / 100;
@@ -18,21 +20,23 @@ std::string account_time(Duration time) {
 
 std::string lost_time_line(const wire::JobAccount& account) {
     std::vector<std::string> parts;
-    if (account.standstill > Duration::zero()) {
+    if (account.standstill >= kShortestShown) {
         parts.push_back(account_time(account.standstill) + " standing still");
     }
     for (const wire::LostTime& lost : wire::kLostTimes) {
         const Duration apart = lost.time == &wire::JobAccount::detecting ? account.standstill : Duration::zero();
-        const std::string time = account_time(account.*lost.time - apart);
-        if (lost.time == &wire::JobAccount::repeating) {
-            if (account.repeated_steps && account.rounds > 1) {
-                parts.push_back(filled("{} repeating {}", {time, counted_text(*account.repeated_steps, "step")}));
-            }
-        } else if (lost.time != &wire::JobAccount::starting || account.starting > Duration::zero()) {  // else unknown
-            parts.push_back(filled("{} {}", {time, lost.label}));
+        const Duration time = account.*lost.time - apart;
+        if (time < kShortestShown) {
+            continue;
+        }
+        if (lost.time != &wire::JobAccount::repeating) {
+            parts.push_back(filled("{} {}", {account_time(time), lost.label}));
+        } else if (account.repeated_steps.value_or(0) > 0 && account.rounds > 1) {
+            parts.push_back(
+                filled("{} repeating {}", {account_time(time), counted_text(*account.repeated_steps, "step")}));
         }
     }
-    return "time lost: " + join(parts, ", ");
+    return parts.empty() ? "" : "time lost: " + join(parts, ", ");
 }
 
 std::string failures_line(const wire::JobAccount& account) {
@@ -66,8 +70,10 @@ std::string training_text(const wire::JobAccount& account) {
 std::vector<std::string> account_lines(const wire::JobAccount& account) {
     std::vector<std::string> lines = {
         filled("ran for {} in {}: {}",
-               {account_time(account.total), counted_text(account.rounds, "round"), training_text(account)}),
-        lost_time_line(account)};
+               {account_time(account.total), counted_text(account.rounds, "round"), training_text(account)})};
+    if (std::string lost = lost_time_line(account); !lost.empty()) {
+        lines.push_back(std::move(lost));
+    }
     if (!account.nodes.empty()) {
         lines.push_back(failures_line(account));
     }

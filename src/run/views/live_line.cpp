@@ -7,6 +7,7 @@
 
 #include <utility>
 
+#include "base/text.hpp"
 #include "os/clock.hpp"
 #include "os/terminal.hpp"
 #include "run/views/status_table.hpp"

@@ -6,13 +6,6 @@
 #include "base/unicode.hpp"
 
 namespace ddl::run {
-namespace {
-
-std::size_t character_columns(char32_t code) {
-    return code < 0x1100 || code == 0xfffd ? 1 : 2;
-}
-
-}  // namespace
 
 void Filling::append_to(std::string& text) const {
     if (is_number_) {
@@ -76,31 +69,6 @@ std::string xml_text(std::string_view text) {
         result += c == '<' ? "&lt;" : c == '>' ? "&gt;" : c == '&' ? "&amp;" : std::string_view(&c, 1);
     }
     return result;
-}
-
-std::size_t columns_of(std::string_view text) {
-    std::size_t columns = 0;
-    while (!text.empty()) {
-        const Character one = first_character(text);
-        columns += character_columns(one.value);
-        text.remove_prefix(one.size);
-    }
-    return columns;
-}
-
-std::string cut_to_columns(std::string_view text, std::size_t columns) {
-    if (columns_of(text) <= columns) {
-        return std::string(text);
-    }
-    const std::size_t dots = std::min<std::size_t>(columns, 3);
-    for (std::size_t size = 0, used = dots;;) {
-        const Character one = first_character(text.substr(size));
-        used += character_columns(one.value);
-        if (used > columns) {
-            return std::string(text.substr(0, size)).append(dots, '.');
-        }
-        size += one.size;
-    }
 }
 
 }  // namespace ddl::run

@@ -41,8 +41,4 @@ private:
 [[nodiscard]] std::string string_literal(std::string_view text);  // with quotes, for JSON and Prometheus alike
 [[nodiscard]] std::string xml_text(std::string_view text);
 
-// Of a plain text on a terminal. Scripts that may be wide count as wide.
-[[nodiscard]] std::size_t columns_of(std::string_view text);
-[[nodiscard]] std::string cut_to_columns(std::string_view text, std::size_t columns);  // ends in "..." if cut
-
 }  // namespace ddl::run

@@ -185,7 +185,7 @@ TEST(Families, AreNamedOnceAfterTwoSeconds) {
     while (agent.now() < Instant(seconds(29))) {
         agent.step(kOneLeft);
         if (agent.time().find("say") != std::string::npos) {
-            said.push_back(agent.last<Say>().text);
+            said.push_back(agent.last<Say>().message.line());
             EXPECT_EQ(agent.now(), Instant(seconds(2)));
         }
     }
@@ -199,7 +199,7 @@ TEST(Families, AreNamedWhenTheyOutlastTheirKill) {
     agent.step(kOneLeft);
     agent.advance(seconds(3));
     agent.step(AgentTime{});
-    EXPECT_THAT(agent.last<Say>().text, HasSubstr("waiting for process 9"));
+    EXPECT_THAT(agent.last<Say>().message.line(), HasSubstr("waiting for process 9"));
 }
 
 TEST(KeptChildren, ASecondSignalWhileACheckpointIsAwaitedFinishesOnce) {

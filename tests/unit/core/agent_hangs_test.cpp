@@ -91,7 +91,7 @@ TEST(HungRound, EndsOnceItIsKnownWhatTheWorkersDo) {
     EXPECT_THAT(agent.last_message<wire::Ready>().traces,
                 ElementsAre(wire::Trace{{2, 3}, wire::parse_stack("barrier")}));
     agent.hear(AgentHarness::assignment(2));
-    EXPECT_THAT(agent.last<Say>().text, HasSubstr("before the restart: ranks 2-3 barrier"));
+    EXPECT_THAT(agent.last<Say>().message.line(), HasSubstr("before the restart: ranks 2-3 barrier"));
 }
 
 TEST(HungRound, IsNotLookedAtTwice) {

@@ -26,7 +26,7 @@ Kill first_kill(AgentHarness& agent, const SavesSeen& seen = {true, {}}) {
         done = agent.time();
         done = done.find("look for saves") == std::string::npos ? done : agent.text(seen);
     }
-    return {agent.now() - start, agent.last<Say>().text};
+    return {agent.now() - start, agent.last<Say>().message.line()};
 }
 
 TEST(AgentSaves, RanksThatOnlyWaitAreKilledAfterTheShortGrace) {
@@ -117,7 +117,7 @@ std::string next_deed(AgentHarness& agent, const WorkerSeen& seen, std::vector<s
             return done;
         }
         if (lines != nullptr) {
-            lines->push_back(agent.last<Say>().text);
+            lines->push_back(agent.last<Say>().message.line());
         }
     }
 }

@@ -100,7 +100,8 @@ TEST(StayingWorkers, AreKilledWhenTheyDoNotAnswerInTime) {
     agent.broken();
     agent.released(0);
     EXPECT_EQ(agent.time(), "say, KILL to 1") << "0 is out already";
-    EXPECT_THAT(agent.last<Say>().text, HasSubstr("rank 3 after 2 s: the function of run_elastic has not left"));
+    EXPECT_THAT(agent.last<Say>().message.line(),
+                HasSubstr("rank 3 after 2 s: the function of run_elastic has not left"));
     EXPECT_EQ(agent.text(AgentHarness::ended(1, 9, true)), "sweep KILL");
     agent.step(Swept{0, true, ""});
     agent.step(StorePrepared{40102});
@@ -142,7 +143,7 @@ TEST(StayingWorkers, OneThatDiesInsteadIsNamedButNotBlamed) {
     WorkerEnded crash = AgentHarness::ended(1, 11, true);
     crash.signalled = true;
     EXPECT_EQ(agent.text(crash), "say, sweep TERM");
-    EXPECT_EQ(agent.last<Say>().text,
+    EXPECT_EQ(agent.last<Say>().message.line(),
               "rank 3 was killed by SIGSEGV while it was leaving the broken round, so its process is not kept");
     agent.step(Swept{0, true, ""});
     agent.step(StorePrepared{40102});

@@ -264,7 +264,7 @@ TEST(Agent, PassesTheSignalOn) {
     AgentHarness agent;
     agent.run();
     EXPECT_EQ(agent.text(SignalCame{SIGINT}), "leaving 2, say, INT to 0+1");
-    EXPECT_THAT(agent.last<Say>().text, HasSubstr("SIGINT; stopping 2 workers, with 30 s to exit"));
+    EXPECT_THAT(agent.last<Say>().message.line(), HasSubstr("SIGINT; stopping 2 workers, with 30 s to exit"));
 }
 
 TEST(Agent, ThirdSignalChangesNothing) {
@@ -280,7 +280,7 @@ TEST(Agent, HangupIsNeverTheSecondSignal) {
     EXPECT_EQ(closed.text(SignalCame{SIGHUP}), "leaving 1, say, HUP to 0+1");
     EXPECT_EQ(closed.text(SignalCame{SIGHUP}), "-");
     EXPECT_EQ(closed.text(SignalCame{SIGTERM}), "say") << "the first of those that count";
-    EXPECT_THAT(closed.last<Say>().text, HasSubstr("SIGTERM: this node is already leaving"));
+    EXPECT_THAT(closed.last<Say>().message.line(), HasSubstr("SIGTERM: this node is already leaving"));
     closed.advance(StopSignals::kOneRequest);
     EXPECT_EQ(closed.text(SignalCame{SIGHUP}), "-");
     EXPECT_EQ(closed.text(SignalCame{SIGINT}), "KILL to 0+1");
@@ -335,7 +335,8 @@ TEST(Agent, GoesOnWithoutWhatItMayNotEnd) {
     AgentHarness agent;
     agent.kill_families();
     EXPECT_EQ(agent.text(Swept{0, false, "", "process 9 (sleep, state S)"}), "say");
-    EXPECT_THAT(agent.last<Say>().text, HasSubstr("left process 9 (sleep, state S), which belongs to another user"));
+    EXPECT_THAT(agent.last<Say>().message.line(),
+                HasSubstr("left process 9 (sleep, state S), which belongs to another user"));
     EXPECT_EQ(agent.time(), "sweep KILL");
     EXPECT_EQ(agent.text(Swept{0, false, ""}), "close, prepare");
 }
@@ -428,7 +429,7 @@ TEST(Agent, WaitsForNoLongerThanTheJoinTimeoutIfItIsConnectedButNotWelcomed) {
     agent.advance(limit / 2);
     agent.join();
     EXPECT_EQ(agent.text(AgentTime{}), "say");
-    EXPECT_THAT(agent.last<Say>().text, HasSubstr("connected, but no answer"));
+    EXPECT_THAT(agent.last<Say>().message.line(), HasSubstr("connected, but no answer"));
     agent.step(SessionDown{"reset"});
     agent.join();
     agent.advance(limit / 2);
@@ -444,7 +445,7 @@ TEST(Agent, SaysOnceWhatWasInferredEvenWhereOthersShouldSpeakForIt) {
     AgentHarness agent(settings);
     EXPECT_EQ(agent.time(), "say");
     EXPECT_EQ(agent.now(), Instant{} + std::chrono::seconds(7));
-    EXPECT_TRUE(agent.last<Say>().text.ends_with("; inferred"));
+    EXPECT_TRUE(agent.last<Say>().message.line().ends_with("; inferred"));
     EXPECT_EQ(agent.time(), "-");
 }
 
@@ -455,11 +456,12 @@ TEST(Agent, HasLostNobodyWhoNeverWelcomedIt) {
         ASSERT_EQ(agent.text(SessionDown{"it says \"SSH-2.0\""}), "-");
     }
     EXPECT_EQ(agent.time(), "say");
-    EXPECT_EQ(agent.last<Say>().text, "waiting for the coordinator at h0:29400: it says \"SSH-2.0\"; 598 s left");
+    EXPECT_EQ(agent.last<Say>().message.line(),
+              "waiting for the coordinator at h0:29400: it says \"SSH-2.0\"; 598 s left");
     agent.join();
     EXPECT_EQ(agent.hear(wire::Welcome{"job", 0, {}}), "prepare") << "the right one has come at last";
     EXPECT_EQ(agent.text(SessionDown{"reset"}), "say, close");
-    EXPECT_EQ(agent.last<Say>().text, "lost the coordinator at h0:29400: reset");
+    EXPECT_EQ(agent.last<Say>().message.line(), "lost the coordinator at h0:29400: reset");
 }
 
 TEST(Agent, ThatHostsDoesNotWaitForItself) {

@@ -87,7 +87,7 @@ public:
         std::string all;
         for (const CoordinatorEffect& effect : last_) {
             if (const auto* line = std::get_if<Say>(&effect)) {
-                all += line->text + "\n";
+                all += line->message.line() + "\n";
             }
         }
         return all;

@@ -455,13 +455,13 @@ TEST_F(EtcdCandidate, SilenceIsSaidOnceAMinute) {
     world.advance(20s);
     ASSERT_THAT(all<Say>(0), SizeIs(1));
     EXPECT_EQ(all<Say>(0)[0].severity, Severity::kWarning);
-    EXPECT_THAT(all<Say>(0)[0].text, HasSubstr("e:2379 does not answer; retrying"));
+    EXPECT_THAT(all<Say>(0)[0].message.line(), HasSubstr("e:2379 does not answer; retrying"));
     world.advance(60s);
     EXPECT_THAT(all<Say>(0), SizeIs(2));
     at(0).cut = false;
     world.advance(10s);
     ASSERT_THAT(all<Say>(0), SizeIs(3));
-    EXPECT_THAT(all<Say>(0)[2].text, HasSubstr("answers again"));
+    EXPECT_THAT(all<Say>(0)[2].message.line(), HasSubstr("answers again"));
     world.advance(200s);
     EXPECT_THAT(all<Say>(0), SizeIs(3));
 }
@@ -615,7 +615,7 @@ TEST_F(EtcdUsers, AWrongPasswordIsSaidAndTriedAgain) {
     start_user("wrong");
     world.advance(10s);
     ASSERT_THAT(all<Say>(0), SizeIs(1));
-    EXPECT_THAT(all<Say>(0)[0].text, HasSubstr("user root: etcdserver: authentication failed"));
+    EXPECT_THAT(all<Say>(0)[0].message.line(), HasSubstr("user root: etcdserver: authentication failed"));
     EXPECT_LT(at(0).calls.size(), 20U);
     world.etcd.password = "wrong";
     world.advance(2s);

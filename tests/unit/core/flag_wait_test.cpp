@@ -20,7 +20,7 @@ FlagWait begun_wait(const plan::LaunchPlan& launch = plan_with_snapshots(), bool
 
 std::string line_at_minute(FlagWait& wait, int minute, const ProgramSigns& signs = {}) {
     const std::vector<Say> lines = wait.on_deadline(signs, Instant() + std::chrono::minutes(minute));
-    return lines.empty() ? "" : lines.front().text;
+    return lines.empty() ? "" : lines.front().message.line();
 }
 
 TEST(FlagWait, WarnsOnceAfterTenMinutesInSpiteOfRestarts) {

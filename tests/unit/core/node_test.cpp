@@ -77,7 +77,8 @@ TEST(Node, JoinsWhoeverAnswersAtTheEndpointInsteadOfHosting) {
     process.answer("of another process");
     EXPECT_FALSE(process.has<Finish>());
     EXPECT_EQ(process.last<HangUp>().incarnation, kDoubted);
-    EXPECT_THAT(process.last<Say>().text, HasSubstr("node h0 is already the coordinator, so this node joins it"));
+    EXPECT_THAT(process.last<Say>().message.line(),
+                HasSubstr("node h0 is already the coordinator, so this node joins it"));
     EXPECT_FALSE(process.last<Dial>().leader.has_value()) << "at the endpoint";
     process.step(LinkUp{"10.0.0.2", "h0", 29500});
     EXPECT_TRUE(std::holds_alternative<wire::Hello>(process.last<ToLink>().message));

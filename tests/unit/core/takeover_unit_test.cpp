@@ -103,7 +103,7 @@ public:
         std::vector<std::string> texts;
         for (const ElectionEffect& effect : takeover_.step(event, now_)) {
             if (const auto* say = std::get_if<Say>(&effect)) {
-                said_ += say->text + "\n";
+                said_ += say->message.line() + "\n";
             } else {
                 texts.push_back(text_of(effect));
             }

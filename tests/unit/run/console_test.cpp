@@ -38,9 +38,9 @@ TEST(Console, QuietLeavesOutNotesOnly) {
     EXPECT_EQ(captured.take(), "");
     console.warn("heard");
     console.error("heard, too");
-    console.print("a report");
+    console.print({{.message = {"a report"}}});
     EXPECT_EQ(without_times(captured.take()),
-              "ddlaunch[n1]: TIME warning: heard\nddlaunch[n1]: TIME error: heard, too\na report\n");
+              "ddlaunch[n1]: TIME warning: heard\nddlaunch[n1]: TIME error: heard, too\nddlaunch: a report\n");
 }
 
 TEST(Console, EachLevelShowsWhatMattersAsMuch) {
@@ -66,10 +66,10 @@ TEST(Console, TheFileHasEveryLineWithDateLevelNodeAndRound) {
     console.debug("before any round");
     console.begin_round(1, [&first](std::string_view lines) { first += lines; });
     console.warn("100% {} of it\nin one line");
-    console.print("a report\nof two lines\n");
+    console.print({{.message = {"a report"}}, {.message = {"of two lines"}}});
     console.begin_round(1000002, [&second](std::string_view lines) { second += lines; });
     console.note("again");
-    EXPECT_EQ(captured.take(), "a report\nof two lines\n");
+    EXPECT_EQ(captured.take(), "ddlaunch: a report\nddlaunch: of two lines\n");
     const auto matches = [](const std::string& text, const std::string& rest) {
         const std::string time = "20..-..-..T..:..:..\\....[+-]..:.. ";
         return std::regex_match(text, std::regex(std::regex_replace(rest, std::regex("TIME "), time)));
@@ -77,7 +77,7 @@ TEST(Console, TheFileHasEveryLineWithDateLevelNodeAndRound) {
     EXPECT_TRUE(matches(first,
                         "TIME debug n1 no round: before any round\n"
                         "TIME warning n1 round 1: 100% \\{\\} of it\\\\nin one line\n"
-                        "TIME error n1 round 1: a report\nTIME error n1 round 1: of two lines\n"))
+                        "TIME error n1 round 1: ddlaunch: a report\nTIME error n1 round 1: ddlaunch: of two lines\n"))
         << first;
     EXPECT_TRUE(matches(second, "TIME info n1 round 1000002: again\n")) << second;
 }
@@ -93,15 +93,6 @@ TEST(Console, WhatIsSaidBeforeTheFirstRoundIsBounded) {
     console.begin_round(1, [&bytes](std::string_view lines) { bytes += lines.size(); });
     EXPECT_GT(bytes, 60'000U);
     EXPECT_LE(bytes, 65'536U);
-}
-
-TEST(Console, TextsGetOneNewlineAtTheirEnd) {
-    testing::CapturedConsole captured;
-    const Console console("n1", LogLevel::kInfo, captured.output());
-    console.print("two\nlines\n");
-    console.print("one");
-    console.print("");
-    EXPECT_EQ(captured.take(), "two\nlines\none\n");
 }
 
 TEST(Console, AClosedReaderIsNoTrouble) {
@@ -125,7 +116,7 @@ TEST(Console, ALongTextArrivesWholeThroughASmallPipe) {
     const pid_t child = ::fork();
     if (child == 0) {
         ConsoleOutput output(ends[1]);
-        Console("n1", LogLevel::kInfo, output).print(text);
+        Console("n1", LogLevel::kInfo, output).print({{.message = {text}}});
         drain({output, output});
         ::_exit(0);
     }
@@ -136,7 +127,7 @@ TEST(Console, ALongTextArrivesWholeThroughASmallPipe) {
         got = ::read(reader.get(), bytes.data(), bytes.size());
         received.append(bytes.data(), static_cast<std::size_t>(got > 0 ? got : 0));
     }
-    EXPECT_EQ(received, text + "\n");
+    EXPECT_EQ(received, "ddlaunch: " + text + "\n");
     ::waitpid(child, nullptr, 0);
 }
 

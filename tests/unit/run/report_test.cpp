@@ -8,6 +8,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "base/message_layout.hpp"
 #include "base/text.hpp"
 
 namespace ddl::run {
@@ -45,7 +46,7 @@ std::string last_line(const std::string& report) {
 constexpr os::WallTime kNow{1798131921s};
 
 std::string report_of(const wire::JobOver& over) {
-    return failure_report(over, over.exit_code, kNow);
+    return render(failure_report(over, over.exit_code, kNow));
 }
 
 std::string report_of(const wire::Death& first) {
@@ -99,13 +100,13 @@ TEST(FailureReport, NamesTheFirstCauseAndWhoDecided) {
     EXPECT_EQ(last_line(report), "ddlaunch: exit code 7: taken from rank 3 on n1");
 }
 
-TEST(FailureReport, LauncherDecisionsSaySo) {
+TEST(FailureReport, LauncherDecisionsBeginWithTheirReason) {
     const std::string report = report_of(over(64, wire::ExitOrigin::kLauncher, {}, "join timeout after 600 s"));
-    EXPECT_EQ(report, "ddlaunch: exit code 64: set by ddlaunch, not by a worker; join timeout after 600 s\n");
+    EXPECT_EQ(report, "ddlaunch: exit code 64: join timeout after 600 s\n");
     const std::string with_death =
         report_of(over(65, wire::ExitOrigin::kLauncher, {death(1, wire::DeathKind::kSignalled, SIGKILL)}, "why"));
     EXPECT_THAT(with_death, HasSubstr("was killed by SIGKILL"));
-    EXPECT_EQ(last_line(with_death), "ddlaunch: exit code 65: set by ddlaunch, not by a worker; why");
+    EXPECT_EQ(last_line(with_death), "ddlaunch: exit code 65: why");
     EXPECT_EQ(report_of(over(0, wire::ExitOrigin::kSuccess, {})),
               "ddlaunch: exit code 0: every rank exited with code 0\n");
     EXPECT_EQ(report_of(over(3, wire::ExitOrigin::kWorker, {}, "w")),
@@ -113,7 +114,7 @@ TEST(FailureReport, LauncherDecisionsSaySo) {
 }
 
 TEST(FailureReport, NamesTheExitStatusWhereItIsAnother) {
-    EXPECT_EQ(failure_report(over(7, wire::ExitOrigin::kWorker, {}, "w"), 67),
+    EXPECT_EQ(render(failure_report(over(7, wire::ExitOrigin::kWorker, {}, "w"), 67)),
               "ddlaunch: exit code 7, which ddlaunch returns as 67 (see --exit-code): taken from a worker; w\n");
 }
 
@@ -151,13 +152,13 @@ TEST(FailureReport, OfWhoWasEndedLeavesTheExitCodeToTheNextCause) {
     end.exit_code = 1;
     end.origin = wire::ExitOrigin::kWorker;
     end.deaths = {first, survivor};
-    const std::string report = failure_report(end, 1);
+    const std::string report = render(failure_report(end, 1));
     EXPECT_THAT(report, HasSubstr("first failure: rank 1 on n1 (pid 401) reported an error, and was then stopped"));
     EXPECT_THAT(report, Not(HasSubstr("[rank1]"))) << "the same traceback twice";
     EXPECT_THAT(report, Not(HasSubstr("hint:")));
     EXPECT_THAT(report, HasSubstr("exit code 1: taken from rank 0 on n1"));
     end.deaths = {survivor};
-    EXPECT_THAT(failure_report(end, 1), HasSubstr("hint: this rank lost its connection to another"));
+    EXPECT_THAT(render(failure_report(end, 1)), HasSubstr("hint: this rank lost its connection to another"));
 }
 
 TEST(FailureReport, HintsSayWhatANumberDoesNot) {
@@ -228,7 +229,7 @@ wire::JobOver crash_after(std::vector<std::string> lines, int rank = 0) {
 }
 
 std::string report_with_store(const wire::JobOver& end, std::string_view served_store = "[::1]:31144") {
-    return failure_report(end, end.exit_code, kNow, served_store);
+    return render(failure_report(end, end.exit_code, kNow, served_store));
 }
 
 TEST(FailureReport, NamesTheFlagThatFreesMasterPort) {
@@ -315,7 +316,7 @@ TEST(Report, AJobOfSeveralRoundsEndsWithItsAccount) {
     wire::JobOver end = over(1, wire::ExitOrigin::kWorker, {death(3, wire::DeathKind::kExited, 1)});
     end.restart_count = 4;
     end.account = {5, 5, 1h, 54min, 2min, 1500ms, 28500ms, 30s, 3min, 90, {{"n2", 3, 0, true}, {"n1", 2}}, 4, 3};
-    EXPECT_EQ(account_report(end),
+    EXPECT_EQ(render(account_report(end)),
               "ddlaunch: the job ran for 1h 00m in 5 rounds: 54m 00s of training (90 %)\n"
               "ddlaunch:   time lost: 2m 00s detecting failures, 1.5s stopping workers, 28.5s waiting for nodes or a "
               "restart, "
@@ -323,10 +324,14 @@ TEST(Report, AJobOfSeveralRoundsEndsWithItsAccount) {
               "ddlaunch:   failures by node: n2 3 of 5 (excluded), n1 2 of 5\n"
               "ddlaunch:   rank 3 failed in the same way on two nodes; check the program or its data\n"
               "ddlaunch:   the same error ended 4 rounds in a row, with no sign of progress\n");
-    EXPECT_THAT(failure_report(end, 1), ::testing::StartsWith("ddlaunch: round 5 failed, and no restart is left"));
-    EXPECT_THAT(failure_report(end, 1), ::testing::EndsWith(account_report(end) + verdict(end, 1)));
+    EXPECT_THAT(render(failure_report(end, 1)),
+                ::testing::StartsWith("ddlaunch: round 5 failed, and no restart is left"));
+    EXPECT_THAT(render(failure_report(end, 1)),
+                ::testing::EndsWith(render(account_report(end)) + render({verdict(end, 1)})));
+    end.account = {2, 1, 10s, 9s, 10ms, 0s, 1s, 0s, 0s, 0};
+    EXPECT_THAT(render(account_report(end)), ::testing::EndsWith("time lost: 1.0s waiting for nodes or a restart\n"));
     end.account->rounds = 1;
-    EXPECT_EQ(account_report(end), "");
+    EXPECT_EQ(render(account_report(end)), "");
 }
 
 }  // namespace

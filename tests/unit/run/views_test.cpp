@@ -174,7 +174,7 @@ TEST(Views, ShowAStandstillAndTheNewestSnapshot) {
     job.snapshot = {6, 31s, 4, 50s};
     job.nodes[0].ranks[0].snapshot_stall = 250ms;
     for (const char* text : {"rank 1 is stuck", "snapshot  step 6, 31s ago; step 4 is on disk; a write takes 50s",
-                             "30.0s standing still, 0.0s detecting"}) {
+                             "30.0s standing still\n"}) {
         EXPECT_THAT(status_table(job), HasSubstr(text));
     }
     EXPECT_THAT(status_line(job), HasSubstr("no step for 30s"));
