@@ -24,7 +24,7 @@ from .state.holder import Holder
 from .state.records import type_name
 from .state.tensors import await_work
 
-_CHECKED_STEPS = 2
+CHECKED_STEPS = 2  # the check compares this many steps after a snapshot
 _MAX_INPUTS = 4  # this many tensors of a batch are observed
 _MAX_RATES = 4
 
@@ -91,17 +91,13 @@ class ResumeCheck:
         """The verdict shows the clause only if the resume differs, and no state is known to be lost."""
         library.ddl_check_suggest_cause(self._snapshots._handle, _encoded(clause))
 
-    def on_replay_mismatch(self, clause: str, steps: int = 0) -> None:
-        """`clause` is the mismatch of a Pass, which says what is known of the cause."""
-        self.doubt(clause, steps)
-
     def between_steps(self) -> None:
         point, self._next_point = self._next_point, Point.STEP
         updates, self._updates = self._updates, 0
         if point is Point.RESUME:
             for clause in self._losses():
                 self.doubt(clause)
-            self._steps_left = _CHECKED_STEPS
+            self._steps_left = CHECKED_STEPS
             self._reach(point)
         elif point is Point.STEP:
             self._last_update = min(updates, self._last_update or updates)
@@ -115,7 +111,7 @@ class ResumeCheck:
     def delay_stop(self) -> None:
         """Lets a planned stop after the next snapshot wait for an update, so that its resume can be checked."""
         if self._last_update:
-            self._steps_left = _CHECKED_STEPS
+            self._steps_left = CHECKED_STEPS
             self._snapshots._delay_stop()
 
     def on_snapshot(self, states: list[FlatState]) -> dict[str, Any]:
@@ -128,7 +124,7 @@ class ResumeCheck:
             self._attributes.update(names or ())
             if names is None:
                 doubts.append(f"only the state_dict() of `{state.holder.name}` shows its tensors")
-        self._steps_left = _CHECKED_STEPS
+        self._steps_left = CHECKED_STEPS
         self._reach(Point.SNAPSHOT)
         return {"(check)": (sorted(self._attributes), self._last_update, doubts)}
 

@@ -131,7 +131,7 @@ class Loaders:
             self._first = batches
             self.restore_random_state()
         if batches.mismatch:
-            self._check.on_replay_mismatch(batches.mismatch)
+            self._check.doubt(batches.mismatch)
 
 
 def loaders_in(objects: dict[str, Any]) -> list[Any]:

@@ -9,11 +9,11 @@ import collections
 import dataclasses
 
 from ..._collectives import all_reduce
+from ..check import CHECKED_STEPS
 from .gradients import PendingGradients
 from .loaders import Loaders
 from .session import ARRIVAL_SECONDS, Session
 
-_CHECKED_STEPS = 2
 _REGULAR_GAPS = 3  # a rank's updates are regular if this many gaps between them were equal
 _UNKNOWN = 1 << 40  # a rank that sees no updates votes for this number of calls
 
@@ -67,7 +67,7 @@ class Timing:
 
     def on_snapshot(self, step: int) -> None:
         self._origin, self._due_since, self._waited = step, None, 0
-        self._steps_to_check = _CHECKED_STEPS if self._session.snapshots.enabled else 0
+        self._steps_to_check = CHECKED_STEPS if self._session.snapshots.enabled else 0
 
     def on_step_done(self, step: int) -> bool:
         """Tells the session if a step has ended, and returns whether to take a snapshot now."""

@@ -205,7 +205,7 @@ class Loop:
             Progress.skipped += position.index - skipped
             if position.mismatch:
                 # Without workers, loading the random state may mend it. The first batch is saved, so the second tells.
-                self._check.on_replay_mismatch(position.mismatch, steps=0 if position.has_workers else 2)
+                self._check.doubt(position.mismatch, steps=0 if position.has_workers else 2)
         else:
             items = position.begin(skipped)
         self._restore()

@@ -184,7 +184,7 @@ class Run:
             self._complete_resume()
         self._has_fetched = True
         epochs = self._epochs
-        epochs.prepare_fetch(epoch_iterator, self._training.check.on_replay_mismatch)
+        epochs.prepare_fetch(epoch_iterator, self._training.check.doubt)
         may_offer = has_random_state and not self._has_gradients
         has_saved_batches = "waiting" in self._kept
         # A resume repeats the fetch. An override may change state in it, so there the snapshot comes first.

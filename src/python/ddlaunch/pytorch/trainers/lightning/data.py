@@ -91,7 +91,7 @@ class Data:
         if position and position["loader"] is not None and self._training.old_world_size != trainer.world_size:
             position, batch = None, 0  # another rank's state would give wrong data
         is_first_epoch = self._kept.get("epoch", trainer.current_epoch) == 0
-        self._epoch.resume_at(moved(position, batch), is_first_epoch, self._training.check.on_replay_mismatch)
+        self._epoch.resume_at(moved(position, batch), is_first_epoch, self._training.check.doubt)
         yield from self._epoch
 
 
