@@ -171,6 +171,7 @@ def what_cannot_be_replayed_gets_one_warning_and_is_named_as_the_cause():
             (prefetching(shuffled), ahead, 0),
             (prefetching(shuffled, reads_first=True), ahead, 2),
             (steps(shuffled, in_a_thread), ahead, None),
+            (steps(shuffled, lambda batches: after_a_look(batches.endless())), "gave a batch before the loop", 4),
             (epochs(shuffled, lambda batches: enumerate(one_ahead(batches))), ahead, 5)):
         logged, points, said = run(loop)
         assert said.count("\n") == 1 and words in said and "so a resume can get other batches; " in said, (words, said)

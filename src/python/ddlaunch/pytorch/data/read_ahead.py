@@ -12,8 +12,9 @@ import torch
 
 from .kept_iterators import Flaw
 
-READS_AHEAD = Flaw("the loop reads Batches ahead of its steps",
-                   "fetch each batch in the step that uses it, or give the prefetcher to Batches")
+READS_AHEAD = Flaw("the loop reads Batches ahead of its steps, or its iterator gave a batch before the loop",
+                   "fetch each batch in the step that uses it, give a prefetcher to Batches, "
+                   "and look at a batch with next(iter(batches))")
 _MAX_STEPS = 8  # only the first steps are watched
 _ALIKE_STEPS = 3  # this many steps must fetch alike, since some loops take a varying number of batches
 _MAX_AHEAD = 4  # a first step that fetches even more skips batches or calibrates
