@@ -24,8 +24,9 @@ def warns_of(*phrases):
         @functools.wraps(loop)
         def check():
             run(loop)
+            scratch = ", or make it anew for each use if it is only a scratch copy"
             assert sorted(lines) == [f"snapshots: the {one} is not named, so a resume loses its state; pass it along "
-                                     "with the model\n" for one in phrases], lines
+                                     f"with the model{scratch * one.startswith('module')}\n" for one in phrases], lines
 
         case(check)
         return loop
@@ -178,8 +179,34 @@ def averages_that_are_updated_in_many_ways(model, optimizer):
         for mine, theirs in pairs(copies.rebound, model):
             mine.data = 0.9 * mine.data + 0.1 * theirs.data
         torch._foreach_lerp_(list(copies.fused.parameters()), [one.data for one in model.parameters()], 0.1)
-        copies.loaded.load_state_dict(model.state_dict())
-        copies.replaced.load_state_dict(copy.deepcopy(model.state_dict()), assign=True)
+        copies.loaded.load_state_dict(copies.data.state_dict())
+        copies.replaced.load_state_dict(copy.deepcopy(copies.data.state_dict()), assign=True)
+
+
+@warns_of()
+def scratch_copies_that_are_refilled_in_each_step(model, optimizer):
+    copies = [copy_of(model), copy_of(model).bfloat16()]
+    for _ in steps(model, optimizer, 6, optimizer=optimizer):
+        for one in copies:
+            one.load_state_dict(model.state_dict())
+
+
+@warns_of()
+def a_scratch_copy_that_is_made_for_each_use(model, optimizer):
+    for step in steps(model, optimizer, 9, optimizer=optimizer):
+        if step % 3 == 0:
+            scratch = copy.deepcopy(model)
+            scratch.eval()(ROWS)
+
+
+@warns_of("module `best`", "module `target`")
+def copies_that_lag_behind_the_model(model, optimizer):
+    best, target = copy_of(model), copy_of(model)
+    for step in steps(model, optimizer, 6, optimizer=optimizer):
+        if step < 2:
+            best.load_state_dict(model.state_dict())
+        if step % 3 == 0:
+            target.load_state_dict(model.state_dict())
 
 
 @warns_of("module `average`")

@@ -2,6 +2,9 @@
 
 It compares samples of their values, since a write through `.data` leaves a tensor's version alone. Reading them waits
 for the GPU, so that happens only at snapshots, and in a few steps after a search for modules.
+
+A copy that equals a named model at each comparison has no state of its own. Once it lags behind, it is reported,
+since its values cannot tell a copy for evaluations from a target network or a copy of the best weights.
 """
 from __future__ import annotations
 
@@ -33,7 +36,8 @@ class _Sample:
     layer: weakref.ref[Any]
     key: str
     form: Any = None
-    values: Any = None
+    values: bytes = b""
+    is_copy: bool = False  # it has changed, but only to the values that a named model had at that time
 
     def tensor(self) -> Any:
         return getattr(self.layer(), self.key, None)
@@ -43,14 +47,14 @@ class _Sample:
         return self.layer() if (outermost := self.outermost()) is None else outermost
 
     def renew(self) -> bool:
-        """Returns whether the values have changed. A cast, a cache that grows and FSDP's gathering do not count."""
+        """Returns whether the values have changed. A cast, a cache that grows and FSDP's gathering do not count.
+
+        A copy always counts as changed, since the model may have moved away from it."""
         with contextlib.suppress(Exception):  # the layer may be gone, or its tensor may be lazy
             tensor = local_of(self.tensor())
-            if _address_of(tensor) and span_of(tensor) == tensor.numel():
-                flat = as_plain(tensor).as_strided((tensor.numel(),), (1,))
-                values = flat[::(len(flat) // _SAMPLE_SIZE) | 1].clone().view(torch.uint8).cpu()
+            if values := _values_of(tensor, tensor.dtype):
                 form = (tensor.dtype, tensor.shape, tensor.stride())
-                has_changed = form == self.form and not torch.equal(values, self.values)
+                has_changed = form == self.form and (self.is_copy or values != self.values)
                 self.form, self.values = form, values
                 return has_changed
         return False
@@ -86,6 +90,10 @@ class ModuleWatch:
     def find_changed(self) -> list[Any]:
         """Returns the outermost module for each unnamed tensor that has changed since the last comparison."""
         changed = [one for one in self._samples if one.renew()]
+        named = self._named_values({one.form[:2] for one in changed}) if changed else set()
+        for one in changed:
+            one.is_copy = one.values in named
+        changed = [one for one in changed if not one.is_copy]
         if not changed:
             return []
         held = self._find_held()  # the program may have assigned a module to named state since the search
@@ -96,6 +104,15 @@ class ModuleWatch:
         modules = {id(one.module()): one.module() for one in lost}
         self._reported.update(modules)
         return list(modules.values())
+
+    def _named_values(self, forms: set[tuple[Any, Any]]) -> set[bytes]:
+        """Returns samples of the named models' tensors that have one of these shapes, cast to that shape's type."""
+        found = set()
+        for tensor in [one for model in self._models for one in (*model.parameters(), *model.buffers())]:
+            with contextlib.suppress(Exception):  # the tensor may be lazy
+                local = local_of(tensor)
+                found |= {_values_of(local, dtype) for dtype, shape in forms if shape == local.shape}
+        return found
 
     def _count_references(self) -> int:
         return sum(map(sys.getrefcount, self._classes))
@@ -109,7 +126,7 @@ class ModuleWatch:
         held = self._find_held() if any(groups) else {}
         groups = [[one for one in group if id(one.tensor()) not in held] for group in groups]
         groups = [one for one in groups if one][:_MAX_TENSORS]
-        self._samples = []
+        self._samples = [one for one in self._samples if one.is_copy]
         for group in groups:
             others = group[:-_LAST_TENSORS]
             self._samples += group[-_LAST_TENSORS:]
@@ -130,6 +147,14 @@ def _samples_in(outermost: Any, seen_ids: set[int]) -> Iterator[_Sample]:
         for key, tensor in [*layer._parameters.items(), *layer._buffers.items()]:
             if tensor is not None and key not in layer._non_persistent_buffers_set:
                 yield _Sample(reference, weakref.ref(layer), key)
+
+
+def _values_of(tensor: Any, dtype: Any) -> bytes:
+    """Returns a sample of the values in that type. It is empty if they cannot be read cheaply."""
+    if not _address_of(tensor) or span_of(tensor) != tensor.numel():
+        return b""
+    flat = as_plain(tensor).as_strided((tensor.numel(),), (1,))
+    return bytes(flat[::(len(flat) // _SAMPLE_SIZE) | 1].to(dtype, copy=True).view(torch.uint8).tolist())
 
 
 def _address_of(tensor: Any) -> int:

@@ -87,7 +87,8 @@ class UnnamedObjects:
         if (clause := _clause_for(one)) not in self.doubts:
             self.doubts.append(clause)
             self._check.doubt(clause)
-            _warn_of(clause)
+            is_module = isinstance(one, torch.nn.Module)
+            _warn_of(clause, ", or make it anew for each use if it is only a scratch copy" if is_module else "")
 
     def _search(self) -> None:
         found = [one for one in instances_of(Optimizer, _SCALER, *_SCHEDULERS) if core_of(one) is one]
@@ -149,9 +150,9 @@ def _name_of(one: Any) -> str:
     return type(wrappers[-1]).__name__
 
 
-def _warn_of(clause: str) -> None:
+def _warn_of(clause: str, other_remedy: str = "") -> None:
     """The first rank that has found the object prints the line, since rank 0 may lack that object."""
-    line = f"{clause}, so a resume loses its state; pass it along with the model"
+    line = f"{clause}, so a resume loses its state; pass it along with the model{other_remedy}"
     if os.environ.get("WORLD_SIZE", "1") != "1":
         with contextlib.suppress(Error):
             store = World.from_environment().connect_store(_STORE_TIMEOUT_S)
