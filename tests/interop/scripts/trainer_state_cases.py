@@ -3,6 +3,7 @@ import collections
 import concurrent.futures
 import contextlib
 import copy
+import datetime
 import gc
 import os
 import signal
@@ -219,8 +220,68 @@ def test_what_is_too_large_is_named():
     assert len(train("large", Hoard(), 2).numbers) == 120_000
     assert len(lines) == 2 and is_named("Hoard.numbers", "Hoard.texts"), lines
     hoard = train("large", Hoard(), 2)
-    assert (hoard.count, hoard.numbers, hoard.texts) == (2, [], [])
-    assert lines == ["the snapshot leaves out `Hoard.numbers`, `Hoard.texts` for being too large"]
+    assert (hoard.count, hoard.numbers, hoard.texts) == (0, [], [])
+    assert lines == ["the snapshot does not bring back `Hoard.count`, and "
+                     "the snapshot leaves out `Hoard.numbers`, `Hoard.texts` for being too large"], lines
+
+
+def test_an_index_does_not_come_back_without_its_list():
+    class Indexing(Callback):
+        def __init__(self, history, **others):
+            self.count, self.history, self.meter = 0, history, Meter()
+            vars(self).update(others)
+
+        def on_step(self, model):
+            self.count += 1
+            self.meter.total += 1
+            if hasattr(self, "average"):
+                self.average += 1
+            self.history += [0.5] * 60_000 * RANK
+
+    for number, make in enumerate((lambda: Indexing([], average=torch.zeros(2)), lambda: Indexing([0.0]))):
+        train(f"index {number}", make(), 2)
+        one = train(f"index {number}", make(), 2)
+        assert (one.count, one.meter.total) == (0, 0) and is_named("count", "meter.total", "history"), lines
+
+
+def test_whole_seconds_and_deadlines_are_not_set_back():
+    class Limited(Callback):
+        began = deadline = date = None
+
+        def __init__(self):
+            self.seconds = self.milliseconds = self.nanoseconds = self.next_report = self.tokens = 1
+
+        def on_step(self, model):
+            self.seconds, self.milliseconds = int(time.time()), int(time.time() * 1000)
+            self.began, self.nanoseconds, self.next_report = self.seconds, time.time_ns(), time.time() + 60
+            self.deadline, self.date = time.time() + 3600, datetime.datetime.now() + datetime.timedelta(hours=1)
+            self.count(self.seconds + 100)
+
+        def count(self, tokens):
+            self.tokens = tokens
+
+    first = train("deadline", Limited(), 1)
+    limited = train("deadline", Limited(), 1)
+    assert (limited.seconds, limited.milliseconds, limited.nanoseconds, limited.next_report) == (1, 1, 1, 1)
+    assert type(limited.began) is int and limited.deadline > first.deadline and limited.date > first.date
+    assert limited.tokens == first.tokens and not lines, lines
+
+
+def test_a_lazy_buffer_and_an_odd_object_raise_nothing():
+    class Lazy(torch.nn.Module, Callback):
+        def __init__(self):
+            super().__init__()
+            self.calls, self.tables = 0, [torch.nn.UninitializedBuffer()]
+            self.register_buffer("table", torch.nn.UninitializedBuffer(), persistent=False)
+
+        def on_step(self, model):
+            self.calls += 1
+            model[1].calls += 1
+
+    for _ in range(2):
+        model = torch.nn.Sequential(torch.nn.Linear(2, 2), Lazy())
+        vars(model[1])["gone"] = weakref.proxy(Meter())
+        assert train("lazy", Lazy(), 1, model).calls == model[1].calls == 1, lines
 
 
 def test_what_belongs_to_the_process_stays():

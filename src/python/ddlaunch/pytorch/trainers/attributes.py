@@ -68,6 +68,7 @@ class _Saved:
     first_summary: Any = None  # this field and the next are those of _First
     first_settings: Any = None
     size: int = 0  # the bytes of the data's pickle, without tensors
+    lead: Any = None  # if the data is a deadline, it lay this far ahead of its clock
 
 
 class Attributes(Holder):
@@ -200,7 +201,7 @@ class Attributes(Holder):
     def _save_data(self, place: Place, value: Any, parts: list[Any], first: _First) -> _Saved | None:
         arrays, parent = values.arrays_in(parts), self._owners.parent_of(place)
         is_replaced, is_timed = first.identity != id(value), place.key in process.timed_names(parent.__class__)
-        clock = self._times.clock_of(place, value, is_timed)
+        clock, lead = self._times.clock_of(place, value, is_timed)
         if is_replaced and not arrays and isinstance(value, values.MUTABLE):  # other data may refer to the new one
             self._changed.add(place)
         if place not in self._changed and values.fingerprint(parts) == first.summary:
@@ -218,7 +219,8 @@ class Attributes(Holder):
         if is_replaced and data is value:
             form = Form.VALUE
         is_independent = values.are_scalars(arrays) and self._is_independent(place, value)
-        return _Saved(form, data, is_independent, False, clock, first.summary, None if arrays else first.settings, size)
+        return _Saved(form, data, is_independent=is_independent, clock=clock, lead=lead, size=size,
+                      first_summary=first.summary, first_settings=None if arrays else first.settings)
 
     def _is_independent(self, place: Place, value: Any) -> bool:
         """A number is not independent beside a buffer that has been resized, since it may be that cache's length."""
@@ -260,7 +262,8 @@ class Attributes(Holder):
                     lost.append(place)
             elif saved.clock and not had_ended:
                 if not present and (is_free or place.parent in parents):  # the counters may skip the timer's start
-                    chosen[place] = _Saved(Form.VALUE, process.CLOCKS[saved.clock]())
+                    now = process.CLOCKS[saved.clock]()
+                    chosen[place] = _Saved(Form.VALUE, now + saved.lead if saved.lead else now)
             elif is_free or place.parent in parents:
                 values.keep_settings(saved.data, None if had_ended else saved.first_settings, present)
                 chosen[place] = saved
@@ -289,14 +292,15 @@ class Attributes(Holder):
         """Returns the paths of the objects that hold tensors or state, and of those whose plain data must stay.
 
         The training has given the latter something that cannot be restored, such as a file. With their counters
-        restored, they might never open that file again. All ranks get the same result."""
+        restored, they might never open that file again. Or they have an attribute that is too large, in which a counter
+        may be an index. All ranks get the same result."""
         with_state, lacking = list(self._owners.models), []
         existing = {str(place) for place, _, _ in self._watched} | self._opened.keys()
         for place, saved in loaded.items():
             present = live.get(place)
             is_empty = present is None or (type(present) in (list, dict) and not present)
             cannot_be_made = saved.form is Form.LOST or (saved.form is Form.STATE and saved.data[1] is None)
-            if place.parent in self._owners.layers or (saved.is_too_large and present is not None):
+            if place.parent in self._owners.layers:
                 continue
             parts = self._inspector.parts_of(saved.data) if saved.form < Form.STATE else None
             if cannot_be_made and is_empty and str(place) not in existing:
@@ -304,7 +308,9 @@ class Attributes(Holder):
             elif had_ended or saved.form is Form.STATE or values.arrays_in(parts or []):
                 with_state.append(place.parent)
         lacking = _on_any_rank(lacking)
-        return self._with_outer(_on_any_rank(with_state)) - set(lacking), self._with_outer(lacking)
+        large = _on_any_rank([place.parent for place, saved in loaded.items() if saved.is_too_large])
+        inside = {place.parent for place in loaded if any(f"{place.parent}.".startswith(f"{one}.") for one in large)}
+        return self._with_outer(_on_any_rank(with_state)) - set(lacking), self._with_outer(lacking + large) | inside
 
     def _with_outer(self, inner: list[str]) -> set[str]:
         return {path for path in self._opened if any(f"{one}.".startswith(f"{path}.") for one in inner)}
@@ -336,19 +342,19 @@ class Attributes(Holder):
 
 
 def _apply_limits(found: dict[Place, _Saved]) -> None:
-    """Drops the largest data first, so that a long history does not cost a counter."""
+    """Drops the largest data first, so that a long history does not cost other objects their data."""
     total = 0
     for place in sorted(found, key=lambda one: found[one].size):
         total += found[place].size
         if total > _MAX_PLAIN_BYTES:
             found[place] = _Saved(Form.LOST, is_too_large=True)
         if found[place].is_too_large:
-            warn_once(f"`{place}` is too large to come back after a fault; {_LIMITS}")
+            warn_once(f"`{place}` is too large, so its object's plain data may not come back after a fault; {_LIMITS}")
 
 
 def _buffer_shapes(owner: Any) -> list[Any]:
     names = sorted(owner._non_persistent_buffers_set) if isinstance(owner, torch.nn.Module) else []
-    return [getattr(owner._buffers.get(name), "shape", None) for name in names]
+    return [values.shape_of(owner._buffers.get(name)) for name in names]
 
 
 def _is_closable(value: Any) -> bool:

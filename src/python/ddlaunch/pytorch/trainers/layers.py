@@ -1,6 +1,7 @@
 """Finds the plain data that a training changes in the layers of a model. A snapshot can afford that for each layer."""
 from __future__ import annotations
 
+import contextlib
 from typing import Any
 
 from . import values
@@ -24,7 +25,7 @@ class Layer:
         plain, has_cache = {}, False
         for key, value in self._members().items():
             is_changed = key not in self._first_marks or self._first_marks[key] != self._mark(value)
-            if (is_changed or isinstance(value, values.MUTABLE)) and self._is_plain(value):
+            if (is_changed or issubclass(type(value), values.MUTABLE)) and self._is_plain(value):
                 plain[Place(self._path, key)] = value
             else:
                 has_cache |= is_changed
@@ -48,6 +49,8 @@ class Layer:
         """The mark differs once the value or a tensor in it has been replaced or resized. It keeps no object alive."""
         if type(value) in _SCALARS:
             return (value,)  # a NaN equals itself only within a tuple
-        arrays = [value] if values.is_array(value) else values.arrays_in(self._inspector.parts_of(value) or [])
-        length = len(value) if isinstance(value, (*values.MUTABLE, tuple)) else None
-        return id(value), length, [(id(one), not getattr(one, "is_nested", False) and one.shape) for one in arrays]
+        with contextlib.suppress(Exception):  # an odd object may raise when it is looked at
+            arrays = [value] if values.is_array(value) else values.arrays_in(self._inspector.parts_of(value) or [])
+            length = len(value) if isinstance(value, (*values.MUTABLE, tuple)) else None
+            return id(value), length, [(id(one), values.shape_of(one)) for one in arrays]
+        return id(value)

@@ -15,8 +15,13 @@ from .values import assigned_names
 # Snapshots store these names. On Linux, perf_counter() reads the same clock as monotonic().
 CLOCKS: dict[str, Callable[[], Any]] = {
     "time": time.time, "time_ns": time.time_ns, "monotonic": time.monotonic, "monotonic_ns": time.monotonic_ns,
+    "time_s": lambda: int(time.time()), "time_ms": lambda: int(time.time() * 1000),
     "now": datetime.datetime.now,
     "now_in_utc": lambda: datetime.datetime.now(datetime.timezone.utc)}  # noqa: UP017 (needs Python 3.11)
+_WEEK = 7 * 24 * 3600
+# A deadline may lie this far ahead. The readings of monotonic() are too small to tell a deadline from other numbers.
+_MAX_LEADS = {"time": _WEEK, "time_s": _WEEK, "time_ms": _WEEK * 10**3, "time_ns": _WEEK * 10**9,
+              "now": datetime.timedelta(seconds=_WEEK), "now_in_utc": datetime.timedelta(seconds=_WEEK)}
 _CLOCK_FUNCTIONS = {*CLOCKS, "perf_counter", "perf_counter_ns", "default_timer"}
 _RUN_AT_EACH_START = {"__init__", "setup", "configure_model", "on_fit_start", "on_train_start", "on_train_begin"}
 
@@ -25,22 +30,25 @@ class Times:
     """Tells a clock's reading from other numbers: it lies between the last snapshot's reading and the present one."""
 
     def __init__(self) -> None:
-        self._known: dict[Any, tuple[Any, str]] = {}  # the last reading that each attribute had, and its clock
+        self._known: dict[Any, tuple[Any, str, Any]] = {}  # each attribute's last reading, with its clock and lead
         self.on_snapshot()
 
     def on_snapshot(self) -> None:
         self._since = {name: read() for name, read in CLOCKS.items()}
 
-    def clock_of(self, place: Any, value: Any, is_timed: bool) -> str:
-        """Returns the name of the clock whose reading the value is, or an empty text.
+    def clock_of(self, place: Any, value: Any, is_timed: bool) -> tuple[str, Any]:
+        """Returns the name of the clock whose reading the value is, or an empty text, and a deadline's lead or None.
 
-        Sums may pass through the small readings of monotonic(), so those also need `is_timed`, from timed_names()."""
+        Sums may look like deadlines or readings of monotonic(), so those need `is_timed`, from timed_names()."""
         for name, since in self._since.items():
             is_alike = type(value) is type(since) and getattr(value, "tzinfo", None) is getattr(since, "tzinfo", None)
-            if is_alike and (is_timed or "monotonic" not in name) and since <= value <= CLOCKS[name]():
-                self._known[place] = value, name
-        reading, name = self._known.get(place, (None, ""))
-        return name if reading is value else ""
+            if is_alike and (is_timed or "monotonic" not in name) and since <= value:
+                if value <= (now := CLOCKS[name]()):
+                    self._known[place] = value, name, None
+                elif is_timed and name in _MAX_LEADS and value <= now + _MAX_LEADS[name]:
+                    self._known[place] = value, name, value - since
+        reading, name, lead = self._known.get(place, (None, "", None))
+        return (name, lead) if reading is value else ("", None)
 
 
 @functools.lru_cache(maxsize=256)

@@ -2,6 +2,7 @@
 from __future__ import annotations
 
 import collections
+import contextlib
 import datetime
 import dis
 import enum
@@ -82,6 +83,13 @@ def chooses_its_state(kind: Any) -> bool:
     own = [vars(base) for base in kind.__mro__ if package_of(base) not in {*_FRAMEWORKS, "torch"}]
     has_method = any(("state" if is_exportable else "state_dict") in members for members in own)
     return has_method and not issubclass(kind, torch.nn.Module)
+
+
+def shape_of(array: Any) -> Any:
+    """Returns None if the array has no shape, as with a nested tensor or a lazy one that is not initialized."""
+    with contextlib.suppress(Exception):
+        return array.shape
+    return None
 
 
 def arrays_in(parts: list[Any]) -> list[Any]:
