@@ -97,6 +97,33 @@ def test_an_unnamed_module_gets_one_line_whichever_ranks_have_it(run, ddlaunch, 
     assert (job.err.count("`on_all`"), job.err.count("`on_one`")) == (1, 1), job.err
 
 
+SPAWNS = """
+import os, sys, ddlaunch, torch, torch.distributed as dist
+
+def train(rank, kind):
+    if kind == "overwrites":
+        os.environ.update(RANK=str(rank), WORLD_SIZE="2")
+    rank = int(os.environ["RANK"]) if kind == "child" else rank
+    dist.init_process_group("gloo", f"file://{os.getcwd()}/{kind}", rank=rank, world_size=2)
+    training = ddlaunch.Training(f"snapshots-{kind}", total=0)
+    training.step_done()
+    training.finish()
+    dist.destroy_process_group()
+
+for kind in sys.argv[1:]:
+    torch.multiprocessing.start_processes(train, (kind,), 1 if kind == "child" else 2, start_method="fork")
+"""
+
+
+@pytest.mark.parametrize("workers, kinds, warnings", [(1, ["spawns", "overwrites"], 2),
+                                                      pytest.param(2, ["child"], 0, marks=RELEASE)])
+def test_only_ranks_that_the_program_spawns_get_a_warning(run, ddlaunch, env, tmp_path, workers, kinds, warnings):
+    (tmp_path / "train.py").write_text(SPAWNS)
+    command = agent(ddlaunch, ["train.py", *kinds], workers_here=workers)
+    job = run(command, env={**env, "GLOO_SOCKET_IFNAME": "lo"}).expect(0, 120)
+    assert job.err.count("has spawned its 2 ranks itself") == job.err.count("warning: snapshots") == warnings, job.err
+
+
 def test_traits_tell_folds_and_trials_apart_and_survive_a_restart(run, env, trainer_python):
     outcomes = json.loads(run([trainer_python, SCRIPTS / "trait_cases.py"], env=env).expect(0, 120).out)
     assert outcomes and not any(outcomes.values()), "\n".join(filter(None, outcomes.values()))

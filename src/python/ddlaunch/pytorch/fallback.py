@@ -1,12 +1,15 @@
-"""Lets a training go on without snapshots if a release of its framework lacks a name that snapshots need."""
+"""Lets a training go on without snapshots if its framework lacks a name that they need, or its ranks are its own."""
 from __future__ import annotations
 
 import glob
+import multiprocessing
 import os
+import sys
 from collections.abc import Iterable
 
 from .._collectives import all_reduce, broadcast
 from .._elastic import Round
+from .._library import library
 from .._lines import warn_once
 from .._snapshots import is_debugging
 from .refusal import refuse
@@ -35,6 +38,25 @@ def falls_back(missing: str | None, directories: Iterable[str | os.PathLike], ca
                        "release, or start anew with --resume=never")
     effect = f"it does not resume from {unfinished}" if unfinished else "only the program itself can resume it"
     warn_once(f"this training runs without snapshots, which do not support {missing}; {effect}")
+    return True
+
+
+def has_own_ranks() -> bool:
+    """Returns True, with a warning, if a worker has spawned the ranks of torch.distributed.
+
+    The library would take those ranks for separate trainings of that worker."""
+    dist = sys.modules.get("torch.distributed")
+    if not multiprocessing.parent_process() or not dist or not dist.is_available() or not dist.is_initialized():
+        return False
+    # Such a program often overwrites RANK and WORLD_SIZE, so other variables must give the job's size.
+    in_role, nodes, on_node = (int(os.environ.get(f"{kind}_WORLD_SIZE", "0")) for kind in ("ROLE", "GROUP", "LOCAL"))
+    if Round._present or not 0 < max(in_role, nodes * on_node) < dist.get_world_size():
+        return False
+    if dist.get_rank() == 0:
+        line = (f"snapshots: this training runs without snapshots, since the program has spawned its "
+                f"{dist.get_world_size()} ranks itself; let ddlaunch start them with --nproc-per-node, and call the "
+                "spawned function directly with LOCAL_RANK")
+        library.ddl_tell_user(True, line.encode())
     return True
 
 

@@ -13,7 +13,7 @@ from ..._library import Error, unsigned
 from ..._snapshots import is_debugging
 from ..._world import World
 from .. import needed_names
-from ..fallback import falls_back
+from ..fallback import falls_back, has_own_ranks
 from ..fields import Fields
 from ..refusal import refuse
 
@@ -71,6 +71,8 @@ class Training:
             return
         if importlib.util.find_spec("torch") is None:
             refuse("Training", "it needs PyTorch; ddlaunch.Snapshots keeps arrays and bytes without it")
+        if has_own_ranks():
+            return
         from .loop import NamedLoop
         from .session import Options
         if falls_back(needed_names.find_missing(needed_names.STATE, needed_names.LOADERS), [directory], "Training"):
