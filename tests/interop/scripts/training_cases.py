@@ -368,6 +368,45 @@ def the_newer_of_checkpoint_and_snapshot_wins():
     assert "step=" in run(six_steps(load_step_3))[2]
 
 
+def epochs_after_a_checkpoint(make=Batches, place=lambda _: None, first=lambda data: data.epoch, made=0, **options):
+    """Returns the lines of a loop with four steps in each epoch, whose optimizer has made `made` steps before."""
+    def loop(model, optimizer):
+        for _ in range(made):
+            train(model, optimizer, ROWS)
+        data = make(DataLoader(ROWS, 2))
+        training = Training("", model=model, optimizer=optimizer, data=data, **options)
+        place(data)
+        for _ in range(first(data), 3):
+            for batch in data:
+                train(model, optimizer, batch)
+                training.step_done()
+        training.finish()
+
+    with mock.patch.object(loop_harness.named_loop.NamedLoop, "_finished_step", options.pop("earlier", 0)):
+        return run(loop)[2].splitlines()
+
+
+@case
+def a_loop_that_goes_back_to_epoch_0_after_its_checkpoint_gets_one_warning():
+    for options in ({"step": 8}, {"made": 8}, {"step": 9, "place": lambda data: data.skip_first_batches(1)}):
+        (line,) = epochs_after_a_checkpoint(**options)
+        assert "batches.epoch begins at 0" in line and "Batches(loader, epoch=N)" in line, line
+        assert ("step=N" in line) == ("made" in options), line
+
+
+@case
+def a_loop_that_has_its_checkpoints_epoch_or_needs_none_gets_no_warning():
+    within_first_epoch = Batches(DataLoader(ROWS, 2)).state_dict()
+    for options in ({}, {"step": 0, "made": 8}, {"step": 8, "earlier": 8}, {"step": 8, "first": lambda _: 2},
+                    {"step": 8, "make": functools.partial(Batches, epoch=2)},
+                    {"step": 2, "make": functools.partial(Batches, epoch=0)},
+                    {"step": 8, "place": lambda data: setattr(data, "epoch", 2)},
+                    {"step": 2, "place": lambda data: data.skip_first_batches(2)},
+                    {"step": 2, "place": lambda data: data.load_state_dict(within_first_epoch)},
+                    {"step": 8, "place": Batches.endless}):
+        assert not epochs_after_a_checkpoint(**options), options
+
+
 @case
 def random_numbers_that_were_shifted_before_the_loop_are_reported():
     loop = six_steps(between=lambda: torch.rand(1))

@@ -31,7 +31,8 @@ class Batches(StandIn):
                 ...
                 training.step_done()
 
-    `epoch` is the number of the first epoch. Attributes that this class lacks, such as `sampler`, are the loader's.
+    `epoch` is the number of the first epoch, by default 0. Attributes that this class lacks, such as `sampler`, are the
+    loader's.
 
     After your own checkpoint, start it with `epoch` and skip_first_batches(); an Accelerator's method of that name does
     the same. state_dict() also serves your own checkpoints, and works without the launcher. These are the special
@@ -60,6 +61,7 @@ class Batches(StandIn):
     _has_trained = False              # whether a pass has ended that was no mere look at the first batch
     _looks = _expected_looks = 0      # such looks before the first epoch: in this process, and before the restart
     _epoch = 0
+    _counts_from_zero = False         # a loop over its epochs would begin at 0, since no epoch was given or loaded
     _known: frozenset[str] = frozenset()  # it has "epoch" and "index" if the program has read them since the load
     _flaw: Flaw | None = None             # the first reason that was found why a resume can give other batches
     _unfinished: int | None = None        # the id() of the loader, while it has given batches and has not ended
@@ -67,10 +69,11 @@ class Batches(StandIn):
     _read_ahead: Any = None
     _on_first_fetch: Callable[[], None] | None = None  # is called within the program's first fetch of a pass
 
-    def __init__(self, loader: Any, epoch: int = 0) -> None:
+    def __init__(self, loader: Any, epoch: int | None = None) -> None:
         if not hasattr(loader, "__iter__") and not hasattr(loader, "__getitem__"):
             raise TypeError(f"Batches needs a loader or another iterable, not a {type(loader).__name__}")
-        self.loader, self._epoch, self._read_ahead = loader, epoch, ReadAhead()
+        self.loader, self._epoch, self._read_ahead = loader, epoch or 0, ReadAhead()
+        self._counts_from_zero = epoch is None
         serve_accelerate()
 
     @property
@@ -80,7 +83,7 @@ class Batches(StandIn):
 
     @epoch.setter
     def epoch(self, epoch: int) -> None:
-        self._epoch = epoch
+        self._epoch, self._counts_from_zero = epoch, False
 
     @property
     def index(self) -> int:
@@ -122,6 +125,7 @@ class Batches(StandIn):
                 yield from batches
 
         self._known |= {"epoch", "index"}  # such a loop counts steps
+        self._counts_from_zero = False
         return itertools.chain(begin(), later_epochs())
 
     def skip_first_batches(self, count: int) -> Batches:
@@ -276,7 +280,7 @@ class Batches(StandIn):
         self._epoch, self._expected_looks = state["epoch"], state["looks"]
         self._known, self._has_read_ahead = frozenset(), state.get("reads_ahead", False)
         self._pass = self._pending = None
-        self._is_just_loaded = True
+        self._is_just_loaded, self._counts_from_zero = True, False
         if state["is_in_pass"]:
             self._pending = position
             if loader.sampler and "sampler" in position["start"]:

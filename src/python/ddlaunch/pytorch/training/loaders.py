@@ -70,6 +70,7 @@ class Loaders:
         self._generators, self._device, self._check = state.generators, state.device, check
         self._restorers: list[Callable[[], None]] = []  # these bring back the loaded random state, until the first step
         self._first: Any = None  # the first loader to continue; it continues again after a mere look at a batch
+        self.repeats_epochs = False  # the loop has gone back to epoch 0, although the program's checkpoint is later
         for batches in self._batches:
             batches.on_continue = functools.partial(self._on_continue, batches)
         wrapped = [one for one in named if isinstance(one, Batches)]
@@ -91,6 +92,11 @@ class Loaders:
         for generator in self._generators:
             state = random_state.get_state(generator)
             self._restorers.append(functools.partial(random_state.set_state, generator, state))
+
+    def on_own_checkpoint(self, step: int) -> None:
+        """The program may still place a Batches after this call, so only the loop's first fetch shows a mistake."""
+        for batches in self._wrapped:
+            batches._on_first_fetch = functools.partial(self._look_for_lost_epoch, batches, step)
 
     def restore_random_state(self) -> None:
         """Undoes all draws since the load, unless a step has been made."""
@@ -118,6 +124,11 @@ class Loaders:
         """A loop may read ahead if it names the batch that is waiting."""
         values = itertools.islice(_flattened(self._objects), _MAX_NAMED_VALUES)
         return batches._pass is not None and any(map(batches._pass.is_part_of_last_batch, values))
+
+    def _look_for_lost_epoch(self, batches: Batches, step: int) -> None:
+        """A Batches that skips as many batches as the checkpoint has steps is rightly in its first epoch."""
+        if batches._counts_from_zero and "epoch" in batches._known and batches._epoch == 0 and batches.index < step:
+            self.repeats_epochs = True
 
     def _suggest_cause(self, batches: Batches) -> None:
         known = batches._known  # reading the index adds to it

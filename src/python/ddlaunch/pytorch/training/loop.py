@@ -27,6 +27,8 @@ class Position:
 class NamedLoop:
     """Call start(), then on_step_done() for each step, and finish() or close()."""
 
+    _finished_step = 0  # the last step of this process's previous training; a further stage may count on from it
+
     def __init__(self, objects: dict[str, Any], frozen_weights: str, options: Options) -> None:
         try:
             state = NamedState(objects, frozen_weights)
@@ -39,6 +41,7 @@ class NamedLoop:
         self._options, self._pid = options, os.getpid()
         self._last_taken = -1  # the step under which this process has taken its last snapshot
         self._loaded_step = 0  # the step under which the loaded snapshot was taken
+        self._checkpoint_step = 0  # the step of the program's own checkpoint, from the start until the first step's end
         self._is_finished = self._is_closed = False
 
     def start(self, own_step: int | None) -> Position | None:
@@ -59,9 +62,9 @@ class NamedLoop:
         start, self._is_finished = found if order.loads else None, bool(order.is_finished)
         if start:
             self._load(start, is_elastic)
-        elif made:
-            warn(f"the optimiser has made {made} steps, but training.step begins at 0; give Training the step of the "
-                 "program's checkpoint as step=N, or step=0")
+        elif made or own_step not in (None, 0, NamedLoop._finished_step):
+            self._checkpoint_step = own_step or made
+            self._loaders.on_own_checkpoint(self._checkpoint_step)
         session.snapshots.mark_loaded()
         session.end_step()
         if order.takes_snapshot:
@@ -73,6 +76,8 @@ class NamedLoop:
     def on_step_done(self, step: int) -> None:
         self._check_that_a_step_fits()
         session = self._session
+        if self._checkpoint_step:
+            self._warn_of_lost_position(step - 1)
         self._loaders.on_step_done()
         if self._timing.on_step_done(step):
             self._take(step, step, expects_step=session.optimizer_watch.sees_steps)
@@ -81,6 +86,7 @@ class NamedLoop:
 
     def finish(self, step: int) -> None:
         self._check_that_it_is_open()
+        NamedLoop._finished_step = step
         self._session.check.conclude()
         self._timing.finish()
         if self._is_finished:  # the code before the loop has run again, and may have drawn random numbers
@@ -115,6 +121,17 @@ class NamedLoop:
         if is_elastic:  # a surviving process still has the gradients of the interrupted step
             for model in self._session.state.models:
                 model.zero_grad()
+
+    def _warn_of_lost_position(self, first_step: int) -> None:
+        """Gives one warning if the program's own checkpoint stands, but the loop has not got its epoch or its step."""
+        step, self._checkpoint_step = self._checkpoint_step, 0
+        if self._loaders.repeats_epochs:
+            further = "" if first_step else ", and its step as Training(..., step=N)"
+            warn(f"the program goes on from its own checkpoint of step {step}, but batches.epoch begins at 0, so the "
+                 f"loop repeats its epochs; pass the checkpoint's epoch as Batches(loader, epoch=N){further}")
+        elif not first_step:
+            warn(f"the optimiser has made {step} steps, but training.step begins at 0; give Training the step of the "
+                 "program's checkpoint as step=N, or step=0")
 
     def _check_that_it_is_open(self) -> None:
         if self._is_closed:
