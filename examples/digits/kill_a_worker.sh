@@ -59,7 +59,11 @@ train() {
     local mode=$1 line output victim=''
     checksum='' resumed_step=0 is_killed=false
     show "\$ ${command[*]}"
-    exec {output}< <(exec "${command[@]}" 2>&1 </dev/null)
+    # A terminal gets ddlaunch's own lines directly, so that they have their colours.
+    exec {output}< <(
+        [ -t 2 ] || exec 2>&1
+        exec "${command[@]}" </dev/null
+    )
     launcher=$!
     while IFS= read -r -u "$output" line; do
         case $mode:$line in
@@ -67,9 +71,9 @@ train() {
                 victim=${victim:-$(pid_of_rank "$victim_rank")}
                 leave_out ;;
             kill:"epoch $kill_after_epoch/"*)
-                kill -KILL "$victim" 2>/dev/null && is_killed=true
                 show "$line"
                 show "\$ kill -KILL $victim    # the worker of rank $victim_rank"
+                kill -KILL "$victim" 2>/dev/null && is_killed=true
                 mode=killed ;;
             *:"epoch "* | undisturbed:accuracy=*)
                 leave_out ;;

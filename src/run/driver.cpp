@@ -757,9 +757,7 @@ void Driver::finish_snapshots() {
         write_result(true);
     }
     if (!stop_report_.empty()) {
-        if (!written.empty()) {
-            stop_report_.insert(stop_report_.end() - 1, {.message = {written}});  // the exit code stays last
-        }
+        stop_report_.back().message.outcome = written;
         pump_.end_line();
         console_.print(stop_report_);
     } else if (!written.empty() && !has_job_succeeded_ && node_.coordinates()) {

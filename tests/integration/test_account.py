@@ -64,7 +64,7 @@ def finish(running, indexes):
     """The account, which is the same on all these nodes."""
     (running.folder / "go").touch()
     for index in indexes:
-        assert "time lost" in running.agents[index].expect(0).err
+        assert "the job ran for" in running.agents[index].expect(0).err
     accounts = [event["account"] for event in running.events("job_over") if event["exit_code"] == 0]
     assert accounts == [accounts[0]] * len(indexes)
     return checked(accounts[0])

@@ -105,7 +105,7 @@ until("left"); raise RuntimeError("Connection closed by peer [127.0.0.1]:7")""")
     job.expect(1)
     first = first_cause(tmp_path)
     assert (first["rank"], first["undecided"]) == (1, True) and "upload_logs" in first["message"]
-    assert "counts against none" in job.err
+    assert "no node is blamed" in job.err
 
 
 def test_the_thread_that_trains_is_shown_and_not_the_one_that_joins_it(start, tmp_path):

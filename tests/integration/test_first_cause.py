@@ -42,7 +42,7 @@ def test_what_a_rank_may_have_caught_counts_against_no_node(run, ddlaunch):
     script = worker(f"{LOGS_ON}; sleep {1 + TIME_SCALE:g}; : > closed; exec sleep 60")
     process = run(agent(ddlaunch, script)).expect(1, 30)
     report = process.err.partition("first failure: ")[2]
-    assert "counts against none" in report, process.describe()
+    assert "no node is blamed" in report, process.describe()
     assert "exit code 1: taken from rank 0" in report
 
 

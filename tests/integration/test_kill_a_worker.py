@@ -13,7 +13,7 @@ SVG = "{http://www.w3.org/2000/svg}"
 
 
 def rows_of(picture):
-    return [row.text for row in ElementTree.parse(picture).find(SVG + "g")]
+    return ["".join(row.itertext()) for row in ElementTree.parse(picture).find(SVG + "g")]
 
 
 def assert_shows_a_recovery(lines):
@@ -36,9 +36,8 @@ def test_the_picture_shows_a_real_run(run, ddlaunch, digits, tmp_path, mark):
     assert_shows_a_recovery(printed)
     assert result_of(process.out)["accuracy"] > 0.95
     assert_shows_a_recovery(rows)
-    assert len(rows) <= 20 and str(ROOT) not in picture.read_text()
-    pattern = r"\s+".join(".*" if row == "..." else re.escape(row) for row in rows)
-    assert re.fullmatch(pattern, process.out.strip(), re.DOTALL), "a line is invented, or left out without a mark"
+    assert rows == printed and str(ROOT) not in picture.read_text()
+    assert "<tspan" in picture.read_text(), "the terminal has shown no colour"
     assert_nothing_left(mark)
 
 
