@@ -49,7 +49,8 @@ def has_own_ranks() -> bool:
     if not multiprocessing.parent_process() or not dist or not dist.is_available() or not dist.is_initialized():
         return False
     # Such a program often overwrites RANK and WORLD_SIZE, so other variables must give the job's size.
-    in_role, nodes, on_node = (int(os.environ.get(f"{kind}_WORLD_SIZE", "0")) for kind in ("ROLE", "GROUP", "LOCAL"))
+    variables = "ROLE_WORLD_SIZE", "GROUP_WORLD_SIZE", "LOCAL_WORLD_SIZE"
+    in_role, nodes, on_node = (int(os.environ.get(name, "0")) for name in variables)
     if Round._present or not 0 < max(in_role, nodes * on_node) < dist.get_world_size():
         return False
     if dist.get_rank() == 0:
