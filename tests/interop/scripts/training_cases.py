@@ -397,14 +397,17 @@ def a_loop_that_goes_back_to_epoch_0_after_its_checkpoint_gets_one_warning():
 @case
 def a_loop_that_has_its_checkpoints_epoch_or_needs_none_gets_no_warning():
     within_first_epoch = Batches(DataLoader(ROWS, 2)).state_dict()
-    for options in ({}, {"step": 0, "made": 8}, {"step": 8, "earlier": 8}, {"step": 8, "first": lambda _: 2},
+    for options in ({}, {"step": 0, "made": 8}, {"step": 8, "earlier": 8}):
+        assert not epochs_after_a_checkpoint(**options), options
+    for options in ({"step": 8, "first": lambda _: 2},
                     {"step": 8, "make": functools.partial(Batches, epoch=2)},
                     {"step": 2, "make": functools.partial(Batches, epoch=0)},
                     {"step": 8, "place": lambda data: setattr(data, "epoch", 2)},
                     {"step": 2, "place": lambda data: data.skip_first_batches(2)},
                     {"step": 2, "place": lambda data: data.load_state_dict(within_first_epoch)},
                     {"step": 8, "place": Batches.endless}):
-        assert not epochs_after_a_checkpoint(**options), options
+        (line,) = epochs_after_a_checkpoint(**options)
+        assert "only what the program's checkpoint holds" in line, options
 
 
 @case

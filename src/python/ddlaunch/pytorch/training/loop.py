@@ -9,7 +9,7 @@ from typing import Any
 from ..._collectives import all_reduce
 from ..._elastic import Round
 from ..._library import Error
-from ..._lines import warn, warn_once
+from ..._lines import say, warn, warn_once
 from ..._snapshots import Fact, is_debugging
 from ..refusal import refuse
 from ..state import NamedState, Unsupported
@@ -77,7 +77,7 @@ class NamedLoop:
         self._check_that_a_step_fits()
         session = self._session
         if self._checkpoint_step:
-            self._warn_of_lost_position(step - 1)
+            self._report_own_checkpoint(step - 1)
         self._loaders.on_step_done()
         if self._timing.on_step_done(step):
             self._take(step, step, expects_step=session.optimizer_watch.sees_steps)
@@ -122,8 +122,8 @@ class NamedLoop:
             for model in self._session.state.models:
                 model.zero_grad()
 
-    def _warn_of_lost_position(self, first_step: int) -> None:
-        """Gives one warning if the program's own checkpoint stands, but the loop has not got its epoch or its step."""
+    def _report_own_checkpoint(self, first_step: int) -> None:
+        """Prints one line when the program's own checkpoint stands. It warns if the loop lacks its epoch or step."""
         step, self._checkpoint_step = self._checkpoint_step, 0
         if self._loaders.repeats_epochs:
             further = "" if first_step else ", and its step as Training(..., step=N)"
@@ -132,6 +132,9 @@ class NamedLoop:
         elif not first_step:
             warn(f"the optimiser has made {step} steps, but training.step begins at 0; give Training the step of the "
                  "program's checkpoint as step=N, or step=0")
+        else:
+            say("only what the program's checkpoint holds has come back; if it lacks the random state or other state, "
+                "the results will differ from those of an uninterrupted run")
 
     def _check_that_it_is_open(self) -> None:
         if self._is_closed:
