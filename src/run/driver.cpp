@@ -671,7 +671,8 @@ void Driver::perform(const core::Report& effect) {
     ReportLines on_history = earliest_failure(over, past.history);
     std::ranges::move(resume_report(resumes, has_worker_failed(over), plan_.typed_command),
                       std::back_inserter(on_history));
-    const ReportLines report = failure_report(over, exit.code, os::wall_now(), served_store, on_history);
+    const LocalProgram local{plan_.node_name, plan_.program};
+    const ReportLines report = failure_report(over, exit.code, os::wall_now(), served_store, on_history, local);
     if (exit.output == Output::kReportToStarter) {
         farewell_.report = render(report);
     } else if (exit.output == Output::kReport && !exit.stopped_by.empty()) {
@@ -684,7 +685,7 @@ void Driver::perform(const core::Report& effect) {
         console_.print(on_history);
     }
     result_ = result_text(plan_.result_file, over, parts_.result_file, past, node_.coordinates(), resumes,
-                          exit.stopped_by, saved_work());
+                          exit.stopped_by, saved_work(), local);
     recorder_.note_reason(over);
     write_result(false);
     if (over.exit_code != 0 && !plan_.error_file.empty()) {

@@ -125,7 +125,7 @@ def test_rank_0_reads_the_terminal(on_terminal, ddlaunch, mark, tmp_path):
 def test_the_end_names_the_flag_for_the_other_ranks(on_terminal, ddlaunch, mark):
     program = ["--no-python", "/usr/bin/python3", "-c", "import os\nif os.environ['RANK'] == '1': breakpoint()"]
     code, said = said_until_end(*on_terminal(agent(ddlaunch, program)))
-    assert code == 1 and "--stdin 1" in said and "--stdin all" in said, said
+    assert code == 1 and "torch.distributed.breakpoint()" in said and "--stdin all" in said, said
     assert_nothing_left(mark)
 
 

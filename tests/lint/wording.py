@@ -18,7 +18,8 @@ import tree
 RUN_LENGTH = 5
 # What other programs write. src/ looks for these, and tests feed them in.
 FOREIGN_TEXTS = ("Traceback (most recent call last)", "revision of auth store is old", "revision in header is old",
-                 "During handling of the above exception", "an illegal memory access was encountered")
+                 "During handling of the above exception", "an illegal memory access was encountered",
+                 "The above exception was the direct cause", "No space left on device")
 ADVICE = "keep it in the lowest test; see CONTRIBUTING.md, Messages in tests"
 
 _WORD = r"-{0,2}[A-Za-z](?:[\w'-]*\w)?"

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <charconv>
+#include <csignal>
 #include <cstddef>
 #include <iterator>
 #include <optional>
@@ -33,6 +34,9 @@ constexpr std::array kFatalWords = {
 constexpr std::array kOfRunningPrograms = {
     "%|"sv, "it/s"sv, "s/it"sv, "INFO"sv, "DEBUG"sv,
 };
+
+// These words mark a line about a fault that the program has got over. Some lack a letter that may be a capital.
+constexpr std::array kOfWarnings = {"WARNING"sv, "arning"sv, "etrying"sv, "kipping"sv, "aught"sv, "INFO:"sv};
 
 template <std::size_t N>
 bool has_one_of(std::string_view text, const std::array<std::string_view, N>& words) {
@@ -276,6 +280,28 @@ std::vector<std::string> plain(const std::vector<std::string>& lines) {
     return result;
 }
 
+// The agent sends an error from stdout only where it says more than stderr.
+const Lines& lines_with_error(const wire::Death& death) {
+    const bool is_on_stdout = death.stderr_tail.empty() || last_words("", death.stdout_tail).kind != Words::kNoError;
+    return is_on_stdout ? death.stdout_tail : death.stderr_tail;
+}
+
+// Follows the exceptions that `first` led to. One that was being handled when the next was raised has been caught.
+std::string text_of_chain(const Lines& lines, const Error& first) {
+    std::string text = text_of(lines, first.form == Form::kFatal ? first.begin : first.line, first.end);
+    bool is_linked = false;
+    for (std::size_t i = first.end; i < lines.size() && lines[i].find(kIgnored) == std::string::npos; ++i) {
+        if (links_exceptions(lines[i])) {
+            is_linked = true;
+            text = lines[i].starts_with("During") ? "" : text;
+        } else if (is_linked && !is_indented(lines[i]) && !begins_traceback(lines[i])) {
+            is_linked = false;
+            text += text_of(lines, i, raised_at(lines, i, i).end);
+        }
+    }
+    return text;
+}
+
 }  // namespace
 
 LastWords last_words(std::string_view message, const std::vector<std::string>& lines) {
@@ -361,10 +387,34 @@ std::vector<std::string> without_frames(std::vector<std::string> lines) {
     return lines;
 }
 
-// The agent sends an error from stdout only where it says more than stderr.
 LastWords last_words(const wire::Death& death) {
-    const bool is_on_stdout = death.stderr_tail.empty() || last_words("", death.stdout_tail).kind != Words::kNoError;
-    return last_words(death.message, is_on_stdout ? death.stdout_tail : death.stderr_tail);
+    return last_words(death.message, lines_with_error(death));
+}
+
+std::string final_error(const wire::Death& death) {
+    const bool has_file = !death.message.empty();
+    const std::vector<std::string_view> of_file = split(death.message, '\n');
+    const Lines printed = has_file ? Lines(of_file.begin(), of_file.end()) : lines_with_error(death);
+    const Lines lines = plain(printed);
+    const std::optional<Error> error = findings_in(lines, printed).error();
+    const bool is_thrown = error && error->form != Form::kLine;
+    if (has_file || (is_thrown && was_uncaught(printed, *error))) {
+        return is_thrown ? text_of_chain(lines, *error) : death.message;
+    }
+    const bool has_exited = death.kind == wire::DeathKind::kExited;
+    const bool has_aborted = death.status == (has_exited ? 128 + SIGABRT : SIGABRT);
+    const bool is_last = error && error->end == lines.size();
+    const bool is_recent = !death.may_be_old && !death.ran_on;
+    // Python exits with 1 after an exception. Another code after further output means that the program went on.
+    const bool fits_end = death.told_to_end || has_aborted || (has_exited && (death.status == 1 || is_last));
+    if (is_thrown && is_recent && fits_end && !context_of_error(printed).is_followed) {
+        return text_of_chain(lines, *error);
+    }
+    const Lines& tail = death.stderr_tail.empty() ? death.stdout_tail : death.stderr_tail;
+    if (tail.empty() || !(has_exited || has_aborted) || (is_last && !is_recent)) {
+        return "";
+    }
+    return has_one_of(tail.back(), kOfWarnings) ? "" : plain(tail.back());
 }
 
 // Gloo: "Timed out waiting 1800000ms for"; PyTorch: "ran for 600060 milliseconds", "timed out after 5813 ms".

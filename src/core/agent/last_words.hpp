@@ -37,6 +37,10 @@ struct LastWords {
 [[nodiscard]] LastWords last_words(std::string_view message, const std::vector<std::string>& lines);
 [[nodiscard]] LastWords last_words(const wire::Death& death);
 
+// Returns the whole text of the error that ended the worker, with the exceptions that were its direct cause. An error
+// that the program has caught is left out. Without an exception, it is the last line, unless that is a warning.
+[[nodiscard]] std::string final_error(const wire::Death& death);
+
 // How long it had made no progress when it failed: the limit that it missed, or the timeout that its error names.
 [[nodiscard]] Duration time_spent_waiting(const wire::Death& death);
 

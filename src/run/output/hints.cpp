@@ -8,6 +8,7 @@
 #include "base/concat.hpp"
 #include "base/text.hpp"
 #include "core/agent/last_words.hpp"
+#include "run/output/known_errors.hpp"
 
 namespace ddl::run {
 namespace {
@@ -15,22 +16,71 @@ namespace {
 using wire::Death;
 using wire::DeathKind;
 
-bool mentions(const Death& death, std::string_view text) {
-    const auto has = [text](const std::string& line) {
-        return line.find(text) != std::string::npos;
-    };
-    return has(death.message) || std::any_of(death.stderr_tail.begin(), death.stderr_tail.end(), has);
+// The lines of DeepSpeed and torch.distributed.launch add the argument as a macro. If the user has typed one as well,
+// the error may be about that one.
+std::string hint_for_rank_argument(const plan::Program& program) {
+    std::vector<std::string> arguments = program.argv;
+    std::erase_if(arguments, [](const auto& word) { return !starts_with_any(word, {"--local-rank", "--local_rank"}); });
+    if (arguments.size() != 1 || !arguments[0].ends_with("=${local_rank}")) {
+        return "";
+    }
+    return concat({"ddlaunch added ", split(arguments[0], '=')[0], "=N; accept it in the script, or pass ",
+                   program.macros == plan::Macros::kNone ? "--no_local_rank" : "--use-env", " and read LOCAL_RANK"});
+}
+
+// The cause is the wrong Python more often than not, and a traceback does not name it.
+std::string hint_for_module(const Death& death, const LocalProgram& local) {
+    if (local.program.python_source.empty()) {
+        return "";
+    }
+    const std::string python = concat({local.program.argv.front(), " (from ", local.program.python_source, ")"});
+    return death.node == local.node
+               ? concat({"install the module for ", python, ", or choose another Python with --python"})
+               : concat({"install the module for the Python on ", death.node, "; ", local.node, " uses ", python});
+}
+
+std::string hint_for_error(const Death& death, const LocalProgram& local) {
+    const KnownError* const known = find_known_error(death);
+    switch (known == nullptr ? ErrorCause::kUnknown : known->cause) {
+        case ErrorCause::kGpuMemory:
+            return "the GPU's memory is full; use a smaller batch, or look for other processes on that GPU";
+        case ErrorCause::kHostMemory:
+            return "the host ran out of memory (RAM); use less, or raise the job's limit (ulimit -v, memory.max)";
+        case ErrorCause::kKilledLoader:
+            return death.memory_ran_out
+                       ? "the host ran out of memory (RAM), so the kernel killed a DataLoader worker; lower num_workers"
+                       : "a DataLoader worker was killed, most often for lack of RAM (see dmesg); lower num_workers";
+        case ErrorCause::kLockedMemory:
+            return "InfiniBand could not lock memory; set ulimit -l unlimited (Docker: --ulimit memlock=-1)";
+        case ErrorCause::kSharedMemory:
+            return "/dev/shm is probably full; check df -h /dev/shm, and enlarge it (Docker: --shm-size)";
+        case ErrorCause::kDisk:
+            return concat({"a disk or a quota is probably full; check df -h, df -i and quota on ", death.node});
+        case ErrorCause::kDebugger:
+            return "pdb was quit or had no input; with several ranks, use torch.distributed.breakpoint() or --stdin "
+                   "all";
+        case ErrorCause::kNoInput:
+            return concat({"this rank had no input to read; to let it read the terminal, pass --stdin ",
+                           std::to_string(death.rank), " or --stdin all"});
+        case ErrorCause::kLoopback:
+            return "Gloo chose a loopback address (see /etc/hosts); set GLOO_SOCKET_IFNAME to the cluster's interface";
+        case ErrorCause::kMissingModule:
+            return hint_for_module(death, local);
+        case ErrorCause::kRankArgument:
+            return hint_for_rank_argument(local.program);
+        case ErrorCause::kUnknown:
+            break;
+    }
+    return "";
 }
 
 std::string hint_for_signal(int number, bool said_why) {
     switch (number) {
         case SIGKILL:
-            return "ddlaunch did not send this SIGKILL; the usual cause is running out of memory (dmesg | grep -i "
-                   "oom, memory.events of the cgroup); otherwise a user or the scheduler sent it";
+            return "ddlaunch did not send this SIGKILL; the node may be out of memory (dmesg), or a scheduler sent it";
         case SIGABRT:
-            return "the program aborted (failed assertion, uncaught C++ exception, a watchdog of its "
-                   "communication library)" +
-                   std::string(said_why ? "; the reason is in the lines above" : "");
+            return said_why ? "the program aborted, as after a failed assertion; the reason is in the lines above"
+                            : "the program aborted, as after a failed assertion or an uncaught C++ exception";
         case SIGSEGV:
             return "invalid memory access, or a stack overflow; run with ulimit -c unlimited for a core dump";
         case SIGBUS:
@@ -42,8 +92,7 @@ std::string hint_for_signal(int number, bool said_why) {
         case SIGUSR1:
         case SIGUSR2:
         case SIGXCPU:
-            return "the process that got this signal had no handler for it; if that was a wrapper script, start the "
-                   "program in it with exec";
+            return "the process had no handler for this signal; if it is a wrapper script, start the program with exec";
         case SIGTERM:
         case SIGINT:
         case SIGHUP:
@@ -96,9 +145,7 @@ std::string hint_for_taken_port(const Death& death, std::string_view served_stor
         return "";
     }
     const std::string port(served_store.substr(served_store.rfind(':') + 1));
-    const std::string advice = "MASTER_PORT (" + port +
-                               "), where ddlaunch serves the workers' store; --worker-store=worker leaves that port "
-                               "to rank 0";
+    const std::string advice = "MASTER_PORT (" + port + "), which ddlaunch holds; pass --worker-store=worker";
     const auto names_port = [&port](std::string_view line) {
         return is_about_taken_port(line) && has_number(line, port);
     };
@@ -113,7 +160,7 @@ std::string hint_for_taken_port(const Death& death, std::string_view served_stor
 
 }  // namespace
 
-std::string hint_for(const Death& death, std::string_view served_store) {
+std::string hint_for(const Death& death, std::string_view served_store, const LocalProgram& local) {
     if (!death.hardware.empty()) {
         return "hardware fault on " + death.node + ": " + death.hardware;
     }
@@ -125,27 +172,16 @@ std::string hint_for(const Death& death, std::string_view served_store) {
     if (death.kind == DeathKind::kStartFailed) {
         return hint_for_start(death.status);
     }
+    if (std::string hint = hint_for_error(death, local); !hint.empty()) {
+        return hint;
+    }
     if (death.memory_ran_out) {
-        return "before that, the kernel killed a process on this node because the memory ran out: possibly one that "
-               "this worker had started (a data loader), or another worker";
+        return "before that, the kernel killed a process on this node because the memory ran out, maybe a data loader";
     }
     if (std::string hint = hint_for_taken_port(death, served_store); !hint.empty()) {
         return hint;
     }
-    if (mentions(death, "MemoryError") || mentions(death, "std::bad_alloc") ||
-        mentions(death, "Cannot allocate memory")) {
-        return "it ran out of memory (limits: ulimit -v, memory.max of the cgroup)";
-    }
-    if (mentions(death, "BdbQuit") || mentions(death, "EOFError: EOF when reading a line")) {
-        return "its standard input was empty; all ranks share piped input, and only rank 0 of a one-node job reads the "
-               "terminal; --stdin all lets every rank read it, and --stdin " +
-               std::to_string(death.rank) + " this rank only";
-    }
     const core::Words words = core::last_words(death).kind;
-    if (mentions(death, "connectFullMesh") && (mentions(death, "[127.") || mentions(death, "[::1]"))) {
-        return "Gloo offered its peers a loopback address, which it does where a host's name resolves to one "
-               "(/etc/hosts); on several nodes, set GLOO_SOCKET_IFNAME to the interface that leads to the others";
-    }
     if (death.told_to_end) {
         return death.kind == DeathKind::kHung && death.ran_on
                    ? "it may have failed, and left its process group to tidy up; look for an error in its output"
@@ -155,10 +191,9 @@ std::string hint_for(const Death& death, std::string_view served_store) {
         return "no other rank failed, so suspect the program's own access to another GPU's memory, or the NVLink";
     }
     if (words == core::Words::kPeerLost || words == core::Words::kTimedOut) {
-        return words == core::Words::kPeerLost
-                   ? "this rank lost its connection to another, but no other rank failed: one may have "
-                     "ended too early, with code 0"
-                   : "this rank timed out while it waited for another rank";
+        return words == core::Words::kPeerLost ? "this rank lost its connection to another, but none failed; one may "
+                                                 "have exited too early with code 0"
+                                               : "this rank timed out while it waited for another rank";
     }
     // Shells and wrappers report the signal of the program inside in their exit code.
     const bool of_a_child = death.kind == DeathKind::kExited && death.status > 128 && death.status < 128 + 32;
@@ -172,13 +207,14 @@ std::string hint_for(const Death& death, std::string_view served_store) {
     return hint;
 }
 
-std::string hint_for_later(const Death& death, std::string_view first, std::string_view served_store) {
+std::string hint_for_later(const Death& death, std::string_view first, std::string_view served_store,
+                           const LocalProgram& local) {
     const core::Words words = core::last_words(death).kind;
     const bool survivor = words == core::Words::kPeerLost || words == core::Words::kTimedOut;
     const bool aborted = (death.kind == DeathKind::kSignalled && death.status == SIGABRT) ||
                          (death.kind == DeathKind::kExited && death.status == 128 + SIGABRT);
     return survivor || aborted ? concat({"it ended because of an earlier failure: look at ", first})
-                               : hint_for(death, served_store);
+                               : hint_for(death, served_store, local);
 }
 
 }  // namespace ddl::run

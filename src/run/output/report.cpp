@@ -18,7 +18,6 @@
 #include "core/stacks/deadlock.hpp"
 #include "core/stacks/traces.hpp"
 #include "ddlaunch/version.h"
-#include "run/output/hints.hpp"
 #include "run/views/account_text.hpp"
 
 namespace ddl::run {
@@ -134,7 +133,8 @@ void add_evidence(ReportLines& report, const Death& first, const std::vector<std
     }
 }
 
-void add_first_cause(ReportLines& report, const Death& first, os::WallTime now, std::string_view served_store) {
+void add_first_cause(ReportLines& report, const Death& first, os::WallTime now, std::string_view served_store,
+                     const LocalProgram& local) {
     const std::vector<std::string> message =
         first.message.empty() ? std::vector<std::string>{} : lines_of(first.message);
     report.push_back(
@@ -143,7 +143,7 @@ void add_first_cause(ReportLines& report, const Death& first, os::WallTime now, 
          LogLevel::kError,
          os::time_of_day(time_of(first, now))});
     add_evidence(report, first, message);
-    if (std::string hint = hint_for(first, served_store); !hint.empty()) {
+    if (std::string hint = hint_for(first, served_store, local); !hint.empty()) {
         report.push_back({Depth::kDetail, {.remedy = std::move(hint)}});
     }
     if (first.undecided) {
@@ -198,27 +198,27 @@ const char* origin_name(wire::ExitOrigin origin) {
     return "";
 }
 
-nlohmann::ordered_json json_of(const Death& death, const Death& first, os::WallTime now,
-                               std::string_view served_store) {
-    return {
-        {"kind", name_of(death.kind)},
-        {"rank", death.rank},
-        {"local_rank", death.local_rank},
-        {"node", death.node},
-        {"pid", death.pid},
-        {"status", death.status},
-        {"time", os::iso_time(time_of(death, now))},
-        {"age_s", seconds(death.age)},
-        {"message", death.message},
-        {"stderr_tail", death.stderr_tail},
-        {"hint", &death == &first ? hint_for(death, served_store) : hint_for_later(death, who(first), served_store)},
-        {"error_file", death.error_file},
-        {"log_file", death.log_file},
-        {"hardware", death.hardware},
-        {"told_to_end", death.told_to_end},
-        {"undecided", death.undecided},
-        {"stdout_tail", death.stdout_tail},
-        {"stack", wire::stack_text({death.stack.frames})}};
+nlohmann::ordered_json json_of(const Death& death, const Death& first, os::WallTime now, std::string_view served_store,
+                               const LocalProgram& local) {
+    return {{"kind", name_of(death.kind)},
+            {"rank", death.rank},
+            {"local_rank", death.local_rank},
+            {"node", death.node},
+            {"pid", death.pid},
+            {"status", death.status},
+            {"time", os::iso_time(time_of(death, now))},
+            {"age_s", seconds(death.age)},
+            {"message", death.message},
+            {"stderr_tail", death.stderr_tail},
+            {"hint", &death == &first ? hint_for(death, served_store, local)
+                                      : hint_for_later(death, who(first), served_store, local)},
+            {"error_file", death.error_file},
+            {"log_file", death.log_file},
+            {"hardware", death.hardware},
+            {"told_to_end", death.told_to_end},
+            {"undecided", death.undecided},
+            {"stdout_tail", death.stdout_tail},
+            {"stack", wire::stack_text({death.stack.frames})}};
 }
 
 nlohmann::ordered_json json_of(const wire::ResumeNote& resume) {
@@ -315,14 +315,14 @@ ReportLines account_report(const wire::JobOver& over) {
 }
 
 ReportLines failure_report(const wire::JobOver& over, int reported, os::WallTime now, std::string_view served_store,
-                           const ReportLines& on_history) {
+                           const ReportLines& on_history, const LocalProgram& local) {
     ReportLines report;
     if (over.origin == wire::ExitOrigin::kWorker && over.restart_count > 0 && over.account) {
         report.push_back({.message = {"round " + std::to_string(over.account->rounds) +
                                       " failed, and no restart is left (--max-restarts)"}});
     }
     if (!over.deaths.empty()) {
-        add_first_cause(report, over.deaths[0], now, served_store);
+        add_first_cause(report, over.deaths[0], now, served_store, local);
         add_further_failures(report, over.deaths, now);
         if (!over.traces.empty()) {
             std::vector<std::string> lines;
@@ -341,7 +341,7 @@ ReportLines failure_report(const wire::JobOver& over, int reported, os::WallTime
 
 std::string result_json(const wire::JobOver& over, os::WallTime now, const wire::JobStatus& past, bool by_coordinator,
                         const std::vector<wire::ResumeNote>& resumes, const std::string& stopped_by,
-                        const core::SavedWork& work) {
+                        const core::SavedWork& work, const LocalProgram& local) {
     nlohmann::ordered_json result{{"time", os::iso_time(now)},
                                   {"exit_code", over.exit_code},
                                   {"origin", origin_name(over.origin)},
@@ -350,7 +350,7 @@ std::string result_json(const wire::JobOver& over, os::WallTime now, const wire:
                                   {"restart_count", over.restart_count},
                                   {"deaths", nlohmann::ordered_json::array()}};
     for (const Death& death : over.deaths) {
-        result["deaths"].push_back(json_of(death, over.deaths.front(), now, past.store));
+        result["deaths"].push_back(json_of(death, over.deaths.front(), now, past.store, local));
     }
     result["traces"] = nlohmann::ordered_json::array();
     for (const wire::Trace& trace : over.traces) {

@@ -10,6 +10,7 @@
 #include "base/message.hpp"
 #include "core/snapshots/saved_work.hpp"
 #include "os/wall_clock.hpp"
+#include "run/output/hints.hpp"
 #include "wire/agent_message.hpp"
 #include "wire/job_note.hpp"
 #include "wire/job_status.hpp"
@@ -22,7 +23,8 @@ namespace ddl::run {
 // made, from which the deaths' ages count. `served_store`: MASTER_ADDR:MASTER_PORT if an agent listened there.
 // `on_history`: the lines of earliest_failure() and of resume_report.hpp.
 [[nodiscard]] ReportLines failure_report(const wire::JobOver& over, int reported, os::WallTime now = os::wall_now(),
-                                         std::string_view served_store = {}, const ReportLines& on_history = {});
+                                         std::string_view served_store = {}, const ReportLines& on_history = {},
+                                         const LocalProgram& local = {});
 
 // Returns a line on the job's earliest failure if that differs from the last round's, which it may have caused.
 [[nodiscard]] ReportLines earliest_failure(const wire::JobOver& over, const std::vector<wire::JobEvent>& history);
@@ -37,6 +39,7 @@ namespace ddl::run {
 [[nodiscard]] std::string result_json(const wire::JobOver& over, os::WallTime now = os::wall_now(),
                                       const wire::JobStatus& past = {}, bool by_coordinator = false,
                                       const std::vector<wire::ResumeNote>& resumes = {},
-                                      const std::string& stopped_by = "", const core::SavedWork& work = {});
+                                      const std::string& stopped_by = "", const core::SavedWork& work = {},
+                                      const LocalProgram& local = {});
 
 }  // namespace ddl::run

@@ -116,10 +116,10 @@ Result<std::optional<FileState>> check_result_file(const std::string& path) {
 
 FileText result_text(const std::string& path, const wire::JobOver& over, const std::optional<FileState>& at_start,
                      const wire::JobStatus& past, bool coordinates, const std::vector<wire::ResumeNote>& resumes,
-                     const std::string& stopped_by, const core::SavedWork& work) {
+                     const std::string& stopped_by, const core::SavedWork& work, const LocalProgram& local) {
     const bool by_coordinator = coordinates && !over.without_quorum;
     return {"--result-file", path,
-            result_json(over, os::wall_now(), past, by_coordinator, resumes, stopped_by, work) + "\n", at_start,
+            result_json(over, os::wall_now(), past, by_coordinator, resumes, stopped_by, work, local) + "\n", at_start,
             over.without_quorum ? "" : kCoordinatorMark};
 }
 

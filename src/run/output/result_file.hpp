@@ -12,6 +12,7 @@
 
 #include "base/result.hpp"
 #include "core/snapshots/saved_work.hpp"
+#include "run/output/hints.hpp"
 #include "wire/agent_message.hpp"
 #include "wire/job_note.hpp"
 #include "wire/job_status.hpp"
@@ -44,7 +45,8 @@ struct FileText {
 [[nodiscard]] FileText result_text(const std::string& path, const wire::JobOver& over,
                                    const std::optional<FileState>& at_start, const wire::JobStatus& past = {},
                                    bool coordinates = false, const std::vector<wire::ResumeNote>& resumes = {},
-                                   const std::string& stopped_by = "", const core::SavedWork& work = {});
+                                   const std::string& stopped_by = "", const core::SavedWork& work = {},
+                                   const LocalProgram& local = {});
 
 // As torchrun, in torchelastic's format: the reason, with the whole report.
 [[nodiscard]] FileText own_error_text(const std::string& path, const wire::JobOver& over);

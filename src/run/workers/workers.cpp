@@ -137,19 +137,6 @@ os::MemoryPolicy memory_policy(const plan::WorkerPlacement& placement) {
     return {};
 }
 
-// "No module named ..." comes from the wrong Python more often than not, and its traceback does not name it.
-void name_python(const plan::Program& program, core::WorkerEnded& ended) {
-    const std::vector<std::string>& tail = ended.stderr_tail;
-    const bool missing = std::any_of(tail.begin(), tail.end(), [](const std::string& line) {
-        return line.starts_with("ModuleNotFoundError: ") || line.find(": No module named ") != std::string::npos;
-    });
-    if (missing && !program.python_source.empty()) {
-        ended.message += (ended.message.empty() ? core::last_words("", tail).error + "; " : "\n") +
-                         program.argv.front() + " ran it (" + program.python_source +
-                         "); is the module installed for that Python?";
-    }
-}
-
 }  // namespace
 
 Workers::Workers(Children& children, const plan::LaunchPlan& plan, std::string nonce, Guard& guard,
@@ -475,7 +462,6 @@ void Workers::report_if_lingering(Worker& worker) {
     ended.status = 1;
     ended.lingers = true;
     add_last_output(worker, ended);
-    name_python(plan_.program, ended);
     channel_.on_worker_ended(ended);
     sink_(std::move(ended));
 }
@@ -652,9 +638,6 @@ void Workers::ended(int serial, os::ExitStatus status) {
     }
     if (failed || worker.last_output.is_error) {
         add_last_output(worker, ended);
-        if (failed) {
-            name_python(plan_.program, ended);
-        }
     }
     if (ended.stopped && !succeeded && !status.signalled) {
         explain_lost_loader(worker);

@@ -238,8 +238,8 @@ TEST(FailureReport, NamesTheFlagThatFreesMasterPort) {
           "port: 31144, useIpv6: false, code: -98, name: EADDRINUSE, message: address already in use",
           "Error: listen EADDRINUSE 0.0.0.0:31144"}) {
         EXPECT_THAT(report_with_store(crash_after({line, "more"})),
-                    HasSubstr("hint: it tried to listen on MASTER_PORT (31144), where ddlaunch serves the workers' "
-                              "store; --worker-store=worker leaves that port to rank 0\n"));
+                    HasSubstr("hint: it tried to listen on MASTER_PORT (31144), which ddlaunch holds; pass "
+                              "--worker-store=worker\n"));
     }
     EXPECT_THAT(report_with_store(crash_after({kBareError})), HasSubstr("it may have tried to listen on MASTER_PORT"));
     wire::JobOver recorded = crash_after({});
