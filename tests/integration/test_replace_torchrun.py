@@ -89,6 +89,13 @@ def test_other_programs_load_one_module_more(shell, ddlaunch):
     assert (set(after.out.split()) - set(before), after.err) == ({"_ddlaunch_torchrun"}, "")
 
 
+@pytest.mark.parametrize("is_attached", [True, False])
+def test_under_an_editors_debugger_torchrun_itself_runs(replaced, shell, venv, is_attached):
+    (venv.packages / "pydevd.py").write_text(f"def get_global_debugger(): return {is_attached or None}\n")
+    process = shell("python -c 'import pydevd, torch.distributed.run as run; run.main()' worker.py").expect(0)
+    assert (process.out == "PyTorch\n") == (process.err.count("a debugger is attached") == 1) == is_attached
+
+
 def test_a_variable_switches_it_off(replaced, shell):
     process = shell("torchrun worker.py && python -m torch.distributed.run worker.py", DDLAUNCH_REPLACE_TORCHRUN="0")
     assert (process.expect(0).out, process.err) == ("PyTorch\nPyTorch\n", "")

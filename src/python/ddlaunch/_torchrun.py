@@ -22,6 +22,7 @@ class Finder:
     """First in sys.meta_path, where it passes on every import but PyTorch's launcher."""
 
     launcher = ""
+    has_named_debugger = False
 
     @classmethod
     def find_spec(cls, name: str, path: "Any" = None, target: "Any" = None) -> "ModuleSpec | None":
@@ -79,6 +80,12 @@ def is_launcher(path: str) -> bool:
 
 def is_switched_off() -> bool:
     return os.environ.get(SWITCH, "").lower() in ("0", "off", "no", "false")
+
+
+def is_debugged() -> bool:
+    """Whether pydevd, the debugger of VS Code and PyCharm, is at work. A notebook's kernel only loads it."""
+    module = sys.modules.get("pydevd") or sys.modules.get("_pydevd_bundle.pydevd_constants")
+    return module is not None and bool(getattr(module, "get_global_debugger", sys.gettrace)())
 
 
 def torchrun_command() -> "list[str]":
@@ -165,6 +172,11 @@ def replace(original: "Callable[..., None]", words_of: "Callable[..., list[str]]
     @functools.wraps(original)
     def launch(args: "Any" = None) -> None:
         if not (command := torchrun_command()):
+            return original(args)
+        if is_debugged():  # pydevd follows only the Pythons that Python itself starts
+            if not Finder.has_named_debugger:  # PyTorch's main() calls run()
+                say("a debugger is attached, so PyTorch's own torchrun runs, and breakpoints work in the workers")
+            Finder.has_named_debugger = True
             return original(args)
         announce()
         pid, status = call([*command, *words_of(args)])
