@@ -205,7 +205,12 @@ void plan_views(Asked& asked, const HostFacts& host, ViewPlan& views) {
     views.metrics = asked.value(Flag::kMetricsPort, views.metrics, parse_listen_address);
     views.page = asked.value(Flag::kStatusPage, views.page, parse_listen_address);
     const std::string_view terminal = lookup(host.environment, "TERM").value;
-    views.live_line = !asked.on(Flag::kNoLiveLine) && !terminal.empty() && terminal != "dumb";
+    // A notebook gives its commands a terminal, but cannot move the cursor. Jupyter's server sets the first variable
+    // and Colab the second. The kernel sets the third, also where an editor has started it.
+    const bool is_notebook = lookup(host.environment, "JPY_PARENT_PID").found ||
+                             lookup(host.environment, "COLAB_RELEASE_TAG").found ||
+                             lookup(host.environment, "MPLBACKEND").value.starts_with("module://matplotlib_inline");
+    views.live_line = !asked.on(Flag::kNoLiveLine) && !terminal.empty() && terminal != "dumb" && !is_notebook;
 }
 
 void plan_stdin(Asked& asked, const HostFacts& host, LaunchPlan& plan) {

@@ -84,6 +84,8 @@ def test_it_keeps_away(terminal, ddlaunch):
         "a pipe's reader has it": ["sh", "-c", '"$@" | cat', "sh", *plain],
         "in the background": ["sh", "-mc", '"$@" & wait', "sh", *script(ddlaunch, quiet, *TEE)],
         "a dumb terminal": ["env", "TERM=dumb", *script(ddlaunch, quiet, *TEE)],
+        "Jupyter": ["env", "JPY_PARENT_PID=1", *script(ddlaunch, quiet, *TEE)],
+        "Colab": ["env", "COLAB_RELEASE_TAG=release", *script(ddlaunch, quiet, *TEE)],
         "-q": script(ddlaunch, quiet, *TEE, "-q"),
         "switched off": script(ddlaunch, quiet, *TEE, "--no-live-line"),
         "a question": script(ddlaunch, "print('ready'); input()", *TEE),
