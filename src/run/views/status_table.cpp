@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <map>
+#include <numeric>
 #include <utility>
 
 #include "base/node_list.hpp"
@@ -105,11 +106,11 @@ public:
             shown = cut_to_columns(shown, style_.width - std::min(column_, style_.width));
         }
         column_ += columns_of(shown);
-        text_ += style_.colour && !colour.empty() ? filled("\x1b[{}m{}\x1b[0m", {colour, shown}) : shown;
+        text_ += painted(shown, colour);
         return *this;
     }
     // Never cut: words that do not fit go below the first one.
-    Screen& add_whole(std::string_view words) {
+    Screen& add_whole(std::string_view words, std::string_view colour = {}) {
         const std::size_t indent = column_;
         const std::string plain = plain_text(words);
         for (const std::string_view word : split(plain, ' ')) {
@@ -117,7 +118,7 @@ public:
                 end_line();
             }
             move_to(column_ > indent ? column_ + 1 : indent);
-            text_ += word;
+            text_ += painted(word, colour);
             column_ += columns_of(word);
         }
         return *this;
@@ -142,16 +143,16 @@ public:
             add_whole(line).end_line();
         }
     }
-    void add_fact(std::string_view name, std::string_view text, std::string_view colour = {}) {
+    // A fact is wrapped, unless the lines are counted.
+    void add_fact(std::string_view name, std::string_view text, std::string_view colour = {},
+                  std::string_view name_colour = kDim) {
         if (!text.empty()) {
-            add(name, kDim).move_to(kFactColumn);
-            add(text, colour).end_line();
+            add(name, name_colour).move_to(kFactColumn);
+            (style_.height == 0 ? add_whole(text, colour) : add(text, colour)).end_line();
         }
     }
-    // Wrapped, unless the lines are counted.
     void add_long_fact(std::string_view name, std::string_view text, std::string_view name_colour) {
-        add(name, name_colour).move_to(kFactColumn);
-        (style_.height == 0 ? add_whole(text) : add(text)).end_line();
+        add_fact(name, text, {}, name_colour);
     }
     [[nodiscard]] const TableStyle& style() const {
         return style_;
@@ -164,6 +165,10 @@ public:
     }
 
 private:
+    [[nodiscard]] std::string painted(std::string_view text, std::string_view colour) const {
+        return style_.colour && !colour.empty() ? filled("\x1b[{}m{}\x1b[0m", {colour, text}) : std::string(text);
+    }
+
     const TableStyle& style_;
     std::string text_;
     std::size_t column_ = 0;
@@ -199,6 +204,15 @@ bool is_suspected(const wire::RankStatus& rank, const wire::Diagnosis& found) {
     return rank.state == wire::RankState::kRunning && std::ranges::binary_search(found.ranks, rank.rank);
 }
 
+bool is_stalled(const wire::JobStatus& status) {
+    return status.standstill && !status.standstill->are_working;
+}
+
+bool is_stuck(const wire::RankStatus& rank, const wire::JobStatus& status) {
+    return rank.state == wire::RankState::kRunning && is_stalled(status) &&
+           std::ranges::binary_search(status.standstill->ranks, rank.rank);
+}
+
 std::string failures_cell(const wire::JobStatus& status, const wire::NodeStatus& node) {
     if (!status.account) {
         return "";
@@ -221,7 +235,7 @@ void add_node_cells(TableRow& row, const wire::NodeStatus& node, const wire::Job
     }
 }
 
-TableRow rank_row(const wire::NodeStatus& node, const wire::RankStatus& rank, const wire::Diagnosis& found) {
+TableRow rank_row(const wire::NodeStatus& node, const wire::RankStatus& rank, const wire::JobStatus& status) {
     TableRow row;
     row.cells[kNode] = node.name;
     row.cells[kRank] = std::to_string(rank.rank);
@@ -229,9 +243,12 @@ TableRow rank_row(const wire::NodeStatus& node, const wire::RankStatus& rank, co
     const int code = rank.exit_code.value_or(0);
     row.cells[kState] = filled(code == 0 ? "{}" : "{} ({})", {name_of(rank.state), code});
     row.state_colour = colour_of(rank.state);
-    if (is_suspected(rank, found)) {
-        row.cells[kState] = name_of(found.pace);
-        row.state_colour = colour_of(found.pace);
+    if (is_suspected(rank, status.diagnosis)) {
+        row.cells[kState] = name_of(status.diagnosis.pace);
+        row.state_colour = colour_of(status.diagnosis.pace);
+    } else if (is_stuck(rank, status)) {
+        row.cells[kState] = "stuck";
+        row.state_colour = kRed;
     }
     if (rank.usage) {
         row.cells[kCpu] = percent_cell(rank.usage->cpu_percent);
@@ -272,6 +289,9 @@ TableRow node_row(const wire::NodeStatus& node, const wire::JobStatus& status) {
         } else if (is_suspected(rank, status.diagnosis)) {
             row.cells[kState] = filled("{}: rank {}", {name_of(status.diagnosis.pace), rank.rank});
             row.state_colour = colour_of(status.diagnosis.pace);
+        } else if (is_stuck(rank, status)) {
+            row.cells[kState] = filled("stuck: rank {}", {rank.rank});
+            row.state_colour = kRed;
         }
     }
     row.cells[kLastOutput] = silent ? duration_text(*silent) + " ago" : "";
@@ -286,7 +306,7 @@ std::vector<TableRow> table_rows(const wire::JobStatus& status, std::size_t room
     for (const wire::NodeStatus& node : status.nodes) {
         const std::size_t first = rows.size();
         for (const wire::RankStatus& rank : node.ranks) {
-            rows.push_back(rank_row(node, rank, status.diagnosis));
+            rows.push_back(rank_row(node, rank, status));
         }
         if (node.ranks.empty()) {
             rows.push_back(node_row(node, status));
@@ -344,17 +364,35 @@ void draw_stacks(Screen& screen, const wire::JobStatus& status) {
     }
 }
 
-// Columns that are empty throughout are left out.
+// Returns each column's width with the gap after it, or 0 if it is empty throughout. If the terminal is too narrow,
+// the least important columns also get 0, and their headings are added to `left_out`.
+std::array<std::size_t, kColumns> column_widths(const std::vector<TableRow>& rows, std::size_t limit,
+                                                std::vector<std::string>& left_out) {
+    constexpr std::size_t kGap = 2;
+    std::array<std::size_t, kColumns> widths{};
+    for (std::size_t column = 0; column < kColumns; ++column) {
+        for (const TableRow& row : rows) {
+            widths[column] = std::max(widths[column], columns_of(plain_text(row.cells[column])));
+        }
+        widths[column] = widths[column] == 0 ? 0 : std::max(widths[column], columns_of(kHeadings[column])) + kGap;
+    }
+    for (const Column column :
+         {kNodeRank, kAddress, kSectionMeans, kFailures, kMemory, kGpuMemory, kStepRate, kLastOutput, kSection}) {
+        if (limit > 0 && std::reduce(widths.begin(), widths.end()) > limit + kGap &&
+            std::exchange(widths[column], 0) > 0) {
+            left_out.emplace_back(kHeadings[column]);
+        }
+    }
+    return widths;
+}
+
 void draw_rows(Screen& screen, const std::vector<TableRow>& rows, std::size_t room) {
+    std::vector<std::string> left_out;
+    const std::array<std::size_t, kColumns> widths = column_widths(rows, screen.style().width, left_out);
     std::array<std::size_t, kColumns + 1> starts{};
     for (std::size_t column = 0; column < kColumns; ++column) {
-        std::size_t width = 0;
-        for (const TableRow& row : rows) {
-            width = std::max(width, columns_of(plain_text(row.cells[column])));
-        }
-        starts[column + 1] = starts[column];
-        if (width > 0) {
-            starts[column + 1] += std::max(width, columns_of(kHeadings[column])) + 2;
+        starts[column + 1] = starts[column] + widths[column];
+        if (widths[column] > 0) {
             screen.move_to(starts[column]);
             screen.add(kHeadings[column], kBold);
         }
@@ -365,7 +403,7 @@ void draw_rows(Screen& screen, const std::vector<TableRow>& rows, std::size_t ro
     for (std::size_t i = 0; i < shown; ++i) {
         const bool repeats = i > 0 && rows[i - 1].cells[kNode] == rows[i].cells[kNode];
         for (std::size_t column = 0; column < kColumns; ++column) {
-            if (const std::string& cell = rows[i].cells[column]; !cell.empty()) {
+            if (const std::string& cell = rows[i].cells[column]; !cell.empty() && widths[column] > 0) {
                 screen.move_to(starts[column]);
                 screen.add(cell, column == kState      ? rows[i].state_colour
                                  : column == kFailures ? kRed
@@ -381,6 +419,9 @@ void draw_rows(Screen& screen, const std::vector<TableRow>& rows, std::size_t ro
     }
     if (shown < rows.size()) {
         screen.add(filled("and {} more nodes", {rows.size() - shown}), kDim).end_line();
+    }
+    if (!left_out.empty() && screen.style().height == 0) {
+        screen.add_whole("A wider window also shows " + join(left_out, ", ") + ".", kDim).end_line();
     }
 }
 
@@ -474,7 +515,12 @@ void draw_failed_write(Screen& screen, const wire::JobStatus& status, Duration d
 
 void draw_summary(Screen& screen, const wire::JobStatus& status) {
     screen.add("job " + status.job_id, kBold).add("  ");
-    screen.add(words_for(status.state), colour_of(status.state));
+    const bool has_hung = status.diagnosis.pace == wire::Pace::kHung;
+    if (status.state == wire::JobState::kRunning && (has_hung || is_stalled(status))) {
+        screen.add(has_hung ? "hung" : "stalled", kRed);
+    } else {
+        screen.add(words_for(status.state), colour_of(status.state));
+    }
     screen.add(filled(", started {} ago", {span_text(status.time_ms - status.began_ms)})).end_line();
     screen.add_fact("program", status.program);
     screen.add_fact("now", status.generation > 0 ? round_summary(status) : "");

@@ -12,7 +12,7 @@ namespace ddl::run {
 
 struct TableStyle {
     bool colour = false;
-    std::size_t width = 0;   // longer lines are cut, except stacks and causes; 0: no limit
+    std::size_t width = 0;   // text wraps, and the table leaves out columns that do not fit; 0: no limit
     std::size_t height = 0;  // if a row per rank does not fit: a row per node, troubled ones first; 0: no limit
     bool places = false;     // show where each rank was sampled
 };

@@ -111,6 +111,24 @@ TEST(StatusTable, CausesAreWrappedAndANodeThatIsCutOffSpeaksForItself) {
     EXPECT_THAT(table, HasSubstr("showing only this node"));
 }
 
+TEST(StatusTable, ANarrowWindowLosesWholeColumnsAndNamesThem) {
+    wire::JobStatus job = job_of(2, 1);
+    job.nodes[0].address = "fd00:1111:2222:3333:4444::1";
+    const std::string table = status_table(job, {.width = 60});
+    EXPECT_THAT(table, HasSubstr("NODE  RANK  PID  STATE    LAST OUTPUT  STEP\n"));
+    EXPECT_THAT(table, HasSubstr("also shows NODE RANK, ADDRESS."));
+}
+
+TEST(StatusTable, AJobThatHangsIsNotCalledRunning) {
+    wire::JobStatus job = job_of(1, 2);
+    job.standstill = {30s, 2s, {1}};
+    EXPECT_THAT(status_table(job), ::testing::AllOf(HasSubstr("job j  stalled"), HasSubstr("101  stuck")));
+    job.standstill->are_working = true;
+    EXPECT_THAT(status_table(job), ::testing::AllOf(HasSubstr("job j  running"), HasSubstr("101  running")));
+    job.diagnosis.pace = wire::Pace::kHung;
+    EXPECT_THAT(status_table(job), HasSubstr("job j  hung"));
+}
+
 TEST(StatusTable, ColumnsStayApartAfterATakeover) {
     wire::JobStatus job = job_of(1, 1);
     job.history.push_back({.event = wire::EventKind::kSteered, .text = "x", .generation = 1'000'010});
