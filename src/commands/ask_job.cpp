@@ -4,8 +4,10 @@
 
 #include <algorithm>
 #include <cstdio>
+#include <map>
 #include <thread>
 
+#include "base/slurm_queue.hpp"
 #include "base/text.hpp"
 #include "commands/ended_jobs.hpp"
 #include "commands/job_client.hpp"
@@ -13,6 +15,7 @@
 #include "commands/subcommands.hpp"
 #include "core/live/resume_wait.hpp"
 #include "os/clock.hpp"
+#include "os/terminal.hpp"
 #include "plan/rendezvous/token.hpp"
 #include "run/views/status_table.hpp"
 
@@ -24,16 +27,61 @@ int not_done(const plan::AskJob& wish, const std::string& why) {
     return 1;
 }
 
-// An id that no job here has is also tried as a host's name. If it is on record, that attempt's error is left out.
-int not_running(const plan::AskJob& wish, const plan::HostFacts& host, const NoAnswer& error) {
-    if (wish.verb != "status" || wish.json) {
-        return not_done(wish, error.message);
+// The records answer in place of the error `why`, unless Slurm or another host has had something to say.
+int not_running(const plan::AskJob& wish, const Result<EndedJobs>& ended, const std::string& why) {
+    if (wish.json || !ended || ended->text.empty()) {
+        not_done(wish, why);
+        return ended || wish.json ? 1 : not_done(wish, ended.error().message);
     }
-    const Result<std::string> ended = ask_ended_jobs(wish, host.environment);
-    const bool is_id = error.is_unreached && ended && !ended->empty() && wish.job.find(':') == std::string::npos;
-    not_done(wish, is_id ? "no job with the id " + wish.job + " runs here" : error.message);
-    std::fputs(ended.value_or("").c_str(), stderr);
-    return ended ? 1 : not_done(wish, ended.error().message);
+    std::fputs(ended->text.c_str(), stderr);
+    if (wish.job.empty()) {
+        std::fputs(wish.job_id.empty()
+                       ? "\nNo job of yours runs on this machine now. For a remote job, pass HOST:PORT.\n"
+                       : "",
+                   stderr);
+    } else if (ended->word == EndedJobs::Word::kOther || !wish.job_id.empty() ||
+               (ended->word == EndedJobs::Word::kId && parse_slurm_job_id(wish.job))) {
+        not_done(wish, why);
+    }
+    return 1;
+}
+
+std::string names_of(const std::vector<JobAddress>& jobs) {
+    std::vector<std::string> names;
+    for (const JobAddress& job : jobs) {
+        names.push_back(job.name);
+    }
+    return join(names, ", ");
+}
+
+// For a word that is no whole id of a running job, `status` tries in turn: an id on record, the start of a running
+// job's id, the start of an id on record, and a host, which is what `as_host` holds. Commands that steer need the whole
+// id.
+Result<std::vector<JobAddress>> find_by_start(const plan::AskJob& wish, bool of_all_users, Result<EndedJobs>& ended,
+                                              Result<std::vector<JobAddress>> as_host) {
+    const EndedJobs::Word word = ended ? ended->word : EndedJobs::Word::kOther;
+    const bool is_known_host = word == EndedJobs::Word::kOther && ended && !ended->text.empty();
+    std::map<std::string, JobAddress> by_id;
+    if (word != EndedJobs::Word::kId && !is_known_host) {
+        for (const FoundAgent& agent : local_agents(of_all_users)) {
+            if (is_start_of_id(wish.job, agent.job_id)) {
+                by_id.emplace(agent.job_id, agent.address);
+            }
+        }
+    }
+    if (by_id.empty()) {
+        return word == EndedJobs::Word::kOther || !as_host ? as_host
+                                                           : fail("no job with the id " + wish.job + " runs here");
+    }
+    std::vector<JobAddress> jobs;
+    for (const auto& [id, address] : by_id) {
+        jobs.push_back(address);
+    }
+    if (jobs.size() == 1) {
+        return jobs;
+    }
+    ended = EndedJobs{};
+    return fail("the ids of several running jobs begin with " + wish.job + ": " + names_of(jobs));
 }
 
 control::Request request_of(const plan::AskJob& wish, const plan::HostFacts& host, const std::string& token) {
@@ -51,18 +99,18 @@ control::Request request_of(const plan::AskJob& wish, const plan::HostFacts& hos
     return {command, user_text(user) + " on " + host.host_name, user, wish.job_id, token};
 }
 
-std::string status_text(const wire::JobStatus& status, const plan::AskJob& wish, const plan::HostFacts& host) {
+std::string status_text(const wire::JobStatus& status, const plan::AskJob& wish) {
     if (wish.json) {
         return wire::status_json(status) + "\n";
     }
     winsize size{};
-    const bool terminal =
-        ::ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) == 0 && plan::lookup(host.environment, "TERM").value != "dumb";
-    const run::TableStyle style{.colour = terminal && plan::lookup(host.environment, "NO_COLOR").value.empty(),
-                                .width = size.ws_col,
+    ::ioctl(STDOUT_FILENO, TIOCGWINSZ, &size);
+    const TerminalStyle terminal = os::style_of(STDOUT_FILENO);
+    const run::TableStyle style{.colour = terminal.has_colour,
+                                .width = terminal.columns,
                                 .height = wish.watch && !wish.stacks && size.ws_row > 2 ? size.ws_row - 2U : 0U,
                                 .places = wish.stacks};
-    std::string table = (terminal && wish.watch ? "\x1b[H\x1b[J" : "") + run::status_table(status, style);
+    std::string table = (terminal.columns > 0 && wish.watch ? "\x1b[H\x1b[J" : "") + run::status_table(status, style);
     if (wish.sample && status.diagnosis.text.empty()) {
         table += "\nNo verdict: it needs the stacks of at least two ranks that ran during the whole sample.\n";
     }
@@ -111,18 +159,16 @@ JobAnswer ask_and_measure(const JobAddress& job, const control::Request& request
 }
 
 int watch_job(const JobAddress& job, const control::Request& request, const plan::AskJob& wish,
-              const plan::HostFacts& host) {
+              const Result<EndedJobs>& ended) {
     bool silent = false;
     for (bool seen = false;; seen = true, ::sleep(2)) {
         const JobAnswer answer = ask_and_measure(job, request, wish);
         if (answer) {
-            if (print((seen && !wish.json ? "\n" : "") + status_text(std::get<wire::JobStatus>(*answer), wish, host)) !=
-                0) {
+            if (print((seen && !wish.json ? "\n" : "") + status_text(std::get<wire::JobStatus>(*answer), wish)) != 0) {
                 return 1;
             }
         } else if (!seen) {
-            return job.endpoints.empty() ? not_done(wish, answer.error().message)
-                                         : not_running(wish, host, answer.error());
+            return not_running(wish, job.endpoints.empty() ? EndedJobs{} : ended, answer.error().message);
         } else if (!answer.error().may_be_there) {
             not_done(wish, "the job has ended, or " + answer.error().message);
             return 0;
@@ -190,21 +236,23 @@ int perform(const plan::AskJob& wish, const plan::HostFacts& host) {
     const control::Request request = request_of(wish, host, token->text);
     const bool root_lists = host.user_id == 0 && !request.steers() && !wish.watch && !wish.stacks && !wish.sample;
     Result<std::vector<JobAddress>> jobs = find_jobs(wish, root_lists);
+    Result<EndedJobs> ended = EndedJobs{};
+    if (wish.verb == "status" &&
+        (!jobs || (!jobs->front().endpoints.empty() && wish.job.find(':') == std::string::npos))) {
+        ended = ask_ended_jobs(wish, host.environment);
+        jobs = wish.job.empty() || !wish.job_id.empty() ? jobs : find_by_start(wish, root_lists, ended, jobs);
+    }
     if (!jobs) {
-        return not_running(wish, host, {jobs.error().message});
+        return not_running(wish, ended, jobs.error().message);
     }
     for (JobAddress& job : *jobs) {
         job.may_lack_token = token->is_standard;
     }
     if (jobs->size() > 1 && (request.steers() || wish.watch)) {
-        std::vector<std::string> names;
-        for (const JobAddress& job : *jobs) {
-            names.push_back(job.name);
-        }
-        return not_done(wish, "several jobs run here; give the id or the endpoint of one: " + join(names, ", "));
+        return not_done(wish, "several jobs run here; give the id or the endpoint of one: " + names_of(*jobs));
     }
     if (wish.watch) {
-        return watch_job(jobs->front(), request, wish, host);
+        return watch_job(jobs->front(), request, wish, ended);
     }
     if (wish.verb == "restart") {
         return restart_job(jobs->front(), request, wish);
@@ -212,7 +260,7 @@ int perform(const plan::AskJob& wish, const plan::HostFacts& host) {
     int exit_code = 0;
     for (const JobAddress& job : *jobs) {
         if (const JobAnswer answer = ask_and_measure(job, request, wish); !answer && !job.endpoints.empty()) {
-            exit_code = not_running(wish, host, answer.error());
+            exit_code = not_running(wish, ended, answer.error().message);
         } else if (!answer) {
             exit_code = not_done(wish, (jobs->size() > 1 ? job.name + ": " : "") + answer.error().message);
         } else if (request.steers()) {
@@ -220,8 +268,7 @@ int perform(const plan::AskJob& wish, const plan::HostFacts& host) {
         } else {
             std::string heading = &job == &jobs->front() ? "" : "\n";
             heading += job.other_user.empty() ? "" : "A job of " + job.other_user + ":\n";
-            exit_code |=
-                print((wish.json ? "" : heading) + status_text(std::get<wire::JobStatus>(*answer), wish, host));
+            exit_code |= print((wish.json ? "" : heading) + status_text(std::get<wire::JobStatus>(*answer), wish));
         }
     }
     return exit_code;

@@ -2,12 +2,15 @@
 
 #include <sys/prctl.h>
 #include <sys/socket.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <csignal>
+#include <span>
 
 #include "base/slurm_queue.hpp"
 #include "base/text.hpp"
+#include "os/terminal.hpp"
 #include "os/unix_socket.hpp"
 #include "plan/shell_words.hpp"
 #include "run/children/children.hpp"
@@ -52,13 +55,25 @@ std::string recorded_outcome(JobRecord& job) {
     return (job["stopped_by"].empty() ? "failed with exit code " : "was stopped with exit code ") + job["exit_code"];
 }
 
-std::string launch_summary(JobRecord& job) {
+std::string recorded_time(JobRecord& job) {
     std::string time = job["time"].substr(0, job["time"].find('.'));
     std::ranges::replace(time, 'T', ' ');
+    return time;
+}
+
+std::string recorded_program(JobRecord& job) {
     const std::string& slurm = job["slurm_task"].empty() ? job["slurm_step"] : job["slurm_task"];
     const std::string in_slurm = slurm.empty() || slurm == job["job_id"] ? "" : ", Slurm " + slurm;
-    return run::filled("{}  job {} ({} on {}{}) {}",
-                       {time, job["job_id"], job["program"], job["node"], in_slurm, recorded_outcome(job)});
+    return run::filled("{} on {}{}", {job["program"], job["node"], in_slurm});
+}
+
+// On a terminal, the text wraps below its own start.
+std::string labelled_row(const std::string& label, const std::string& text, TerminalStyle style,
+                         std::string_view colour = {}) {
+    const std::string plain = run::plain_text(text);
+    const std::string row =
+        label + (style.has_colour && !colour.empty() ? run::filled("\x1b[{}m{}\x1b[0m", {colour, plain}) : plain);
+    return (style.columns == 0 ? row : wrap_words(row, style.columns, label.size())) + "\n";
 }
 
 std::string recorded_snapshot(JobRecord& job) {
@@ -97,66 +112,109 @@ std::string how_to_go_on(JobRecord& job) {
     return text;
 }
 
-std::string launch_details(JobRecord& job) {
-    std::string text = "The last launch on record:\n  " + run::plain_text(launch_summary(job)) + "\n";
-    const auto add = [&text](const char* label, const std::string& value) {
-        text += value.empty() ? "" : run::filled("  {}{}\n", {label, run::plain_text(value)});
+std::string launch_details(JobRecord& job, TerminalStyle style) {
+    constexpr std::string_view kBold = "1";
+    constexpr std::string_view kBoldRed = "1;31";
+    std::string text = labelled_row("", run::filled("job {} {}", {job["job_id"], recorded_outcome(job)}), style, kBold);
+    const auto add = [&text, style](const char* label, const std::string& value, std::string_view colour = {}) {
+        text += value.empty() ? "" : labelled_row(run::filled("  {}", {label}), value, style, colour);
     };
+    add("error      ", job["error"], kBoldRed);
+    add("place      ", job["place"]);
     add("why        ", job["why"]);
-    add("restarts   ", job["restart_count"]);
+    add("program    ", recorded_program(job));
+    add(job["exit_code"].empty() ? "started    " : "ended      ", recorded_time(job));
+    add("restarts   ", job["restart_count"] == "0" ? "" : job["restart_count"]);
     add("last step  ", job["last_step"]);
     add("snapshot   ", job["snapshot_directory"].empty() ? "" : recorded_snapshot(job));
     add("warning    ", has_lost_steps_to_write_error(job) ? job["last_write_error"] : "");
-    add("warning    the training differed after its resume from step ", job["differed_step"]);
+    if (!job["differed_step"].empty()) {
+        add("warning    ", "the training differed after its resume from step " + job["differed_step"]);
+    }
     add("log        ", job["log_file"]);
     add("directory  ", job["directory"]);
     add("next       ", job["exit_code"] == "0" ? "" : how_to_go_on(job));
     return text;
 }
 
-}  // namespace
-
-std::string ended_jobs_text(const plan::AskJob& command, const std::vector<std::string>& texts) {
-    constexpr int kMaxListed = 10;
-    const bool is_named = !command.job.empty() || !command.job_id.empty();
-    bool has_damaged = false;
-    std::string details;
+std::string launch_list(std::span<JobRecord> jobs, std::size_t most, TerminalStyle style) {
     std::string list;
-    int others = 0;
-    for (const std::string& text : texts) {
-        JobRecord job = run::parse_job_record(text);
-        if (job.empty()) {
-            has_damaged = true;
-            continue;
-        }
-        const bool fits = (command.job.empty() || command.job == job["job_id"] || has_slurm_id(job, command.job)) &&
-                          (command.job_id.empty() || command.job_id == job["job_id"]);
-        if (fits && is_named && details.empty()) {
-            details = launch_details(job);
-            details += has_damaged ? "A later record is unreadable, and may belong to this job.\n" : "";
-        } else if (fits && ++others <= kMaxListed) {
-            list += run::filled("  {}\n", {run::plain_text(launch_summary(job))});
-        }
+    for (JobRecord& job : jobs.first(std::min(most, jobs.size()))) {
+        const std::string minute = recorded_time(job).substr(0, std::string_view("2026-01-31 23:59").size());
+        list += labelled_row("  " + run::plain_text(minute) + "  ",
+                             run::filled("{} ({}) {}", {job["job_id"], recorded_program(job), recorded_outcome(job)}),
+                             style);
     }
-    list += others > kMaxListed ? run::filled("  and {} more\n", {others - kMaxListed}) : "";
-    const char* const heading = is_named ? "Other launches:\n" : "Recent jobs (ddlaunch status ID shows one):\n";
-    return details + (list.empty() ? "" : heading + list);
+    return list + (jobs.size() > most ? run::filled("  and {} more\n", {jobs.size() - most}) : "");
 }
 
-Result<std::string> ask_ended_jobs(const plan::AskJob& command, const std::vector<std::string>& environment) {
+}  // namespace
+
+bool is_start_of_id(const std::string& word, const std::string& id) {
+    return word.size() >= 4 && id.starts_with(word) && !parse_slurm_job_id(id);  // job 1234 is not job 12345
+}
+
+EndedJobs describe_ended_jobs(const plan::AskJob& command, const std::vector<std::string>& texts, TerminalStyle style) {
+    constexpr std::size_t kMaxCandidates = 20;
+    constexpr std::size_t kMaxEarlier = 5;  // The last job stays visible in a window of 24 rows.
+    std::vector<JobRecord> named;
+    std::vector<JobRecord> begun;
+    bool has_damaged = false;
+    bool is_host = command.job == "localhost";
+    for (const std::string& text : texts) {
+        JobRecord job = run::parse_job_record(text);
+        has_damaged = has_damaged || (job.empty() && named.empty() && begun.empty());
+        if (job.empty() || (!command.job_id.empty() && command.job_id != job["job_id"])) {
+            continue;
+        }
+        is_host = is_host || command.job == job["node"] || command.job == first_label(job["node"]);
+        if (command.job.empty() || command.job == job["job_id"] || has_slurm_id(job, command.job)) {
+            named.push_back(std::move(job));
+        } else if (is_start_of_id(command.job, job["job_id"])) {
+            begun.push_back(std::move(job));
+        }
+    }
+    const std::span<JobRecord> jobs = named.empty() ? begun : named;
+    if (jobs.empty()) {
+        return {};
+    }
+    using Word = EndedJobs::Word;
+    const Word word = is_host ? Word::kOther : named.empty() ? Word::kStartOfId : Word::kId;
+    if (named.empty() &&
+        std::ranges::any_of(jobs, [&jobs](JobRecord& job) { return job["job_id"] != jobs[0]["job_id"]; })) {
+        return {
+            word,
+            labelled_row("", "Several ids begin with " + command.job + "; give more of the one that you mean:", style) +
+                launch_list(jobs, kMaxCandidates, style)};
+    }
+    std::string text = launch_details(jobs.front(), style);
+    text += has_damaged ? "A later record is unreadable, and may belong to this job.\n" : "";
+    if (jobs.size() > 1) {
+        const bool is_named = !command.job.empty() || !command.job_id.empty();
+        text += is_named ? "\nOther launches:\n" : "\nEarlier jobs (ddlaunch status ID shows one):\n";
+        text += launch_list(jobs.subspan(1), kMaxEarlier, style);
+    }
+    return {word, text};
+}
+
+Result<EndedJobs> ask_ended_jobs(const plan::AskJob& command, const std::vector<std::string>& environment) {
+    const TerminalStyle style = os::style_of(STDERR_FILENO);
     const std::string folder = run::record_folder(environment);
     net::Loop loop;
     run::Children children(loop);
-    const Result<run::Helper> reader = children.fork("ddl-record", [&command, &folder](const os::Fd& socket) {
+    const Result<run::Helper> reader = children.fork("ddl-record", [&command, &folder, style](const os::Fd& socket) {
         ::prctl(PR_SET_PDEATHSIG, SIGKILL);
-        static_cast<void>(os::send_whole(socket.get(), ended_jobs_text(command, run::load_job_records(folder))));
+        const EndedJobs ended = describe_ended_jobs(command, run::load_job_records(folder), style);
+        static_cast<void>(os::send_whole(socket.get(), static_cast<char>(ended.word) + ended.text));
     });
     if (!reader || !reader->process->wait_or_abandon(std::chrono::seconds(2))) {
         return fail("the records of earlier jobs in " + folder + " could not be read in time");
     }
     std::string text(65536, '\0');
     const ssize_t size = ::recv(reader->socket.get(), text.data(), text.size(), MSG_DONTWAIT);
-    return size < 0 ? "" : text.substr(0, static_cast<std::size_t>(size));
+    return size < 1
+               ? EndedJobs{}
+               : EndedJobs{static_cast<EndedJobs::Word>(text[0]), text.substr(1, static_cast<std::size_t>(size) - 1)};
 }
 
 }  // namespace ddl::commands

@@ -139,7 +139,6 @@ JobAnswer ask_at(const JobAddress& job, const plan::Endpoint& endpoint, control:
     };
     callbacks.retrying = [&](const std::string& why, bool nobody_listens) {
         give_up(nobody + " (" + why + "); if the job has not ended, try it on one of its nodes", !nobody_listens);
-        answer.error().is_unreached = true;
     };
     callbacks.refused = [&](const std::string& why, bool other_job) {
         answer = unexpected<NoAnswer>(NoAnswer{why, false, !other_job});
@@ -218,7 +217,9 @@ Result<std::vector<JobAddress>> find_jobs(const plan::AskJob& wish, bool of_all_
         const Result<JobAddress> address = find_slurm_job(*id, wish, agents);
         return address ? Result<std::vector<JobAddress>>(std::vector{*address}) : unexpected(address.error());
     }
-    if (found.empty() && (job.empty() || endpoints.empty())) {
+    // ddlaunch draws ids of 16 hex digits. The names that Docker gives to hosts have 12.
+    const bool is_drawn_id = job.size() == 16 && job.find_first_not_of("0123456789abcdef") == std::string::npos;
+    if (found.empty() && (job.empty() || endpoints.empty() || is_drawn_id)) {
         const std::string& wanted = job.empty() ? job_id : job;
         return fail("no job " + (wanted.empty() ? "" : wanted + " ") +
                     "of this user runs on this machine; for a remote job, pass its endpoint (HOST:PORT)");

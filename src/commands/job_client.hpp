@@ -18,7 +18,6 @@ struct NoAnswer {
     std::string message;
     bool may_be_there = false;  // the agent is frozen, busy or out of reach, rather than gone
     bool lacks_token = false;   // the job has none, but the request has
-    bool is_unreached = false;  // no connection to the endpoint was made
 };
 using JobAnswer = Expected<control::Body, NoAnswer>;
 

@@ -3,8 +3,10 @@
 #include <algorithm>
 #include <array>
 #include <cctype>
+#include <functional>
 
 #include "base/concat.hpp"
+#include "base/text.hpp"
 #include "plan/typed_text.hpp"
 
 namespace ddl::plan {
@@ -57,6 +59,24 @@ bool holds_secret(std::string_view value) {
     return has_any(lower_case(value), kMarks) || has_login(value);
 }
 
+// These are the forms of the keys of Hugging Face, OpenAI, GitHub, GitLab, Slack, AWS, Google and W&B, and of a JWT.
+bool looks_like_key(std::string_view word) {
+    const bool has_prefix = starts_with_any(word, {"hf_", "sk-", "ghp_", "gho_", "ghs_", "github_pat_", "glpat-", "xox",
+                                                   "AKIA", "ASIA", "AIza", "wandb_v1_", "eyJ"});
+    const bool is_hex = word.find_first_not_of("0123456789abcdef") == std::string_view::npos;
+    return (has_prefix && word.size() >= 20 && lower_case(word) != word) || (is_hex && word.size() >= 32);
+}
+
+// This is true of "token=x", "'api_key': 'x'", "password 'x'", "--token x" and "Bearer x", but not of "KeyError: 'x'".
+bool introduces_secret(std::string_view word, std::string_view rest) {
+    rest = trim(rest.substr(starts_with_any(rest, {"'", "\""}) ? 1 : 0));
+    const std::string name = lower_case(word);
+    const bool has_value = word.starts_with("--") || (starts_with_any(rest, {":", "="}) && !rest.starts_with("::")) ||
+                           (name != "key" && starts_with_any(rest, {"'", "\""}));
+    const bool is_name = (names_secret(word) || name == "authorization") && !name.ends_with("error");
+    return !rest.empty() && (name == "bearer" || (is_name && has_value));
+}
+
 }  // namespace
 
 std::string without_secret(std::string_view name, std::string_view value) {
@@ -89,6 +109,58 @@ std::vector<std::string> without_secrets(std::vector<std::string> arguments) {
         follows_secret_flag = is_secret_flag;
     }
     return arguments;
+}
+
+std::vector<std::string> secrets_among(const std::vector<std::string>& arguments) {
+    const std::vector<std::string> shown = without_secrets(arguments);
+    std::vector<std::string> secrets;
+    for (std::size_t i = 0; i < arguments.size(); ++i) {
+        if (shown[i] == arguments[i] || !shown[i].ends_with(kHidden)) {
+            continue;
+        }
+        const std::string value = arguments[i].substr(shown[i].size() - kHidden.size());
+        for (const std::string_view line : split(value, '\n')) {
+            secrets.emplace_back(trim(line));
+        }
+        if (has_login(value)) {  // an error may quote the password alone
+            const std::string login = value.substr(0, value.rfind('@'));
+            secrets.push_back(login.substr(login.find_last_of(":/") + 1));
+        }
+    }
+    // A switch such as HF_HUB_DISABLE_IMPLICIT_TOKEN=1 has only the name of a secret.
+    std::erase_if(secrets, [](const std::string& value) {
+        return value.size() < 4 || lower_case(value) == "true" || lower_case(value) == "false";
+    });
+    std::ranges::sort(secrets, std::greater<>(), &std::string::size);
+    return secrets;
+}
+
+std::string line_without_secrets(std::string line, const std::vector<std::string>& secrets) {
+    for (const std::string& secret : secrets) {
+        for (std::size_t at = line.find(secret); at != std::string::npos; at = line.find(secret, at + kHidden.size())) {
+            line.replace(at, secret.size(), kHidden);
+        }
+    }
+    std::vector<std::string> words;
+    for (const std::string_view word : split(line, ' ')) {
+        const bool is_secret_url = word.find("://") != std::string_view::npos && holds_secret(word);
+        words.emplace_back(is_secret_url ? kHidden : word);
+    }
+    line = join(words, " ");
+    constexpr std::string_view kLetters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-";
+    for (std::size_t at = line.find_first_of(kLetters); at != std::string::npos;) {
+        const std::size_t end = std::min(line.find_first_not_of(kLetters, at), line.size());
+        const std::string word = line.substr(at, end - at);
+        // Nothing tells where a secret ends, so the rest of the line is left out.
+        if (looks_like_key(word) && (at == 0 || line[at - 1] != '/')) {  // a cache has digests in its paths
+            return concat({line.substr(0, at), kHidden});
+        }
+        if (introduces_secret(word, std::string_view(line).substr(end))) {
+            return concat({line.substr(0, end), " ", kHidden});
+        }
+        at = line.find_first_of(kLetters, end);
+    }
+    return line;
 }
 
 }  // namespace ddl::plan

@@ -40,6 +40,29 @@ def test_a_failure_is_kept_privately_and_scripts_see_no_change(run, ddlaunch, re
     assert (after.out, after.err) == (before.out, before.err)
 
 
+def test_status_opens_with_the_error_and_its_place(run, ddlaunch, records, tmp_path):
+    (tmp_path / "train.py").write_text("import sys\nraise ValueError('cannot log in with ' + sys.argv[2])\n")
+    run([ddlaunch, "--no-python", PYTHON, "train.py", "--hub_token", "hush1234"]).expect(1)
+    job_id = json.loads(records()[0].read_text())["job_id"]
+    for word in (f"--rdzv-id={job_id}", job_id, job_id[:-1]):
+        first, error, place, *_ = run([ddlaunch, "status", word]).expect(1).err.splitlines()
+        assert job_id in first and error.endswith("ValueError: cannot log in with ***") and "train.py:2" in place
+    as_json = run([ddlaunch, "status", "--json", job_id[:-1]]).expect(1)
+    assert not as_json.out and "29400" not in as_json.err
+
+
+def test_the_start_of_an_id_shows_a_running_job_unless_it_is_a_whole_id(run, ddlaunch, records, name):
+    run([ddlaunch, f"--rdzv-id={name}1", *TRUE]).expect(0)
+    for end in ("10x", "11x"):
+        run([ddlaunch, f"--rdzv-id={name}{end}", *UNTIL_GO])
+    wait_until(lambda: len(records()) == 3, "all are on record")
+    assert json.loads(run([ddlaunch, "status", "--json", f"{name}10"]).expect(0).out)["job_id"] == f"{name}10x"
+    assert "finished" in run([ddlaunch, "status", f"{name}1"]).expect(1).err
+    candidates = run([ddlaunch, "status", name]).expect(1).err
+    assert f"{name}10x" in candidates and f"{name}11x" in candidates
+    run([ddlaunch, "stop", f"{name}10"]).expect(1)
+
+
 def test_an_old_record_passes_neither_for_a_running_job_nor_for_a_killed_one(run, ddlaunch, records, name):
     run([ddlaunch, f"--rdzv-id={name}", *TRUE]).expect(0)
     job = run([ddlaunch, f"--rdzv-id={name}", *UNTIL_GO])

@@ -99,7 +99,7 @@ def test_standalone_jobs_are_found_told_apart_watched_and_stopped(hosts, ddlaunc
     assert first.expect(66).err.endswith(f"stopping job {job['job_id']}, as requested by root on h0\n")
     watch.expect(0)
     assert second.running
-    assert f"no job with the id {job['job_id']} runs here" in ask(h0, "status", job["job_id"], code=1).err
+    assert f"job {job['job_id']} was stopped" in ask(h0, "status", job["job_id"], code=1).err
 
 
 @pytest.mark.parametrize("where", ["here", "elsewhere"])

@@ -1,27 +1,95 @@
 #include "run/ended/job_record.hpp"
 
 #include <algorithm>
-#include <cctype>
 #include <nlohmann/json.hpp>
+#include <optional>
 
+#include "base/concat.hpp"
+#include "base/text.hpp"
 #include "core/agent/last_words.hpp"
 #include "core/rounds/restart_policy.hpp"
+#include "plan/secrets.hpp"
 #include "wire/json_text.hpp"
 
 namespace ddl::run {
 namespace {
 
-// Returns "KeyError" for "KeyError: 'x'", and nothing unless the error begins with such a name.
-std::string exception_type(const wire::Death& death) {
-    const std::string error = core::last_words(death).error;
-    const std::string type = error.substr(0, error.find(": "));
-    const bool is_name =
-        std::ranges::all_of(type, [](unsigned char c) { return std::isalpha(c) != 0 || c == '.' || c == '_'; });
-    const bool is_cause = death.kind == wire::DeathKind::kExited && !core::exited_without_known_error(death);
-    return is_name && is_cause && (type.ends_with("Error") || type.ends_with("Exception")) ? type : "";
+// Reads `File "a.py", line 3, in load`. faulthandler leaves out the second comma, and a SyntaxError names no function.
+std::optional<wire::Frame> python_frame(std::string_view line) {
+    constexpr std::string_view kFile = "File \"";
+    constexpr std::string_view kLine = "\", line ";
+    if (!line.starts_with(kFile) || line.find(kLine, kFile.size()) == std::string_view::npos) {
+        return std::nullopt;
+    }
+    const std::string_view file = line.substr(0, line.find(kLine, kFile.size())).substr(kFile.size());
+    const std::vector<std::string_view> rest = split(line.substr(kFile.size() + file.size() + kLine.size()), ' ');
+    return wire::frame_at(std::string(rest.size() > 2 ? rest[2] : "<module>"),
+                          concat({file, ":", rest[0].substr(0, rest[0].find(','))}));
+}
+
+// Returns the innermost frame first, of the traceback that ends in `error` or of the crash that faulthandler has
+// printed.
+wire::Frames traceback_of(const wire::Death& death, const std::string& error) {
+    const std::string output =
+        join({death.message, join(death.stderr_tail, "\n"), join(death.stdout_tail, "\n")}, "\n");
+    wire::Frames frames;
+    wire::Frames found;
+    bool is_in_crash = false;
+    for (const std::string_view printed : split(output, '\n')) {
+        const std::string plain = core::last_words("", {std::string(printed)}).error;  // without colours and the rank
+        const std::string_view line = trim(plain);
+        const std::optional<wire::Frame> frame = python_frame(line);
+        is_in_crash = frame ? is_in_crash : line.starts_with("Current thread 0x");
+        if (frame && is_in_crash) {
+            found.push_back(*frame);
+        } else if (frame) {
+            frames.insert(frames.begin(), *frame);
+        } else if (line == error && frames.size() > found.size()) {
+            found = frames;
+        } else if (line.starts_with(core::kTraceback)) {
+            frames.clear();
+        } else if (is_in_crash) {
+            found.clear();
+        }
+    }
+    return found;
+}
+
+bool is_in_library(const wire::Frame& frame) {
+    const bool is_in_package = frame.module.find('.') != std::string::npos || frame.file == "__init__.py";
+    return (frame.is_python() && is_in_package) || frame.file.find("/lib/python") != std::string::npos ||
+           frame.file.starts_with("<frozen") ||
+           starts_with_any(frame.module, {"kernel", "libc.so", "libc-", "libpthread", "libstdc++", "libgcc_s"});
+}
+
+// Names the program's own innermost frame, and the library if the crash was in one. `frames` is not empty.
+std::string place_text(const wire::Frames& frames) {
+    const auto own = std::ranges::find_if_not(frames, is_in_library);
+    const wire::Frame& inner = frames.front();
+    if (own == frames.begin() || own == frames.end()) {
+        return wire::call_chain({inner});
+    }
+    const std::string library = inner.module.substr(0, inner.module.find(','));  // without its build id
+    return wire::call_chain({*own}) + ", inside " +
+           (inner.is_python() || library.empty() ? wire::call_chain({inner}) : library);
 }
 
 }  // namespace
+
+JobRecord failure_record(const wire::Death& death, const std::vector<std::string>& secrets) {
+    constexpr std::size_t kMaxErrorColumns = 400;
+    const core::LastWords words = core::last_words(death);
+    const bool has_ended_itself = death.kind == wire::DeathKind::kExited || death.kind == wire::DeathKind::kSignalled;
+    // Other output stays out, except for a last line such as argparse's "train.py: error: unrecognized arguments".
+    const bool is_error = words.kind != core::Words::kNoError || words.error.find("error: ") != std::string::npos;
+    const std::string error = has_ended_itself && is_error && !death.may_be_old && !death.ran_on ? words.error : "";
+    const wire::Frames frames = death.stack.frames.empty() && !error.empty()
+                                    ? traceback_of(death, error)
+                                    : wire::without_wrappers(death.stack.frames);
+    // Without frames, a stack's source tells how to get them.
+    return {{"error", cut_to_columns(printable(plan::line_without_secrets(error, secrets)), kMaxErrorColumns)},
+            {"place", frames.empty() ? death.stack.source : place_text(frames)}};
+}
 
 // The first death is described anew from its fields. The rest ends before a colon or parenthesis, where quotes begin.
 std::string unquoted_reason(const wire::JobOver& over) {
@@ -33,8 +101,7 @@ std::string unquoted_reason(const wire::JobOver& over) {
         if (first.kind == wire::DeathKind::kNodeLost && first.status != 0) {  // a hook or the program gave this message
             first.message = first.hardware;
         }
-        const std::string type = exception_type(first);
-        cause = core::describe(first) + (type.empty() ? "" : ": " + type);
+        cause = core::describe(first);
     } else if (over.origin == wire::ExitOrigin::kLauncher && over.exit_code == core::kExitInternal) {
         return rest;
     }

@@ -12,6 +12,7 @@
 #include "os/unix_socket.hpp"
 #include "os/wall_clock.hpp"
 #include "plan/host_facts.hpp"
+#include "plan/secrets.hpp"
 #include "run/ended/record_folder.hpp"
 
 namespace ddl::run {
@@ -36,6 +37,15 @@ JobRecord describe_launch(const plan::LaunchPlan& plan, const std::string& job_i
         launch["slurm_task"] = task.empty() ? "" : variable("SLURM_ARRAY_JOB_ID") + "_" + task;
     }
     return launch;
+}
+
+std::vector<std::string> secrets_of(const plan::LaunchPlan& plan, std::vector<std::string> words) {
+    for (const plan::Variable& variable : plan.inherited_environment) {
+        words.push_back(variable.name + "=" + variable.value);
+    }
+    words.push_back("token=" + plan.rendezvous.token);
+    words.insert(words.end(), plan.program.argv.begin(), plan.program.argv.end());
+    return plan::secrets_among(words);
 }
 
 // Each packet is a whole record. The process may outlive the agent, so an alarm ends it if a write hangs.
@@ -69,6 +79,7 @@ void JobRecorder::begin(Children& children, const plan::LaunchPlan& plan, const 
         return;
     }
     launch_ = describe_launch(plan, job_id, environment);
+    secrets_ = secrets_of(plan, environment);
     if (auto helper = children.fork("ddl-record", [&folder](const os::Fd& socket) { serve_records(socket, folder); })) {
         helper_ = std::move(*helper);
         write("", false);
@@ -77,6 +88,9 @@ void JobRecorder::begin(Children& children, const plan::LaunchPlan& plan, const 
 
 void JobRecorder::note_reason(const wire::JobOver& over) {
     launch_["why"] = unquoted_reason(over);
+    if (!over.deaths.empty()) {
+        launch_.merge(failure_record(over.deaths.front(), secrets_));
+    }
 }
 
 void JobRecorder::write(const std::string& result, bool is_final) const {

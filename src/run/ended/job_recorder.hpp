@@ -6,6 +6,7 @@
 
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "plan/launch_plan.hpp"
 #include "run/children/children.hpp"
@@ -25,6 +26,7 @@ public:
 private:
     std::optional<Instant> began_;
     JobRecord launch_;
+    std::vector<std::string> secrets_;  // These values are hidden if an error quotes them.
     Helper helper_;
 };
 

@@ -3,6 +3,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "base/text.hpp"
 #include "core/rounds/restart_policy.hpp"
 #include "run/ended/job_record.hpp"
 
@@ -15,7 +16,7 @@ using ::testing::Not;
 std::string ended_text(const std::string& id, const std::vector<std::string>& records) {
     plan::AskJob command;
     command.job = id;
-    return ended_jobs_text(command, records);
+    return describe_ended_jobs(command, records).text;
 }
 
 TEST(EndedJobs, AreFoundByEachOfSlurmsIds) {
@@ -51,6 +52,55 @@ TEST(EndedJobs, ADamagedRecordCastsDoubtOnOlderOnes) {
         EXPECT_THAT(ended_text("a", {good, damaged}), Not(HasSubstr("unreadable")));
     }
     EXPECT_THAT(ended_text("a", {good}), Not(HasSubstr("\x1b")));
+}
+
+TEST(EndedJobs, TheLastOneComesFirstAndFitsTheTerminal) {
+    const std::string last = R"({"job_id": "b", "exit_code": 1, "max_nodes": "1", "error": "KeyError: 'x'"})";
+    const std::string text =
+        describe_ended_jobs({}, {last, R"({"job_id": "a", "exit_code": 0})"}, {.columns = 50}).text;
+    EXPECT_THAT(text, ::testing::StartsWith("job b failed with exit code 1\n  error      KeyError: 'x'\n"));
+    EXPECT_THAT(text, HasSubstr("finished"));
+    for (const std::string_view line : split(text, '\n')) {
+        EXPECT_LE(line.size(), 50U);
+    }
+}
+
+TEST(EndedJobs, AreFoundByTheStartOfAnIdUnlessItNamesAHost) {
+    using Word = EndedJobs::Word;
+    const std::vector<std::string> records{R"({"job_id": "node10", "why": "ten"})",
+                                           R"({"job_id": "node1", "why": "one"})",
+                                           R"({"job_id": "gpu7-a", "node": "gpu7.lab"})", R"({"job_id": "12345.0"})"};
+    const std::map<std::string, Word> words{{"node1", Word::kId},        {"node", Word::kStartOfId},
+                                            {"gpu7-", Word::kStartOfId}, {"gpu7", Word::kOther},
+                                            {"nod", Word::kOther},       {"1234", Word::kOther}};
+    for (const auto& [word, expected] : words) {
+        plan::AskJob command;
+        command.job = word;
+        EXPECT_EQ(describe_ended_jobs(command, records).word, expected) << word;
+    }
+    EXPECT_THAT(ended_text("node1", records), Not(HasSubstr("node10")));
+    EXPECT_THAT(ended_text("node", records),
+                ::testing::AllOf(HasSubstr("Several"), HasSubstr("node10"), HasSubstr("node1 ")));
+}
+
+TEST(EndedJobs, ThePlaceIsInTheProgramsOwnCode) {
+    wire::Death death;
+    death.status = 1;
+    death.stderr_tail = {
+        "[rank1]: Traceback (most recent call last):", R"([rank1]:   File "/a/train.py", line 9, in main)",
+        R"([rank1]:   File "/usr/lib/python3.11/os.py", line 5, in get)", "[rank1]: KeyError: 'x'"};
+    EXPECT_EQ(run::failure_record(death, {}),
+              (run::JobRecord{{"error", "KeyError: 'x'"},
+                              {"place", "main (/a/train.py:9), inside get (/usr/lib/python3.11/os.py:5)"}}));
+    death.kind = wire::DeathKind::kSignalled;
+    death.stderr_tail = {"Fatal Python error: Segmentation fault", "Thread 0x1 (most recent call first):",
+                         R"(  File "other.py", line 1 in wait)",   "Current thread 0x2 (most recent call first):",
+                         R"(  File "a.py", line 3 in load)",       R"(  File "a.py", line 4 in main)"};
+    EXPECT_EQ(run::failure_record(death, {})["place"], "load (a.py:3)");
+    death.stderr_tail = {"any other output"};
+    death.stack.frames = {{"memcpy", "libc.so.6"}, {"load", "train", "data.cpp", 5}, {"main", "train", "main.cpp", 9}};
+    EXPECT_EQ(run::failure_record(death, {}),
+              (run::JobRecord{{"error", ""}, {"place", "load at data.cpp:5, inside libc.so.6"}}));
 }
 
 TEST(EndedJobs, TheReasonQuotesNobody) {

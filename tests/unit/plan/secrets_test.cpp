@@ -35,6 +35,23 @@ TEST(Secrets, AreHiddenAmongArguments) {
     EXPECT_EQ(without_secrets(harmless), harmless);
 }
 
+TEST(Secrets, AreHiddenInAnError) {
+    const auto known =
+        secrets_among({"DB=pg://me:hush1@db/x", "NO_TOKEN=1", "t.py", "--hub_token", "hush2", "--lr=0.001"});
+    EXPECT_EQ(line_without_secrets("E: hush1, hush2 and 0.001", known), "E: ***, *** and 0.001");
+    for (const char* line :
+         {"no https://me:hush@host/a", "https://host/a?sig=hush", "{'api_key': 'a hush'}", "token=hush",
+          "Authorization: Basic hush", "sent Bearer hush", "['login', '--token', 'hush']", "wrong password 'hush'",
+          "bad hf_hushABCDEFGHIJKLMNOPQRSTUV"}) {
+        EXPECT_EQ(line_without_secrets(line, {}).find("hush"), std::string::npos) << line;
+    }
+    for (const char* line :
+         {"KeyError: 'api_key'", "Key 'lr' is not in struct", "the token is too long", "Auth::check failed",
+          "no file '/hub/0123456789abcdef0123456789abcdef/a.bin'", "hf_hub_download_with_retries()"}) {
+        EXPECT_EQ(line_without_secrets(line, known), line);
+    }
+}
+
 TEST(Secrets, OthersAre) {
     for (const char* name : {"PWD", "OLDPWD", "PATH", "TOKENIZERS_PARALLELISM", "KEYBOARD", "AUTHOR"}) {
         EXPECT_EQ(without_secret(name, "x"), "x") << name;
