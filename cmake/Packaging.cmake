@@ -46,7 +46,6 @@ install(FILES README.md CHANGELOG.md CONTRIBUTING.md LICENSE DESTINATION ${CMAKE
         OPTIONAL)
 install(DIRECTORY docs examples include DESTINATION ${CMAKE_INSTALL_DOCDIR} COMPONENT launcher
         PATTERN __pycache__ EXCLUDE PATTERN build EXCLUDE)
-include(${CMAKE_CURRENT_LIST_DIR}/ShellFiles.cmake)
 
 if(DDLAUNCH_PORTABLE)
   install(DIRECTORY ${DDLAUNCH_PORTABLE}/bundle/lib/ DESTINATION ${ddl_module_dir} COMPONENT launcher)

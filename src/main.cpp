@@ -7,11 +7,13 @@
 
 #include "base/small_file.hpp"
 #include "cli/arguments.hpp"
+#include "cli/help.hpp"
 #include "cli/options.hpp"
 #include "commands/hosts/orders.hpp"
 #include "commands/subcommands.hpp"
 #include "os/host.hpp"
 #include "os/inherited.hpp"
+#include "os/terminal.hpp"
 #include "plan/dry_run.hpp"
 #include "plan/hosts/remote_plan.hpp"
 #include "plan/make_plan.hpp"
@@ -36,7 +38,9 @@ void announce_refusal(const plan::Requested& requested, const plan::HostFacts& f
 }
 
 int perform(const cli::PrintText& command, commands::Orders& /*orders*/) {
-    return commands::print(command.text);
+    constexpr int kStandardOutput = 1;
+    const std::size_t columns = command.is_help ? os::style_of(kStandardOutput).columns : 0;
+    return commands::print(cli::fit_help(command.text, columns, plan::lookup(os::environment(), "COLUMNS").value));
 }
 
 int perform(const auto& subcommand, commands::Orders& orders) {

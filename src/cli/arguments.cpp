@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <string_view>
 
+#include "base/message.hpp"
 #include "base/text.hpp"
 #include "plan/config/env_file.hpp"
 #include "plan/flags/flag_words.hpp"
@@ -24,9 +25,10 @@ bool begins_with_long_dash(const std::string& word) {
     return !word.starts_with('-') && plan::as_typed(word).starts_with('-');
 }
 
-std::string unknown_flag(const std::string& word) {
+unexpected<Error> unknown_flag(const std::string& word) {
     if (word.starts_with("--ft-") || word.starts_with("--ft_")) {
-        return printable(word) + ": is a flag of ft_launcher; put that name in front: ddlaunch ft_launcher ...";
+        return fail_with_remedy(printable(word) + ": is a flag of ft_launcher",
+                                "put that name in front: ddlaunch ft_launcher ...");
     }
     const std::size_t dashes = std::min(word.find_first_not_of('-'), word.size());
     return plan::no_such_flag(word, plan::nearest_flag(std::string_view(word).substr(dashes)));
@@ -36,13 +38,7 @@ Result<void> take_value(plan::FlagWords& line, Flag flag, const std::optional<st
                         plan::Requested& requested) {
     const std::string name = plan::spelling(flag);
     Result<std::string> value = line.value_of({name, name, attached}, plan::info(flag).value);
-    if (value) {
-        return plan::set_typed(requested, flag, std::move(*value));
-    }
-    const bool flag_follows = !attached && !line.rest().empty();
-    return fail(
-        value.error().message +
-        (flag_follows ? "; for a value that starts with a dash, write " + name + "=" + line.rest().front() : ""));
+    return value ? plan::set_typed(requested, flag, std::move(*value)) : unexpected(value.error());
 }
 
 Result<void> take_long(plan::FlagWords& line, const plan::FlagWord& word, plan::Requested& requested) {
@@ -52,7 +48,7 @@ Result<void> take_long(plan::FlagWords& line, const plan::FlagWord& word, plan::
     }
     std::vector<std::string> names;
     std::transform(flags.begin(), flags.end(), std::back_inserter(names), plan::spelling);
-    return fail(flags.empty() ? unknown_flag(word.name) : plan::ambiguous_flag(word.name, names));
+    return flags.empty() ? unknown_flag(word.name) : plan::ambiguous_flag(word.name, names);
 }
 
 // "-m", "-r3", "-r=3", "-r 3", "-qm".
@@ -60,7 +56,7 @@ Result<void> take_letters(plan::FlagWords& line, const std::string& word, plan::
     for (std::size_t i = 1; i < word.size(); ++i) {
         const std::optional<Flag> flag = plan::flag_for_letter(word[i]);
         if (!flag) {
-            return fail(unknown_flag(word));
+            return unknown_flag(word);
         }
         if (plan::info(*flag).takes_value() && i + 1 < word.size()) {
             return take_value(line, *flag, word.substr(word[i + 1] == '=' ? i + 2 : i + 1), requested);
@@ -97,13 +93,14 @@ Result<plan::Requested> read_arguments(const std::vector<std::string>& words, pl
         return word.is_long() ? take_long(line, word, requested) : take_letters(line, word.text, requested);
     });
     if (!read) {
-        return fail(read.error().message);
+        return unexpected(read.error());
     }
+    requested.lost_value = requested.lost_value ? requested.lost_value : line.lost_value();
     requested.program = line.rest();
     requested.separator = line.has_separator_behind_program() ? 1 : 0;
     const std::size_t first = words.size() - requested.program.size();
     if (first < words.size() && begins_with_long_dash(words[first]) && (first == 0 || words[first - 1] != "--")) {
-        return fail(unknown_flag(words[first]));
+        return unknown_flag(words[first]);
     }
     return requested;
 }

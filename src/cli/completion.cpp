@@ -56,6 +56,10 @@ std::string subcommand_names(const Completions& all) {
     return join(names, " ");
 }
 
+std::string snapshot_verbs() {
+    return join({plan::kSnapshotVerbs.begin(), plan::kSnapshotVerbs.end()}, " ");
+}
+
 std::string set_names(const Completions& all) {
     std::vector<std::string> names;
     for (const FlagSet& set : all.sets) {
@@ -125,7 +129,7 @@ _%0() {
         words[-1]+=$word
         line=${line#*"$word"}
     done
-    local last=$((${#words[@]} - 1)) first=1 set=launch action=() subcommands='%1'
+    local last=$((${#words[@]} - 1)) first=1 given=0 set=launch action=() subcommands='%1'
     if ((last > 1)) && [[ " $subcommands " == *" ${words[1]} "* ]]; then
         first=2
         if [[ ' %2 ' == *" ${words[1]} "* ]]; then set=${words[1]}; fi
@@ -136,6 +140,8 @@ _%0() {
         elif [[ $set == launch && (${words[i]} != -* || ${words[i]} == --) ]]; then
             compopt -o default # the rest belongs to the program
             return
+        elif [[ ${words[i]} != -* ]]; then
+            ((++given))
         fi
     done
     local typed=$2
@@ -143,6 +149,7 @@ _%0() {
         case "$set:${words[last]}" in
             "$set":--*=*) _%0_value "$set" "${words[last]%%=*}" || return ;;
 %4            help:*) action=(-W "$subcommands") ;;
+            snapshots:*) action=(-f); ((given)) || action=(-W '%5') ;;
             *) action=(-f); ((last > 1)) || action+=(-W "$subcommands") ;;
         esac
     fi
@@ -173,7 +180,8 @@ std::string bash_script(const Completions& all) {
         }
         lists += concat({"            ", set.name, ":-*) action=(-W '", join(names, " "), "') ;;\n"});
     }
-    return filled_script(kBashScript, {all.program, subcommand_names(all), set_names(all), values, lists});
+    return filled_script(kBashScript,
+                         {all.program, subcommand_names(all), set_names(all), values, lists, snapshot_verbs()});
 }
 
 constexpr std::string_view kZshScript = R"script(#compdef %0
@@ -198,6 +206,7 @@ _%0() {
     case $set in
         launch) _arguments -S : $flags "(-)1:program:$program" '*:argument:_files' ;;
         help) _arguments : $flags '1:subcommand:_%0_subcommands' ;;
+        snapshots) _arguments -S : $flags '1:verb:(%5)' '*:argument:_files' ;;
         *) _arguments -S : $flags '*:argument:_files' ;;
     esac
 }
@@ -249,7 +258,8 @@ std::string zsh_script(const Completions& all) {
         }
         sets += "        ) ;;\n";
     }
-    return filled_script(kZshScript, {all.program, subcommand_names(all), set_names(all), described, sets});
+    return filled_script(kZshScript,
+                         {all.program, subcommand_names(all), set_names(all), described, sets, snapshot_verbs()});
 }
 
 constexpr std::string_view kFishScript = R"script(# Completion of %0 for fish.
@@ -276,6 +286,7 @@ function __%0_wants_subcommand
     contains -- "$words[2..-1]" '' help
 end
 
+complete -c %0 -n '__%0_takes snapshots; and not __fish_seen_subcommand_from %5' -fa '%5'
 %4)script";
 
 std::string fish_script(const Completions& all) {
@@ -301,8 +312,8 @@ std::string fish_script(const Completions& all) {
             with_value.push_back(join(spellings_of(flag), " "));
         }
     }
-    return filled_script(kFishScript,
-                         {all.program, subcommand_names(all), set_names(all), join(with_value, " "), rules});
+    return filled_script(kFishScript, {all.program, subcommand_names(all), set_names(all), join(with_value, " "), rules,
+                                       snapshot_verbs()});
 }
 
 // torchrun offers tcsh. Its rules see only the neighbouring words, so they cover just the flags of a launch.

@@ -1,8 +1,10 @@
 #include "cli/help.hpp"
 
 #include <algorithm>
+#include <cctype>
 
 #include "base/concat.hpp"
+#include "base/message_layout.hpp"
 #include "base/text.hpp"
 #include "cli/option_info.hpp"
 #include "cli/options.hpp"
@@ -38,6 +40,23 @@ std::string option_lines(std::string_view title, const std::vector<OptionInfo>& 
     return text;
 }
 
+// Where a word is too wide for its row, a list of choices breaks behind a bar, and another word is indented less.
+std::string wrapped_help_line(std::string_view line, std::size_t columns, std::size_t indent) {
+    const std::string rows = wrap_words(line, columns, indent);
+    std::string text;
+    for (const std::string_view whole : split(rows, '\n')) {
+        std::string row(whole);
+        while (row.size() > columns && row.find('|') < columns) {
+            const std::size_t end = row.rfind('|', columns - 1) + 1;
+            text += row.substr(0, end) + "\n";
+            row.replace(0, end, std::min(indent, columns / 2), ' ');
+        }
+        const std::size_t excess = row.size() - std::min(row.size(), columns);
+        text += row.substr(std::min(excess, row.find_first_not_of(' '))) + "\n";
+    }
+    return text;
+}
+
 }  // namespace
 
 std::string usage_of(const plan::SubcommandInfo& command) {
@@ -69,6 +88,41 @@ std::string subcommand_help(std::string_view name) {
         {command->description, "\n\nUsage\n", indented(usage_of(*command)), "\nExamples\n", indented(command->examples),
          option_lines("Arguments and flags", subcommand_options(name)),
          command->takes_launch_flags ? "\nThe usual flags, such as --nnodes, work too; see ddlaunch --help.\n" : ""});
+}
+
+std::string fit_help(const std::string& help, std::size_t columns, std::string_view columns_variable) {
+    if (columns == 0) {
+        return help;
+    }
+    if (const std::int64_t wanted = parse_integer(columns_variable).value_or(0); wanted > 0) {
+        columns = static_cast<std::size_t>(wanted);
+    }
+    constexpr std::size_t kNarrowIndent = 10;
+    std::size_t meaning_indent = kNarrowIndent;
+    std::string text;
+    std::string line;
+    for (const std::string_view next : split(std::string_view(help).substr(0, help.rfind('\n')), '\n')) {
+        line += next;
+        if (line.size() > columns && std::isupper(line.front()) != 0 && line.back() != '.') {
+            line += ' ';  // the sentence goes on in the next line
+            continue;
+        }
+        // Two spaces set a meaning apart from its flag. It moves below the flag if it begins too far to the right.
+        const std::size_t margin = std::min(line.find_first_not_of(' '), line.size());
+        const std::size_t gap = line.find("  ", margin);
+        const std::size_t meaning = line.find_first_not_of(' ', gap);
+        if (meaning <= columns / 2) {
+            meaning_indent = meaning > gap + 2 ? meaning : meaning_indent;
+            text += wrapped_help_line(line, columns, meaning);
+        } else if (meaning == std::string::npos || line.size() <= columns) {
+            text += wrapped_help_line(line, columns, margin == 0 ? 0 : margin + 4);
+        } else {
+            text += wrapped_help_line(line.substr(0, gap), columns, margin + 2);
+            text += wrapped_help_line(std::string(meaning_indent, ' ') + line.substr(meaning), columns, meaning_indent);
+        }
+        line.clear();
+    }
+    return text + line;
 }
 
 }  // namespace ddl::cli

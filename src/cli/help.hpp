@@ -1,6 +1,7 @@
 // The texts of --help: grouped, with one line for each flag.
 #pragma once
 
+#include <cstddef>
 #include <string>
 #include <string_view>
 
@@ -52,5 +53,9 @@ ddlaunch --help lists all flags and subcommands.
 
 // The main help, if no subcommand has this name.
 [[nodiscard]] std::string subcommand_help(std::string_view name);
+
+// Wraps a help between words for a terminal of this width, or of the width in `columns_variable` if that is a number.
+// A width of 0 means a pipe or a file, which gets the text as it is.
+[[nodiscard]] std::string fit_help(const std::string& help, std::size_t columns, std::string_view columns_variable);
 
 }  // namespace ddl::cli

@@ -38,7 +38,8 @@ using plan::Flag;
 std::optional<Result<Command>> text_asked_for(const plan::Requested& requested,
                                               CalledAs called_as = CalledAs::kDdlaunch) {
     if (requested.is_on(Flag::kHelp)) {
-        return PrintText{requested[Flag::kHelp] == plan::Setting{"1", "-h"} ? std::string(kShortHelp) : help_text()};
+        return PrintText{requested[Flag::kHelp] == plan::Setting{"1", "-h"} ? std::string(kShortHelp) : help_text(),
+                         true};
     }
     if (requested.is_on(Flag::kVersion)) {
         return PrintText{std::string(version_line())};
@@ -82,7 +83,7 @@ Result<Command> completed(plan::Requested requested, const std::vector<std::stri
         added = add_config_file(requested, environment);
     }
     if (!added) {
-        return unexpected(added.error());
+        return unexpected(requested.lost_value.value_or(added.error()));
     }
     note_line_end(requested);
     const bool dry_run = requested.is_on(Flag::kDryRun);
@@ -142,7 +143,8 @@ Result<Command> parse_foreign_line(const ForeignLauncher& launcher, std::vector<
                                    const std::vector<std::string>& environment, const plan::YamlSource& yaml) {
     const std::string name(launcher.name);
     if (own.is_on(Flag::kHelp)) {
-        return PrintText{plan::foreign_help("ddlaunch " + name + " [flags] SCRIPT [its arguments]", launcher.flags())};
+        return PrintText{plan::foreign_help("ddlaunch " + name + " [flags] SCRIPT [its arguments]", launcher.flags()),
+                         true};
     }
     if (std::optional<Result<Command>> text = text_asked_for(own)) {
         return std::move(*text);
@@ -153,10 +155,11 @@ Result<Command> parse_foreign_line(const ForeignLauncher& launcher, std::vector<
     Result<plan::Requested> requested =
         launcher.through(words, {environment, read_small_file, std::filesystem::current_path(error).string(), yaml});
     if (!requested) {
-        return fail(name + ": " + requested.error().message);
+        return plan::fail_in(name, requested.error());
     }
     if (requested->is_on(Flag::kHelp)) {
-        return PrintText{plan::foreign_help("ddlaunch " + name + " [flags] SCRIPT [its arguments]", launcher.flags())};
+        return PrintText{plan::foreign_help("ddlaunch " + name + " [flags] SCRIPT [its arguments]", launcher.flags()),
+                         true};
     }
     if (const Result<void> added = plan::add_own_flags(*requested, own); !added) {
         return unexpected(added.error());
@@ -196,16 +199,19 @@ Result<Command> parse_ft_launcher(const std::vector<std::string>& words, plan::R
         [&flags](plan::FlagWords& line, const plan::FlagWord& word) { return plan::take_ft_flag(line, word, flags); });
     if (requested && requested->is_on(Flag::kHelp)) {
         return PrintText{plan::foreign_help("ddlaunch ft_launcher [torchrun's flags] [flags] SCRIPT [its arguments]",
-                                            plan::ft_launcher_flags())};
+                                            plan::ft_launcher_flags()),
+                         true};
     }
     Result<Command> command = requested ? launch(std::move(*requested), environment) : unexpected(requested.error());
     Launch* line = command ? std::get_if<Launch>(&*command) : nullptr;
     if (line == nullptr) {
         return command;
     }
+    const std::optional<Error> lost_value = line->requested.lost_value;
     requested =
         plan::with_ft_flags(std::move(line->requested), std::move(flags), {environment, read_small_file, "", yaml});
-    return requested ? Result<Command>(Launch{std::move(*requested), line->dry_run}) : unexpected(requested.error());
+    return requested ? Result<Command>(Launch{std::move(*requested), line->dry_run})
+                     : unexpected(lost_value.value_or(requested.error()));
 }
 
 // The Python of a launcher's own file: that of its first line, or the one next to it.

@@ -7,11 +7,13 @@
 #include <filesystem>
 #include <map>
 #include <optional>
+#include <span>
 
 #include <CLI/App.hpp>
 #include <CLI/Config.hpp>
 #include <CLI/Formatter.hpp>
 
+#include "base/message.hpp"
 #include "base/small_file.hpp"
 #include "base/store_tls.hpp"
 #include "base/text.hpp"
@@ -21,11 +23,14 @@
 #include "cli/ray_words.hpp"
 #include "cli/reference.hpp"
 #include "plan/config/config_questions.hpp"
+#include "plan/flags/flag_words.hpp"
 #include "plan/flags/grammar.hpp"
 #include "plan/host_facts.hpp"
 #include "plan/hosts/remote_plan.hpp"
 #include "plan/launchers/accelerate_conversion.hpp"
+#include "plan/launchers/launcher_line.hpp"
 #include "plan/node_test.hpp"
+#include "plan/pasted_text.hpp"
 #include "plan/program/program_choice.hpp"
 #include "plan/quoted.hpp"
 #include "plan/shell_words.hpp"
@@ -37,35 +42,108 @@ namespace {
 
 using plan::kSelfTestWorker;
 
-std::string one_line(std::string text) {
-    std::replace(text.begin(), text.end(), '\n', ' ');
-    return text;
-}
-
 std::string placeholder_of(const CLI::Option& option) {
     const std::string value = option.get_type_name();  // and, behind a colon, how it is checked
     return option.get_expected_max() == 0 ? "" : value.substr(0, value.find(':'));
 }
 
-// CLI11 counts the values that an option got; people want to know which it takes.
-std::string what_is_wrong(const CLI::App& app, const CLI::ParseError& error) {
-    std::string text = one_line(error.what());
-    const std::string flag = text.substr(0, text.find(':'));
-    const CLI::Option* option = app.get_option_no_throw(flag);
-    if (option == nullptr || error.get_exit_code() != static_cast<int>(CLI::ExitCodes::ArgumentMismatch)) {
-        return text;
+// Returns the name that `word` misspells ("stauts"), shuffles ("jsno") or shortens ("ls").
+std::optional<std::string> name_meant_by(const std::string& word, const std::vector<std::string>& names) {
+    const auto similar = std::ranges::find_if(names, [&word](const std::string& name) {
+        std::size_t found = 0;
+        for (const char letter : name) {
+            found += found < word.size() && word[found] == letter ? 1U : 0U;
+        }
+        const bool is_shortened = word.size() > 1 && found == word.size() && name.front() == word.front();
+        return is_shortened || std::ranges::is_permutation(word, name);
+    });
+    const std::optional<std::string> nearest = nearest_name(word, names);
+    return nearest || similar == names.end() ? nearest : *similar;
+}
+
+CLI::ExitCodes outcome_of(CLI::App& app, std::span<const std::string> words) {
+    try {
+        app.parse(std::vector<std::string>(words.rbegin(), words.rend()));  // CLI11 takes them from the back
+    } catch (const CLI::ParseError& error) {
+        return static_cast<CLI::ExitCodes>(error.get_exit_code());
     }
-    return flag + ": expected " + flag + " " + placeholder_of(*option);
+    return CLI::ExitCodes::Success;
+}
+
+unexpected<Error> stray_word(const CLI::App& app, const std::string& word, const std::string& help) {
+    if (!plan::as_typed(word).starts_with('-')) {
+        return fail_with_remedy("unexpected argument " + plan::quoted(word), "see " + help);
+    }
+    std::vector<std::string> names;
+    for (const CLI::Option* option : app.get_options()) {
+        names.insert(names.end(), option->get_lnames().begin(), option->get_lnames().end());
+    }
+    const std::string flag = word.substr(0, word.find('='));
+    const auto meant = name_meant_by(flag.substr(std::min(flag.find_first_not_of('-'), flag.size())), names);
+    return plan::no_such_flag(flag, meant ? "--" + *meant : meant, help);
+}
+
+// An option's name as the help has it: "--port" or "NODE".
+std::string shown_name(const CLI::Option& option) {
+    return option.get_name(option.get_positional());
+}
+
+unexpected<Error> refused_value(const CLI::Option& option, const std::string& help) {
+    const std::string name = shown_name(option);
+    const std::string& value = option.results().back();
+    if (name == "VERB") {
+        const auto meant = name_meant_by(value, {plan::kSnapshotVerbs.begin(), plan::kSnapshotVerbs.end()});
+        return fail_with_remedy("unknown verb " + plan::quoted(value),
+                                meant ? "did you mean " + *meant + "?" : "try " + option.get_description());
+    }
+    if (value.empty()) {
+        return fail_with_remedy(name + " is empty", "check for an empty shell variable");
+    }
+    if (value.starts_with("--")) {
+        return plan::value_is_missing(name, placeholder_of(option), value);
+    }
+    const std::string expected = option.get_expected_max() == 0 ? "no value" : placeholder_of(option);
+    return fail_with_remedy(name + ": expected " + expected + ", but got " + plan::quoted(value), "see " + help);
+}
+
+// CLI11 checks a line in an order of its own, so the first wrong word is found by reading one more word at a time.
+unexpected<Error> first_mistake(CLI::App& app, std::span<const std::string> words, const std::string& help) {
+    using enum CLI::ExitCodes;
+    for (std::size_t count = 1; count <= words.size(); ++count) {
+        const CLI::ExitCodes outcome = outcome_of(app, words.first(count));
+        const std::string& word = words[count - 1];
+        if (app.remaining_size() > 0 && !app.get_allow_extras()) {
+            return stray_word(app, word, help);
+        }
+        if (outcome == ValidationError || outcome == ConversionError) {
+            return refused_value(*app.parse_order().back(), help);
+        }
+        const CLI::Option* flag = app.get_option_no_throw(word.substr(0, word.find('=')));
+        const bool awaits_value = flag != nullptr && word.starts_with('-') && word.find('=') >= word.size() - 1;
+        if (outcome == ArgumentMismatch && !awaits_value) {
+            return fail_with_remedy(shown_name(*app.parse_order().back()) + " is given twice", "remove one of them");
+        }
+        if (outcome == ArgumentMismatch && count == words.size()) {
+            return plan::value_is_missing(flag->get_name(), placeholder_of(*flag), "");
+        }
+    }
+    for (const CLI::Option* option : app.get_options()) {
+        if (option->get_required() && option->count() == 0) {
+            const std::string name = shown_name(*option);
+            return fail_with_remedy(name + " is required",
+                                    name == "VERB" ? "try " + option->get_description() : "see " + help);
+        }
+    }
+    return fail_with_remedy("these arguments cannot be combined", "see " + help);
 }
 
 // What comes of it where that is not the command itself: help, or an error.
 std::optional<Result<Command>> read_by(CLI::App& app, const std::vector<std::string>& words, const std::string& name) {
-    try {
-        app.parse(std::vector<std::string>(words.rbegin(), words.rend()));  // CLI11 takes them from the back
-    } catch (const CLI::CallForHelp&) {
-        return PrintText{subcommand_help(name)};
-    } catch (const CLI::ParseError& error) {
-        return Result<Command>(fail(name + ": " + what_is_wrong(app, error) + "; see ddlaunch " + name + " --help"));
+    if (outcome_of(app, words) != CLI::ExitCodes::Success) {
+        return Result<Command>(plan::fail_in(name, first_mistake(app, words, "ddlaunch " + name + " --help").error));
+    }
+    if (app.get_help_ptr()->count() > 0) {
+        return PrintText{subcommand_help(name), true};
     }
     return std::nullopt;
 }
@@ -99,8 +177,7 @@ void declare(CLI::App& app, ConfigArgs& args) {
     app.add_flag("--default", args.defaults, "Skip the questions and write a config file for one node");
     app.add_option("--from", args.from, "Skip the questions and convert Accelerate's config file [its default file]")
         ->type_name("accelerate [FILE]")
-        ->expected(1, 2)
-        ->excludes("--default");
+        ->expected(1, 2);
     app.add_option("--output", args.request.output, "File to write [ddlaunch.conf]")->type_name("FILE");
     app.add_flag("--force", args.request.force, "Overwrite an existing file");
 }
@@ -113,7 +190,7 @@ void declare(CLI::App& app, plan::WriteTimeline& request) {
 void declare(CLI::App& app, plan::ManageSnapshots& request) {
     app.add_option("VERB", request.verb, "list, verify, export or discard")
         ->required()
-        ->check(CLI::IsMember({"list", "verify", "export", "discard"}));
+        ->check(CLI::IsMember(std::vector<std::string>(plan::kSnapshotVerbs.begin(), plan::kSnapshotVerbs.end())));
     app.add_option("DIRECTORY", request.directory, "The directory that the program gives for its snapshots")
         ->required();
     app.add_option("WHICH", request.selection, "Only this step, or the training with this name in the list")
@@ -157,7 +234,9 @@ void declare(CLI::App& app, AskJobArgs& args) {
     if (request.verb == "drain") {
         app.add_option("NODE", request.node, "Name, address or node rank of the node")->required()->check(not_empty);
     } else if (request.verb == "resize") {
-        app.add_option("N", request.nodes, "Number of nodes, within the job's --nnodes MIN:MAX")->required();
+        app.add_option("N", request.nodes, "Number of nodes, within the job's --nnodes MIN:MAX")
+            ->type_name("a number")
+            ->required();
     }
     app.add_option("ENDPOINT,--rdzv-endpoint,--rdzv_endpoint", request.job,
                    "HOST:PORT, a Slurm job id, or a local job's id; omit it for your own local job")
@@ -182,10 +261,11 @@ struct HelpArgs {
     std::string topic;
     bool man = false;
     bool markdown = false;
+    bool has_topic = false;  // the rest of a command may follow it, as in `help accelerate launch`
 };
 
 void declare(CLI::App& app, HelpArgs& args) {
-    app.allow_extras();
+    app.allow_extras(args.has_topic);
     app.add_option("SUBCOMMAND", args.topic, "A subcommand, or a launcher such as deepspeed");
     app.add_flag("--man", args.man, "Print the full reference as a man page");
     app.add_flag("--markdown", args.markdown, "Print the full reference as Markdown");
@@ -260,6 +340,9 @@ Result<Command> parse_config(const std::vector<std::string>& words, const std::v
         return std::move(*other);
     }
     auto& [wish, defaults, from] = args;
+    if (defaults && !from.empty()) {
+        return fail_with_remedy("config: --from excludes --default", "remove one of them");
+    }
     if (defaults) {
         wish.lines = plan::default_config();
     }
@@ -303,7 +386,7 @@ Result<Command> parse_snapshots(const std::vector<std::string>& args) {
 // A launch whose program is ddlaunch itself: on every host the one that runs there.
 Result<Command> parse_node_test(const std::vector<std::string>& words, const std::vector<std::string>& environment) {
     if (const Result<plan::Requested> typed = read_arguments(words); typed && typed->is_on(plan::Flag::kHelp)) {
-        return PrintText{subcommand_help("test")};
+        return PrintText{subcommand_help("test"), true};
     }
     Result<Command> command = parse_launch(words, environment);
     Launch* launch = command ? std::get_if<Launch>(&*command) : nullptr;
@@ -333,6 +416,9 @@ Result<Command> parse_node_test(const std::vector<std::string>& words, const std
     requested.program.resize(std::min<std::size_t>(requested.program.size(), 1));  // whose libraries are tested
     requested.program.insert(requested.program.begin(), {std::string(plan::kOwnProgram), std::string(kSelfTestWorker)});
     requested.separator = 0;
+    if (requested.program.size() == 2) {  // a test needs no program, so no flag is suspected of having taken it
+        requested.lost_value.reset();
+    }
     requested.command_line =
         plan::command_line({"ddlaunch", "test"}) + (words.empty() ? "" : " ") + plan::command_line(words);
     return command;
@@ -341,7 +427,12 @@ Result<Command> parse_node_test(const std::vector<std::string>& words, const std
 // A launch does not know --training, so this function removes that flag before parse_node_test() reads the others.
 Result<Command> parse_test(std::vector<std::string> args, const std::vector<std::string>& environment) {
     bool trains = false;
-    const FurtherFlags take_training = [&trains](plan::FlagWords& /*line*/, const plan::FlagWord& flag) {
+    const FurtherFlags take_training = [&trains](plan::FlagWords& /*line*/,
+                                                 const plan::FlagWord& flag) -> Result<bool> {
+        if (flag.name != "--training" && name_meant_by(flag.name.substr(2), {"training"}) &&
+            plan::flags_for_name(flag.name.substr(2)).empty()) {
+            return plan::no_such_flag(flag.name, "--training");
+        }
         trains = trains || flag.text == "--training";
         return flag.text == "--training";
     };
@@ -366,10 +457,10 @@ Result<Command> parse_test(std::vector<std::string> args, const std::vector<std:
 Result<Command> parse_ray(const std::vector<std::string>& words, const std::vector<std::string>& environment) {
     const Result<RayWords> read = read_ray_words(words);
     if (!read) {
-        return fail("ray: " + read.error().message);
+        return plan::fail_in("ray", read.error());
     }
     if (read->help) {
-        return PrintText{subcommand_help("ray")};
+        return PrintText{subcommand_help("ray"), true};
     }
     Result<Command> command = parse_launch(read->launch, environment);
     if (Launch* launch = command ? std::get_if<Launch>(&*command) : nullptr) {
@@ -388,7 +479,7 @@ Result<Command> parse_ask_job(const std::vector<std::string>& words) {
     if (!sample.empty()) {
         const Result<Duration> duration = plan::parse_duration(sample, 1, 30);
         if (!duration) {
-            return fail("status: --sample: " + duration.error().message);
+            return plan::fail_in("status: --sample", duration.error());
         }
         wish.sample = *duration;
     }
@@ -419,6 +510,7 @@ bool asks_a_job(std::string_view word) {
 
 Result<Command> parse_help(const std::vector<std::string>& words) {
     HelpArgs args;
+    args.has_topic = !words.empty() && !words.front().starts_with('-');
     if (std::optional<Result<Command>> other = read_into(args, words, "help")) {
         return std::move(*other);
     }
@@ -430,14 +522,17 @@ Result<Command> parse_help(const std::vector<std::string>& words) {
         return parse_launcher({is_accelerate ? plan::Launcher::kAccelerateLaunch : *launcher, "", {"--help"}}, {}, {},
                               {});
     }
-    std::vector<std::string> names;
+    std::vector<std::string> names = {"run", "launch"};  // the main help describes these
     for (const plan::SubcommandInfo& command : plan::kSubcommands) {
         names.emplace_back(command.name);
     }
-    if (const std::optional<std::string> nearest = nearest_name(args.topic, names); nearest && *nearest != args.topic) {
-        return fail("help: unknown subcommand " + plan::quoted(args.topic) + "; did you mean " + *nearest + "?");
+    if (args.topic.empty() || std::ranges::count(names, args.topic) > 0) {
+        return PrintText{subcommand_help(args.topic), true};
     }
-    return PrintText{subcommand_help(args.topic)};
+    const std::optional<std::string> launcher = plan::nearest_launcher(args.topic);
+    const std::optional<std::string> meant = launcher ? launcher : name_meant_by(args.topic, names);
+    return fail_with_remedy("help: unknown topic " + plan::quoted(args.topic),
+                            meant ? "did you mean " + *meant + "?" : "ddlaunch --help lists all subcommands and flags");
 }
 
 // The command that the first word names; a program's name is none of these.

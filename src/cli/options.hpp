@@ -26,6 +26,7 @@ struct Launch {
 // --help, --version: print this on stdout and exit 0.
 struct PrintText {
     std::string text;
+    bool is_help = false;  // on a terminal, it goes through fit_help()
 };
 
 using Command =

@@ -77,7 +77,7 @@ void pass_on(plan::FlagWords& line, const plan::FlagWord& word, std::vector<std:
         flags.push_back(*letter);
     }
     if (flags.size() == 1 && plan::info(flags.front()).takes_value() && !word.attached) {
-        if (const Result<std::string> value = line.value_of(word, "VALUE")) {
+        if (const Result<std::string> value = line.value_of(word, plan::info(flags.front()).value)) {
             launch.push_back(*value);
         }
     }
@@ -92,9 +92,15 @@ Result<void> take_ray_flag(plan::FlagWords& line, const plan::FlagWord& word, Ra
     } else if (contains(kSwitches, name)) {
         result.node.options.push_back("--" + name);
     } else if (!contains(kWithValue, name) && name != "address" && name != "min-nodes") {
+        std::vector<std::string> names(kWithValue.begin(), kWithValue.end());
+        names.push_back(plan::nearest_flag(name).value_or("--help").substr(2));
+        const std::optional<std::string> nearest = nearest_name(name, names);
+        if (nearest && contains(kWithValue, *nearest) && plan::flags_for_name(name).empty()) {
+            return plan::no_such_flag(word.name, "--" + *nearest);
+        }
         pass_on(line, word, result.launch);
     } else if (const Result<std::string> value = line.value_of(word, "VALUE"); !value) {
-        return fail(value.error().message);
+        return unexpected(value.error());
     } else if (contains(kWithValue, name)) {
         result.node.options.push_back("--" + name + "=" + *value);
     } else {
@@ -132,17 +138,19 @@ Result<RayWords> read_ray_words(const std::vector<std::string>& words) {
     const Result<void> read = line.read(
         [&line, &result, &place](const plan::FlagWord& word) { return take_ray_flag(line, word, result, place); });
     if (!read) {
-        return fail(read.error().message);
+        return unexpected(read.error());
     }
+    result.lost_value = line.lost_value();
     result.node.command = line.rest();
     if (result.node.command.empty() && !result.help) {
-        return fail("no command to run; try: ddlaunch ray train.py");
+        return unexpected(result.lost_value.value_or(Error{"no command to run; try: ddlaunch ray train.py"}));
     }
     return placed(std::move(result), place);
 }
 
 void make_ray_launch(const RayWords& words, plan::Requested& requested) {
     const std::string origin = "ddlaunch ray";
+    requested.lost_value = words.lost_value;
     // On hosts that are reached from here slots are counted; their first one alone leaves the devices as they are.
     if (!plan::names_hosts(requested)) {
         requested.set(Flag::kNprocPerNode, {"1", origin, true});

@@ -4,6 +4,7 @@
 // Called by cli/options. Each node's worker is `ddlaunch ray-node`, whose command line is written and read here, too.
 #pragma once
 
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -20,6 +21,7 @@ struct RayWords {
     std::vector<std::string> launch;  // flags of a launch, as read_arguments() takes them
     plan::RayNode node;
     bool help = false;
+    std::optional<Error> lost_value;  // see plan/flags/missing_value.hpp
 };
 
 // `words` without "ray".

@@ -37,6 +37,7 @@ constexpr std::string_view kSyntaxRules =
 - A duration is in seconds, or has the units `ms`, `s`, `m`, `h` and `d`: `90`, `500ms`, `1h30m`.
 - The command line overrides variables, and variables override the config file. `--dry-run` shows where each value comes from.
 - An unknown or contradictory flag gives exit code 2. A flag that has no effect gives a note.
+- Quote shell variables, as in `--nnodes="$N"`. If an unquoted one is empty, its flag takes the next word as its value.
 - Another launcher's command can follow `ddlaunch`. After its name, spell ddlaunch's flags in full.
 
 `ddlaunch --print-compatibility` lists the flags of the other launchers, and what each does here.)";

@@ -132,16 +132,4 @@ void note_first_mistakes(const Asked& asked, const HostFacts& host, LaunchPlan& 
     note_unfilled_placeholders(plan);
 }
 
-std::string why_program_is_missing(const Asked& asked) {
-    for (const FlagInfo& entry : flag_table()) {
-        const std::string value = asked.text(entry.flag);
-        if (asked.typed(entry.flag) && (value.ends_with(".py") || value.ends_with(".sh"))) {
-            const std::string flag = spelling(entry.flag);
-            return flag + " needs a value, and took " + quoted(value) + " as that value; try " + flag + " " +
-                   std::string(entry.value) + " " + printable(value);
-        }
-    }
-    return "";
-}
-
 }  // namespace ddl::plan

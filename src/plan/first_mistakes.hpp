@@ -1,4 +1,4 @@
-// What newcomers type that runs, but not as they meant it; and the flag that has swallowed the script.
+// What newcomers type that runs, but not as they meant it.
 //
 // Pure. Notes change nothing: the line does what it does under torchrun.
 #pragma once
@@ -14,8 +14,5 @@ namespace ddl::plan {
 
 // For make_plan(), when the logs are planned.
 void note_first_mistakes(const Asked& asked, const HostFacts& host, LaunchPlan& plan);
-
-// Of a command without a program; empty if no flag has taken one for its value.
-[[nodiscard]] std::string why_program_is_missing(const Asked& asked);
 
 }  // namespace ddl::plan

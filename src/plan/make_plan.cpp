@@ -4,6 +4,7 @@
 #include <array>
 #include <utility>
 
+#include "base/message.hpp"
 #include "base/path_component.hpp"
 #include "base/slurm_step.hpp"
 #include "base/text.hpp"
@@ -73,7 +74,8 @@ Result<int> parse_workers(std::string_view text, const HostFacts& host, int devi
         return usable_cpus(host);
     }
     if (text == "gpu") {
-        return devices > 0 ? Result<int>(devices) : fail("no GPU is visible on " + host.host_name + "; try a number");
+        return devices > 0 ? Result<int>(devices)
+                           : fail_with_remedy("no GPU is visible on " + host.host_name, "try a number");
     }
     if (text == "xpu") {
         return fail("xpu devices can't be counted; try a number");
@@ -361,7 +363,7 @@ Lookup lookup(const std::vector<std::string>& environment, std::string_view name
 Result<LaunchPlan> make_plan(const Requested& requested, const HostFacts& host) {
     const Result<Scheduler> scheduler = ask_scheduler(with_program_as_run(with_torchrun_values(requested), host), host);
     if (!scheduler) {
-        return unexpected(scheduler.error());
+        return unexpected(requested.lost_value.value_or(scheduler.error()));
     }
     Asked asked(scheduler->requested);
     LaunchPlan plan;
@@ -404,7 +406,7 @@ Result<LaunchPlan> make_plan(const Requested& requested, const HostFacts& host) 
     note_timers(host, plan);
     note_first_mistakes(asked, host, plan);
     if (asked.error()) {
-        return unexpected(*asked.error());
+        return unexpected(requested.lost_value.value_or(*asked.error()));
     }
     return plan;
 }

@@ -15,6 +15,8 @@ struct SubcommandInfo {
     bool takes_launch_flags = false;
 };
 
+inline constexpr std::array<std::string_view, 4> kSnapshotVerbs = {"list", "verify", "export", "discard"};
+
 inline constexpr std::array<SubcommandInfo, 15> kSubcommands = {{
     {"status", "[ENDPOINT]", "Show the state of a running job",
      "Shows a running job's nodes, ranks and history, or how a job has ended.",

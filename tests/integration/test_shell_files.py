@@ -23,7 +23,8 @@ BY_CONTEXT = [("stat", "us"), ("tra", "in.py"), ("status --stac", "ks"), ("statu
               ("store --compat a", "uto"), ("--scale-up=at", "-checkpoint"), ("--hostfile=tra", "in.py"),
               ("--nnodes 1:2 --rdzv-endpoint=h0:29400 --dry", "-run"), ("--nproc_per_node 2 -t 3 --dry", "-run"),
               ("--node-check 'a b' --dry", "-run"), ("train.py --dry", ""), ("-q train.py --data tri", "als"),
-              ("--nnodes tra", "")]
+              ("--nnodes tra", ""), ("snapshots v", "erify"), ("snapshots --json l", "ist"),
+              ("snapshots list tri", "als")]
 SHELLS = {"bash": ["bash", "--norc"], "zsh": ["zsh", "-f"], "fish": ["fish", "--no-config"], "tcsh": ["tcsh", "-f"]}
 
 

@@ -163,6 +163,9 @@ int start_hosts(const plan::Requested& requested, const plan::HostFacts& host, b
     if (const Result<void> room = plan && !dry_run ? make_room_for(plan->hosts.size()) : Result<void>(); !room) {
         plan = unexpected(Refusal{room.error().message});
     }
+    if (!plan && plan.error().exit_code == plan::kUsageError && requested.lost_value) {
+        return complain(*requested.lost_value);
+    }
     if (!plan) {
         std::fprintf(stderr, "ddlaunch: %s\n", printable(plan.error().message, "\n").c_str());
         return plan.error().exit_code;

@@ -10,6 +10,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/message.hpp"
 #include "base/result.hpp"
 #include "plan/flags/grammar.hpp"
 #include "plan/flags/requested.hpp"
@@ -62,18 +63,19 @@ public:
         }
         auto result = parse(std::string_view(requested_[flag]->text));
         if (!result) {
-            refuse(flag, result.error().message);
+            const UserMessage message = message_of(result.error());
+            refuse(flag, message.what, message.remedy);
             return fallback;
         }
         return *std::move(result);
     }
 
-    void refuse(Flag flag, const std::string& reason) {
-        refuse(origin(flag) + ": " + reason);
+    void refuse(Flag flag, const std::string& reason, const std::string& remedy = "") {
+        refuse(origin(flag) + ": " + reason, remedy);
     }
-    void refuse(std::string line) {
+    void refuse(std::string line, const std::string& remedy = "") {
         if (!error_) {
-            error_ = Error{std::move(line)};
+            error_ = fail_with_remedy(std::move(line), remedy).error;
         }
     }
     [[nodiscard]] const std::optional<Error>& error() const {

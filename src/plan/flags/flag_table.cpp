@@ -35,7 +35,7 @@ constexpr FlagInfo kRows[] = {
     {Flag::kMasterAddr, "master-addr", '\0', "HOST", kRendezvous, kUsed, kTorchrun,
      "Address of node rank 0 (static backend); on a single node, sets MASTER_ADDR"},
     {Flag::kMasterPort, "master-port", '\0', "PORT", kRendezvous, kUsed, kTorchrun,
-     "Static rendezvous port [29500 on several nodes]; on one, MASTER_PORT if free"},
+     "Port of node rank 0 [29500 on several nodes]; omit it on one to get a free port"},
     {Flag::kLocalAddr, "local-addr", '\0', "ADDRESS", kRendezvous, kUsed, kTorchrun,
      "Address at which the other nodes reach this node"},
     {Flag::kTokenFile, "token-file", '\0', "FILE", kRendezvous, kUsed, kOursTyped,

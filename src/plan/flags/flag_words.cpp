@@ -3,6 +3,7 @@
 #include <cctype>
 #include <utility>
 
+#include "base/message.hpp"
 #include "base/text.hpp"
 #include "plan/pasted_text.hpp"
 #include "plan/quoted.hpp"
@@ -24,7 +25,7 @@ Result<void> FlagWords::read(const std::function<Result<void>(FlagWord)>& take) 
         const std::size_t equals = word.find('=');
         const auto attached = equals == std::string::npos ? std::nullopt : std::optional(word.substr(equals + 1));
         if (Result<void> taken = take({word, word.substr(0, equals), attached}); !taken) {
-            return taken;
+            return unexpected(suspect_ ? suspect_->error : taken.error());
         }
     }
     return {};
@@ -37,9 +38,11 @@ Result<std::string> FlagWords::value_of(const FlagWord& flag, std::string_view p
     if (placeholder.empty() || flag.attached) {
         return flag.attached.value_or("1");
     }
-    const bool plain = syntax_ == Syntax::kPlain;
-    if (rest_.empty() || (!plain && at_flag())) {
-        return fail(flag.name + ": needs a value" + (plain ? "" : " (" + std::string(placeholder) + ")"));
+    if (rest_.empty() || (syntax_ != Syntax::kPlain && at_flag())) {
+        return value_is_missing(flag.name, placeholder, rest_.empty() ? "" : rest_.front());
+    }
+    if (!suspect_) {
+        suspect_ = suspect_value(flag.name, placeholder, rest_.front(), rest_.subspan(1));
     }
     return next();
 }
@@ -65,15 +68,21 @@ const std::string& FlagWords::next() {
     return std::exchange(rest_, rest_.subspan(1)).front();
 }
 
-std::string no_such_flag(const std::string& word, const std::optional<std::string>& nearest) {
+unexpected<Error> no_such_flag(const std::string& word, const std::optional<std::string>& nearest,
+                               const std::string& help) {
     if (const std::string pasted = why_pasted(word); !pasted.empty()) {
-        return quoted(word) + " " + pasted;
+        return fail(quoted(word) + " " + pasted);
     }
-    return word + ": no such flag; " + (nearest ? "did you mean " + *nearest + "?" : "see --help");
+    return fail_with_remedy(word + ": no such flag", nearest ? "did you mean " + *nearest + "?" : "see " + help);
 }
 
-std::string ambiguous_flag(const std::string& word, const std::vector<std::string>& meanings) {
-    return word + ": can mean " + join(meanings, " or ") + "; use the full name";
+unexpected<Error> ambiguous_flag(const std::string& word, const std::vector<std::string>& meanings) {
+    return fail_with_remedy(word + ": can mean " + join(meanings, " or "), "use the full name");
+}
+
+unexpected<Error> fail_in(const std::string& name, Error error) {
+    error.message.insert(0, name + ": ");
+    return unexpected(std::move(error));
 }
 
 std::string help_line(char letter, std::string_view name, std::string_view placeholder, std::string_view meaning,

@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "base/result.hpp"
+#include "plan/flags/missing_value.hpp"
 
 namespace ddl::plan {
 
@@ -39,11 +40,18 @@ public:
     }
 
     // Calls `take` for each flag, until it fails. Flags end at the first word that is none, or after `--`.
+    // If an earlier flag seems to have lost its value, the error names that flag.
     [[nodiscard]] Result<void> read(const std::function<Result<void>(FlagWord)>& take);
 
     // For `take`: the attached value, else the next word. `placeholder` is what the help calls it; a switch has none,
     // and the value "1". Errors begin with `flag.name`.
     [[nodiscard]] Result<std::string> value_of(const FlagWord& flag, std::string_view placeholder);
+
+    // The error of the first flag that seems to have taken another word for its value. Report it only if the line
+    // fails.
+    [[nodiscard]] std::optional<Error> lost_value() const {
+        return suspect_ && (suspect_->is_program || rest_.empty()) ? std::optional(suspect_->error) : std::nullopt;
+    }
 
     [[nodiscard]] std::vector<std::string> rest() const {
         return {rest_.begin(), rest_.end()};
@@ -61,11 +69,16 @@ private:
     std::span<const std::string> rest_;
     Syntax syntax_;
     bool ended_by_separator_ = false;
+    std::optional<SuspectValue> suspect_;
 };
 
 // `nearest` and `meanings` have their dashes in front.
-[[nodiscard]] std::string no_such_flag(const std::string& word, const std::optional<std::string>& nearest);
-[[nodiscard]] std::string ambiguous_flag(const std::string& word, const std::vector<std::string>& meanings);
+[[nodiscard]] unexpected<Error> no_such_flag(const std::string& word, const std::optional<std::string>& nearest,
+                                             const std::string& help = "--help");
+[[nodiscard]] unexpected<Error> ambiguous_flag(const std::string& word, const std::vector<std::string>& meanings);
+
+// Puts the name of a subcommand or a launcher in front of an error, which keeps its remedy.
+[[nodiscard]] unexpected<Error> fail_in(const std::string& name, Error error);
 
 // "  -r, --redirects N    meaning\n", with the meaning from `column` on.
 [[nodiscard]] std::string help_line(char letter, std::string_view name, std::string_view placeholder,

@@ -5,6 +5,7 @@
 #include <charconv>
 #include <csignal>
 
+#include "base/message.hpp"
 #include "base/text.hpp"
 #include "plan/quoted.hpp"
 #include "plan/typed_text.hpp"
@@ -97,19 +98,19 @@ Result<int> parse_count(std::string_view text, int least, int most) {
 Result<NodeRange> parse_node_range(std::string_view text) {
     const std::vector<std::string_view> parts = split(text, ':');
     if (parts.size() > 2) {
-        return fail(quoted(text) + " is neither N nor MIN:MAX; try 2 or 1:4");
+        return fail_with_remedy(quoted(text) + " is neither N nor MIN:MAX", "try 2 or 1:4");
     }
     const std::optional<std::int64_t> min = parse_integer(parts.front());
     const std::optional<std::int64_t> max = parse_integer(parts.back());
     if (!min || !max) {
-        return fail(quoted(text) + " is neither N nor MIN:MAX; try 2 or 1:4");
+        return fail_with_remedy(quoted(text) + " is neither N nor MIN:MAX", "try 2 or 1:4");
     }
     if (*min < 1 || *max > kMaxNodes) {
         return fail(quoted(text) + " is not between 1 and " + std::to_string(kMaxNodes) + " nodes");
     }
     if (*min > *max) {
-        return fail(quoted(text) + " has its minimum above its maximum; try " + std::to_string(*max) + ":" +
-                    std::to_string(*min));
+        return fail_with_remedy(quoted(text) + " has its minimum above its maximum",
+                                "try " + std::to_string(*max) + ":" + std::to_string(*min));
     }
     return NodeRange{static_cast<int>(*min), static_cast<int>(*max)};
 }
@@ -119,7 +120,7 @@ Result<Duration> parse_duration(std::string_view text, double least, double most
     const std::optional<double> plain = parse_seconds(text);
     const std::optional<double> number = plain ? plain : seconds_from_units(text);
     if (!number) {
-        return fail(quoted(text) + " is not a duration; try 90 (seconds), 500ms, 10m, 1h30m or 1d");
+        return fail_with_remedy(quoted(text) + " is not a duration", "try 90 (seconds), 500ms, 10m, 1h30m or 1d");
     }
     const double value = *number;
     if (value < least || value > most) {

@@ -11,6 +11,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/result.hpp"
 #include "plan/flags/flag_table.hpp"
 #include "plan/hosts/hostfile.hpp"
 #include "plan/launch_plan.hpp"
@@ -57,6 +58,9 @@ public:
     std::size_t separator = 0;         // where it has a `--` that torchrun drops; 0: nowhere
     Macros macros = Macros::kOwn;
     bool says_torchrun = false;  // or torch.distributed.launch: what the line leaves out has torchrun's defaults
+
+    // If the line is refused, this error is reported in place of any other; see missing_value.hpp.
+    std::optional<Error> lost_value;
 
     // What another launcher's line (plan/launchers/foreign_line.hpp) adds to the flags.
     WorkerVariables worker_variables = WorkerVariables::kTorchrun;

@@ -1,29 +1,17 @@
 #include "plan/flags/typed_flag.hpp"
 
-#include <algorithm>
-#include <array>
 #include <utility>
 
 #include "plan/config/config_file.hpp"
+#include "plan/flags/missing_value.hpp"
 #include "plan/flags/typed_variables.hpp"
 #include "plan/pasted_text.hpp"
 #include "plan/quoted.hpp"
 
 namespace ddl::plan {
 
-namespace {
-
-// Names of files, of people's choice and the like, by what the help calls them. Anything may stand within one.
-bool is_free_text(const FlagInfo& entry) {
-    constexpr std::array<std::string_view, 9> kFree = {"COMMAND", "FILE",     "DIR",        "PATH", "TEXT",
-                                                       "NAME",    "TEXT,...", "NAME=VALUE", "ID"};
-    return std::find(kFree.begin(), kFree.end(), entry.value) != kFree.end();
-}
-
-}  // namespace
-
 std::string why_value_pasted(Flag flag, std::string_view text) {
-    return is_free_text(info(flag)) ? why_pasted_at_edge(text) : why_pasted(text);
+    return takes_free_text(info(flag).value) ? why_pasted_at_edge(text) : why_pasted(text);
 }
 
 Result<void> set_typed(Requested& requested, Flag flag, std::string text) {
@@ -55,6 +43,7 @@ Result<void> add_own_flags(Requested& line, const Requested& own) {
         }
         line.set(entry.flag, *typed);
     }
+    line.lost_value = own.lost_value ? own.lost_value : line.lost_value;
     line.inherited.insert(line.inherited.end(), own.inherited.begin(), own.inherited.end());
     return {};
 }

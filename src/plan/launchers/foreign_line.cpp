@@ -30,11 +30,10 @@ Result<const ForeignFlag*> by_long_name(std::span<const ForeignFlag> table, cons
         return shortened.front();
     }
     if (shortened.size() > 1) {
-        return fail(
-            ambiguous_flag(word, {"--" + std::string(shortened[0]->name), "--" + std::string(shortened[1]->name)}));
+        return ambiguous_flag(word, {"--" + std::string(shortened[0]->name), "--" + std::string(shortened[1]->name)});
     }
     const std::optional<std::string> nearest = nearest_name(name, names);
-    return fail(no_such_flag(word, nearest ? "--" + *nearest : nearest));
+    return no_such_flag(word, nearest ? "--" + *nearest : nearest);
 }
 
 // A second name of several letters (-np) goes before a letter; a value behind that (-Hfile) is split off in `word`.
@@ -54,7 +53,7 @@ Result<const ForeignFlag*> by_short_name(std::span<const ForeignFlag> table, Fla
             return &flag;
         }
     }
-    return fail(word.name + ": no such flag; see --help");
+    return no_such_flag(word.name, std::nullopt);
 }
 
 Result<void> take_foreign(std::span<const ForeignFlag> table, FlagWords& line, FlagWord word, ForeignWords& result) {
@@ -65,17 +64,17 @@ Result<void> take_foreign(std::span<const ForeignFlag> table, FlagWords& line, F
         is_flag_in_full(name) && (!flag || ((*flag)->support == Support::kNoEffect && (*flag)->name != name))) {
         const Flag own = flags_for_name(name).front();
         Result<std::string> value = line.value_of(word, info(own).value);
-        return value ? set_typed(result.own, own, std::move(*value)) : fail(value.error().message);
+        return value ? set_typed(result.own, own, std::move(*value)) : unexpected(value.error());
     }
     if (!flag) {
-        return fail(flag.error().message);
+        return unexpected(flag.error());
     }
     if ((*flag)->support == Support::kRefused) {
         return fail(word.name + ": " + std::string((*flag)->meaning));
     }
     Result<std::string> value = line.value_of(word, (*flag)->value);
     if (!value) {
-        return fail(value.error().message);
+        return unexpected(value.error());
     }
     if (const std::string flaw = why_pasted_at_edge(*value); !flaw.empty()) {
         return fail(word.name + ": " + quoted(*value) + " " + flaw);
@@ -114,8 +113,9 @@ Result<ForeignWords> read_foreign_line(std::span<const ForeignFlag> table, const
     const Result<void> read =
         line.read([table, &line, &result](FlagWord word) { return take_word(table, line, std::move(word), result); });
     if (!read) {
-        return fail(read.error().message);
+        return unexpected(read.error());
     }
+    result.own.lost_value = line.lost_value();
     result.program = line.rest();
     result.script = line.rest_without_separator();
     return result;
@@ -137,10 +137,11 @@ Result<Requested> translate_line(std::span<const ForeignFlag> table, const std::
         return own;
     }
     Result<Requested> requested = open(std::move(*read));
-    if (requested) {
-        if (const Result<void> added = add_own_flags(*requested, own); !added) {
-            return unexpected(added.error());
-        }
+    if (!requested) {
+        return unexpected(own.lost_value.value_or(requested.error()));
+    }
+    if (const Result<void> added = add_own_flags(*requested, own); !added) {
+        return unexpected(added.error());
     }
     return requested;
 }

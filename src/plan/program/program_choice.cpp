@@ -7,7 +7,6 @@
 
 #include "base/text.hpp"
 #include "plan/config/env_file.hpp"
-#include "plan/first_mistakes.hpp"
 #include "plan/launchers/launcher_line.hpp"
 #include "plan/pasted_text.hpp"
 #include "plan/placeholders.hpp"
@@ -106,49 +105,47 @@ std::optional<std::string> nearest_command(const std::string& name) {
 
 // What to type instead of a program that is not there.
 std::string advice_for_missing(const Asked& asked, const HostFacts& host, const std::string& name) {
-    if (const std::string pasted = why_pasted(name); !pasted.empty()) {
-        return pasted;
-    }
-    const std::string missing = "no such file; ";
     const bool bare = name.find('/') == std::string::npos;
     const std::size_t equals = name.find('=');
     if (equals != std::string::npos && is_flag_in_full(std::string_view(name).substr(0, equals))) {
-        return missing + "did you mean --" + name + "?";
+        return "did you mean --" + name + "?";
     }
     if (equals != std::string::npos && is_variable_name(std::string_view(name).substr(0, equals))) {
-        return missing + "for a variable try --env " + shell_word(name);
+        return "for a variable try --env " + shell_word(name);
     }
     if (is_python_name(name)) {
-        return missing + "leave it out, as scripts run under Python anyway";
+        return "leave it out, as scripts run under Python anyway";
     }
     if (const std::size_t blank = name.find(' '); blank != std::string::npos) {
         const std::string first = name.substr(0, blank);
         const auto line = find_launcher_line({first}, false);
         if (is_python_name(first) || (line && *line) || host.probe(first).exists) {
-            return missing + "the quotes make it a single file name; remove them";
+            return "the quotes make it a single file name; remove them";
         }
     }
     if (const std::string launcher = launcher_in_program(asked.program(), false); !launcher.empty()) {
-        return missing + "a launcher cannot be another launcher's script, so remove " + quoted(launcher) +
-               " and its flags";
+        return "a launcher cannot be another launcher's script, so remove " + quoted(launcher) + " and its flags";
     }
     const bool script = name.find('.') != std::string::npos;  // whose arguments may name a Python
     if (const std::string turned = behind_starter(asked.program()); bare && !script && !turned.empty()) {
-        return missing + "try " + turned;
+        return "try " + turned;
     }
     if (bare && !find_in_path(host, lookup(host.environment, "PATH").value, name).empty()) {
-        return missing + "for the program in PATH try --no-python " + name;
+        return "for the program in PATH try --no-python " + name;
     }
     if (std::ranges::count(kSubcommands, name, &SubcommandInfo::name) > 0) {
-        return missing + "a subcommand goes before the options: ddlaunch " + name + " ...";
+        return "a subcommand goes before the options: ddlaunch " + name + " ...";
     }
     const std::optional<std::string> command = bare ? nearest_command(name) : std::nullopt;
-    return missing + (command ? "did you mean " + *command + "?"
-                              : "for a Python module try -m, and put ddlaunch's own options before the script");
+    return command ? "did you mean " + *command + "?"
+                   : "for a Python module try -m, and put ddlaunch's own options before the script";
 }
 
 void refuse_missing(Asked& asked, const HostFacts& host, const std::string& name) {
-    asked.refuse(quoted(name) + ": " + advice_for_missing(asked, host, name));
+    if (const std::string pasted = why_pasted(name); !pasted.empty()) {
+        return asked.refuse(quoted(name) + ": " + pasted);
+    }
+    asked.refuse(quoted(name) + ": no such file", advice_for_missing(asked, host, name));
 }
 
 // "python3 -O train.py": the line that somebody had, behind ddlaunch. A file of that name in this folder goes first.
@@ -327,9 +324,7 @@ Requested with_program_as_run(Requested requested, const HostFacts& host) {
 
 Program choose_program(Asked& asked, const HostFacts& host) {
     if (asked.program().empty() || asked.program().front().empty()) {
-        const std::string why = why_program_is_missing(asked);
-        asked.refuse("no program to run; " +
-                     (why.empty() ? "try: ddlaunch --standalone --nproc-per-node 2 train.py" : why));
+        asked.refuse("no program to run", "try: ddlaunch --standalone --nproc-per-node 2 train.py");
         return {};
     }
     if (asked.on(Flag::kRunPath)) {

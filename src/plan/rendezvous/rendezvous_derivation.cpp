@@ -260,8 +260,8 @@ void plan_static_beside_endpoint(Asked& asked, Meeting meeting, LaunchPlan& plan
 void refuse_nowhere_to_meet(Asked& asked, const Meeting& meeting) {
     const std::string host = meeting.master_addr.empty() ? "HOST" : meeting.master_addr;
     const std::string example = meeting.backend == Backend::kEtcd ? "E1:2379,E2:2379" : host + ":29400";
-    asked.refuse(Flag::kNnodes, quoted(asked.text(Flag::kNnodes)) + " needs a rendezvous endpoint; try " +
-                                    "--rdzv-endpoint " + example + ", the same on all nodes");
+    asked.refuse(Flag::kNnodes, quoted(asked.text(Flag::kNnodes)) + " needs a rendezvous endpoint",
+                 "try --rdzv-endpoint " + example + ", the same on all nodes");
 }
 
 void read_job(Asked& asked, NodeRange nodes, const HostFacts& host, LaunchPlan& plan) {

@@ -113,12 +113,15 @@ TEST(Arguments, OfARepeatedFlagTheLastCounts) {
 }
 
 TEST(Arguments, AMissingValueIsSaid) {
-    EXPECT_EQ(error_of({"--nnodes"}), "--nnodes: needs a value (N|MIN:MAX)");
-    EXPECT_EQ(error_of({"--nnodes", "--standalone", "x"}),
-              "--nnodes: needs a value (N|MIN:MAX); for a value that starts with a dash, write --nnodes=--standalone");
-    EXPECT_EQ(error_of({"--role", "--", "x"}),
-              "--role: needs a value (NAME); for a value that starts with a dash, write --role=--");
-    EXPECT_EQ(error_of({"-r"}), "--redirects: needs a value (SPEC)");
+    const std::string advice = "; add one, or check for an empty shell variable";
+    EXPECT_EQ(error_of({"--nnodes"}), "--nnodes: needs a value (N|MIN:MAX)" + advice);
+    EXPECT_EQ(error_of({"--nnodes", "--standalone", "x"}), "--nnodes: needs a value (N|MIN:MAX)" + advice);
+    EXPECT_EQ(error_of({"-r"}), "--redirects: needs a value (SPEC)" + advice);
+    EXPECT_EQ(error_of({"-r", "train.py", "--lr"}), "--redirects: needs a value (SPEC), but got \"train.py\"" + advice);
+    EXPECT_EQ(error_of({"--role", "-x", "x"}),
+              "--role: needs a value (NAME); check for an empty shell variable, or "
+              "write --role=-x if it starts with a dash");
+    EXPECT_THAT(error_of({"--role", "--standalone", "x"}), ::testing::HasSubstr("--role=NAME"));
 }
 
 TEST(Arguments, NegativeNumbersAndTextsWithBlanksAreValues) {

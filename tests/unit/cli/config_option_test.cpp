@@ -86,10 +86,8 @@ TEST(SubCommands, ConfigAndEnv) {
     EXPECT_THAT(error_of({"config", "--from", "accelerate", "/proc/absent"}),
                 HasSubstr("cannot read /proc/absent: No such file"));
     EXPECT_THAT(error_of({"config", "--from", "accelerate", "--default"}), HasSubstr("excludes"));
-    EXPECT_EQ(error_of({"config", "--from"}),
-              "config: --from: expected --from accelerate [FILE]; see ddlaunch config --help");
-    EXPECT_EQ(error_of({"config", "--output"}), "config: --output: expected --output FILE; see ddlaunch config --help");
-    EXPECT_EQ(error_of({"store", "--port"}), "store: --port: expected --port PORT; see ddlaunch store --help");
+    EXPECT_THAT(error_of({"config", "--from"}), HasSubstr("config: --from: needs a value (accelerate [FILE])"));
+    EXPECT_THAT(error_of({"config", "--output"}), HasSubstr("config: --output: needs a value (FILE)"));
 }
 
 TEST(SubCommands, TestIsALaunchOfOurselves) {

@@ -32,6 +32,48 @@ TEST(MistakenLines, AFlagForSeveralNodesBehindTheScriptIsNamed) {
     }
 }
 
+TEST(MistakenLines, AFlagThatHasLostItsValueIsBlamed) {
+    const LinesAndNames rows = {
+        {"--nproc_per_node train.py --lr 1", "--nproc-per-node"},
+        {"--nproc_per_node ./train 10", "--nproc-per-node"},
+        {"--nproc_per_node build/train --lr 1", "--nproc-per-node"},
+        {"--nproc_per_node two --lr 1 train.py", "--nproc-per-node"},
+        {"--master_port train.py --config model.yaml", "--master-port"},
+        {"--log-dir train.py --config model.py", "--log-dir"},
+        {"--rdzv-id train.py lr=1", "--rdzv-id"},
+        {"--on-job-end train.py --lr 1", "--on-job-end"},
+        {"--tee train.py", "--tee"},
+        {"--role train.sh", "--role"},
+        {"torchrun --master_addr train.py --lr 1", "--master-addr"},
+        {"ft_launcher --ft-rank-heartbeat-timeout train.py --lr 1", "--ft-rank-heartbeat-timeout"},
+        {"deepspeed --num_gpus train.py --deepspeed ds.json", "--num_gpus"},
+        {"deepspeed --num_gpus train.py data", "--num_gpus"},
+        {"accelerate launch --mixed_precision train.py --lr 1", "--mixed_precision"},
+        {"horovodrun -np python train.py", "-np"},
+        {"ray --num-cpus train.py", "--num-cpus"}};
+    for (const auto& [line, flag] : rows) {
+        EXPECT_THAT(messages_of_line(line), ElementsAre(HasSubstr(": " + flag + ": needs a value"))) << line;
+    }
+}
+
+TEST(MistakenLines, AValueMayNameAScript) {
+    for (const std::string flags : {"--node-check check.py", "--venv-script env.sh", "--env SCRIPT=other.py",
+                                    "--log-dir logs/train.py", "--nproc-per-node gpu", "--python python3"}) {
+        EXPECT_THAT(messages_of_line(flags + " --zzz train.py"), ElementsAre(StartsWith("refused: --zzz"))) << flags;
+    }
+    EXPECT_TRUE(plan_of_line("--role other.py train.py"));
+}
+
+TEST(MistakenLines, HaveTheirRemedyApart) {
+    for (const char* line :
+         {"--nprocs 2 train.py", "--zzz", "stauts", "--nnodes 2 train.py", "--nnodes 2-4 train.py",
+          "--hang-timeout 10min train.py", "--tee train.py", "--standalone", "deepspeed --num_gpu_s 1 train.py"}) {
+        const Result<plan::LaunchPlan> plan = plan_of_line(line);
+        ASSERT_FALSE(plan) << line;
+        EXPECT_GT(plan.error().remedy_bytes, 0U) << line;
+    }
+}
+
 TEST(MistakenLines, AScriptMayHaveSuchFlagsItself) {
     for (const char* line : {"torchrun train.py --num_nodes 1 --node_rank=0 -H 512", "torchrun train.py --num_nodes",
                              "torchrun --nnodes=2 --master-addr=h0 --node-rank=1 train.py --num_nodes=2"}) {

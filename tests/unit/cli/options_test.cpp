@@ -50,7 +50,7 @@ TEST(LaunchCommand, IsTheDefault) {
 TEST(Help, IsThereForEverySubcommand) {
     const std::string main_help = text_of({"--help"});
     EXPECT_EQ(text_of({"help"}), main_help);
-    EXPECT_EQ(text_of({"help", "train.py"}), main_help);
+    EXPECT_EQ(text_of({"help", "run"}), main_help);
     for (const plan::SubcommandInfo& command : plan::kSubcommands) {
         const std::string name(command.name);
         EXPECT_THAT(main_help, HasSubstr("  ddlaunch " + name + " "));
@@ -124,7 +124,7 @@ TEST(Texts, HelpLinesFitAWindow) {
 }
 
 TEST(Texts, HelpKnowsMistypedSubcommandsAndOtherLaunchers) {
-    EXPECT_EQ(error_of({"help", "stauts"}), "help: unknown subcommand \"stauts\"; did you mean status?");
+    EXPECT_EQ(error_of({"help", "stauts"}), "help: unknown topic \"stauts\"; did you mean status?");
     EXPECT_EQ(text_of({"help", "deepspeed"}), text_of({"deepspeed", "--help"}));
     EXPECT_THAT(text_of({"help", "accelerate", "launch"}), HasSubstr("--num_processes"));
 }
@@ -135,6 +135,68 @@ TEST(Texts, HelpOfSubcommandsFitsAWindow) {
         for (const std::string_view line : split(help, '\n')) {
             EXPECT_LE(line.size(), 118U) << line;
         }
+    }
+}
+
+std::string without_spaces(std::string text) {
+    std::erase_if(text, [](char c) { return c == ' ' || c == '\n'; });
+    return text;
+}
+
+TEST(Texts, EveryHelpFitsTheTerminal) {
+    std::vector<Words> lines = {{"-h"},
+                                {"--help"},
+                                {"help", "deepspeed"},
+                                {"help", "accelerate"},
+                                {"horovodrun", "-h"},
+                                {"ft_launcher", "--help"}};
+    for (const plan::SubcommandInfo& command : plan::kSubcommands) {
+        lines.push_back({"help", std::string(command.name)});
+        lines.push_back({std::string(command.name), "--help"});
+    }
+    for (const Words& line : lines) {
+        const PrintText help = std::get<PrintText>(command_of(line).value_or(PrintText{}));
+        EXPECT_TRUE(help.is_help) << join(line, " ");
+        EXPECT_EQ(fit_help(help.text, 0, "60"), help.text);
+        EXPECT_EQ(fit_help(help.text, 1000, ""), help.text);
+        EXPECT_EQ(fit_help(help.text, 1000, "60"), fit_help(help.text, 60, "x"));
+        for (const std::size_t columns : {70U, 80U, 100U}) {
+            const std::string fitted = fit_help(help.text, columns, "");
+            EXPECT_EQ(without_spaces(fitted), without_spaces(help.text));
+            for (const std::string_view row : split(fitted, '\n')) {
+                EXPECT_LE(row.size(), columns) << row;
+            }
+        }
+        EXPECT_EQ(without_spaces(fit_help(help.text, 1, "")), without_spaces(help.text));
+    }
+    EXPECT_FALSE(std::get<PrintText>(*command_of({"help", "--markdown"})).is_help);
+}
+
+TEST(Subcommands, NameTheFirstWrongWord) {
+    const std::vector<std::pair<Words, std::string>> rows = {
+        {{"status", "--stack"}, "status: --stack: no such flag; did you mean --stacks?"},
+        {{"status", "--jsno", "a", "b"}, "status: --jsno: no such flag; did you mean --json?"},
+        {{"stop", "--zzz=1"}, "stop: --zzz: no such flag; see ddlaunch stop --help"},
+        {{"stop", "a", "b", "--zzz"}, "stop: unexpected argument \"b\"; see ddlaunch stop --help"},
+        {{"stop", ""}, "stop: ENDPOINT is empty; check for an empty shell variable"},
+        {{"stop", "--rdzv-id", "a", "--rdzv-id", "b"}, "stop: --rdzv-id is given twice; remove one of them"},
+        {{"resize", "two"}, "resize: N: expected a number, but got \"two\"; see ddlaunch resize --help"},
+        {{"drain"}, "drain: NODE is required; see ddlaunch drain --help"},
+        {{"snapshots"}, "snapshots: VERB is required; try list, verify, export or discard"},
+        {{"snapshots", "ls", "--jsno"}, "snapshots: unknown verb \"ls\"; did you mean list?"},
+        {{"snapshots", "rm", "x"}, "snapshots: unknown verb \"rm\"; try list, verify, export or discard"},
+        {{"snapshots", "--jsno", "ls"}, "snapshots: --jsno: no such flag; did you mean --json?"},
+        {{"store", "--prot", "1"}, "store: --prot: no such flag; did you mean --port?"},
+        {{"store", "--port", "--everywhere"}, error_of({"store", "--port"})},
+        {{"test", "--trainig"}, "--trainig: no such flag; did you mean --training?"},
+        {{"ray", "--resource", "x", "a.py"}, "ray: --resource: no such flag; did you mean --resources?"},
+        {{"help", "--mna"}, "help: --mna: no such flag; did you mean --man?"},
+        {{"help", "deepsped"}, "help: unknown topic \"deepsped\"; did you mean deepspeed?"},
+        {{"help", "foo"}, "help: unknown topic \"foo\"; ddlaunch --help lists all subcommands and flags"}};
+    for (const auto& [words, error] : rows) {
+        ASSERT_FALSE(command_of(words)) << error;
+        EXPECT_EQ(error_of(words), error);
+        EXPECT_GT(command_of(words).error().remedy_bytes, 0U) << error;
     }
 }
 
@@ -196,7 +258,7 @@ TEST(StoreCommand, TakesTheRest) {
 TEST(StoreCommand, SaysWhatIsWrongOnOneLine) {
     for (const Words& words : {Words{"store", "--port", "x"}, Words{"store", "--port", "70000"},
                                Words{"store", "--port", "1", "--compat", "2"}, Words{"store", "--port", "1", "extra"},
-                               Words{"store", "--port", "1", "--nope"}, Words{"store", "--port"}}) {
+                               Words{"store", "--port", "1", "--nope"}}) {
         const std::string error = error_of(words);
         EXPECT_THAT(error, StartsWith("store: ")) << words.back();
         EXPECT_THAT(error, HasSubstr("; see ddlaunch store --help")) << words.back();

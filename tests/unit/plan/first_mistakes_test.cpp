@@ -45,10 +45,6 @@ TEST(FirstMistakes, AVariableWithAnotherPrefixOrATypoIsNamed) {
         IsEmpty());
 }
 
-TEST(FirstMistakes, AFlagThatHasTakenTheScriptIsBlamed) {
-    EXPECT_THAT(error_of(request({{Flag::kTee, "train.py"}}, {})), HasSubstr("--tee needs a value"));
-}
-
 TEST(FirstMistakes, AMistypedSubcommandIsNamed) {
     EXPECT_THAT(error_of(request({}, {"staus"})), HasSubstr("did you mean status?"));
 }
