@@ -1,6 +1,6 @@
 # The parts of the launcher's layers that the worker library needs too. The first two lists are compiled once for both.
 set(bootstrap_common_sources
-  base/concat base/host_text base/node_list base/slurm_step base/text base/unicode
+  base/concat base/host_text base/message base/node_list base/slurm_step base/text base/unicode
   net/address net/silence net/socket net/tls os/clock os/shared_memory os/unix_socket os/write_all
   wire/error_report wire/first_bytes wire/http_store wire/worker_message)
 set(state_common_sources os/durable_file wire/snapshot_name)

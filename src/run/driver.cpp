@@ -241,8 +241,8 @@ LiveParts Driver::live_parts() {
             parts_.credentials != nullptr,
             [this](core::NodeEvent event) { happened(std::move(event)); },
             [this](const std::string& text) { say_once(text); },
-            [this](LogLevel level, const std::string& text) {
-                perform(core::Say{level, {text}});
+            [this](LogLevel level, const UserMessage& message) {
+                perform(core::Say{level, message});
             },
             leave};
 }
@@ -259,8 +259,8 @@ SnapshotService::Callbacks Driver::snapshot_callbacks() {
     return {[this](core::Party to, control::Message message) { live_.send(to, std::move(message)); },
             [this] { return live_.follows(); },
             count_spares,
-            [this](LogLevel level, const std::string& text) {
-                perform(core::Say{level, {text}});
+            [this](LogLevel level, const UserMessage& message) {
+                perform(core::Say{level, message});
             },
             [this](const core::SnapshotKeeper::Warning& warning) { warn_of_state(warning); },
             [this](const core::SnapshotNeeds& needs) {
@@ -669,8 +669,9 @@ void Driver::perform(const core::Report& effect) {
     wire::JobStatus past = live_.whole_history();
     past.store = served_store;
     ReportLines on_history = earliest_failure(over, past.history);
-    std::ranges::move(resume_report(resumes, has_worker_failed(over), plan_.typed_command),
-                      std::back_inserter(on_history));
+    std::ranges::move(
+        resume_report(resumes, snapshots_.notes().unseen_differences(), has_worker_failed(over), plan_.typed_command),
+        std::back_inserter(on_history));
     const LocalProgram local{plan_.node_name, plan_.program};
     const ReportLines report = failure_report(over, exit.code, os::wall_now(), served_store, on_history, local);
     if (exit.output == Output::kReportToStarter) {

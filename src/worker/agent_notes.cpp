@@ -10,6 +10,7 @@
 #include "base/concat.hpp"
 #include "base/text.hpp"
 #include "os/unix_socket.hpp"
+#include "wire/remedy_length.hpp"
 #include "wire/worker_message.hpp"
 #include "worker/agent_link.hpp"
 #include "worker/deadline.hpp"
@@ -22,11 +23,12 @@ using NoteAction = wire::NoteRequest::Action;
 constexpr std::chrono::seconds kNoteAnswerTimeout(5);
 constexpr std::chrono::hours kNoteListTimeout(24);  // a slow agent must not be taken for one without notes
 
-std::optional<wire::NoteAnswer> send_note_request(wire::NoteRequest request) {
+std::optional<wire::NoteAnswer> send_note_request(wire::NoteRequest request, std::size_t remedy_bytes = 0) {
     const Deadline deadline(request.action == NoteAction::kList ? kNoteListTimeout : kNoteAnswerTimeout);
     const char* const path = std::getenv(wire::kAgentSocketVariable);
     const os::Fd agent = path != nullptr && *path != '\0' ? connect_to_agent(path) : os::Fd();
-    if (!agent || !os::send_whole(agent.get(), concat({wire::kNoteMagic, wire::encode_fields(std::move(request))}))) {
+    const std::string encoded = wire::encode_with_remedy_length(std::move(request), remedy_bytes);
+    if (!agent || !os::send_whole(agent.get(), concat({wire::kNoteMagic, encoded}))) {
         return std::nullopt;
     }
     std::string answer;
@@ -47,11 +49,17 @@ std::optional<wire::NoteAnswer> send_note_request(wire::NoteRequest request) {
 
 }  // namespace
 
-void tell_user(LogLevel level, std::string_view line) {
+void tell_user(LogLevel level, const UserMessage& message) {
     const NoteAction action = level >= LogLevel::kWarning ? NoteAction::kWarn : NoteAction::kInform;
-    if (!send_note_request({action, {.text = std::string(line.substr(0, wire::kMaxNoteTextBytes))}})) {
+    const std::string line = message.line();
+    const std::size_t remedy_bytes = line.size() <= wire::kMaxNoteTextBytes ? message.remedy.size() : 0;
+    if (!send_note_request({action, {.text = line.substr(0, wire::kMaxNoteTextBytes)}}, remedy_bytes)) {
         std::fprintf(stderr, "ddlaunch: %s\n", printable(line).c_str());
     }
+}
+
+void tell_user(LogLevel level, std::string_view line) {
+    tell_user(level, UserMessage{std::string(line)});
 }
 
 void put_note(std::uint64_t generation, std::string key, std::string text) {

@@ -11,11 +11,13 @@
 #include <vector>
 
 #include "base/log_level.hpp"
+#include "base/message.hpp"
 #include "wire/job_note.hpp"
 
 namespace ddl::worker {
 
 // The agent prints the line and writes it to --events. Without an agent that does so, the line goes to stderr.
+void tell_user(LogLevel level, const UserMessage& message);
 void tell_user(LogLevel level, std::string_view line);
 
 // A note that is too long for a request is dropped.

@@ -69,7 +69,7 @@ def test_the_first_snapshot_whose_resume_differs_stays_until_it_is_discarded(job
     first = job.pass_snapshot()
     assert not parts_on_disk(job.directory)
     job.order("die")
-    assert job.verdict(first).endswith(f"preserved for --resume={first}")
+    assert job.verdict(first).endswith(f"preserved snapshot with --resume={first}")
     second = job.pass_snapshot(first)
     job.order("die")
     assert job.verdict(second).endswith(f"--resume={first}")

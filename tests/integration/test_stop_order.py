@@ -98,7 +98,7 @@ def test_a_stop_outside_a_batch_job_prints_two_lines(run, ddlaunch, tmp_path, by
         agent.signal(signal.SIGTERM)
     first, last = agent.expect(66).err.removeprefix(at_start).splitlines()
     assert ("warning" in first) == (by == "signal")
-    assert last.endswith(f"up to step {steps_made(tmp_path)} are in {tmp_path / 'snapshots'}")
+    assert f"up to step {steps_made(tmp_path)} are in {tmp_path / 'snapshots'};" in last
 
 
 def test_grid_engines_warning_is_a_stop_with_a_last_snapshot(train, tmp_path):

@@ -22,9 +22,9 @@ void TrainingJob::print(const std::string& line) {
 
 void TrainingJob::tell(const std::vector<state::UserLine>& lines) {
     for (const state::UserLine& line : lines) {
-        print("      > " + line.text);
+        print("      > " + line.message.line());
         if (line.level == LogLevel::kWarning) {
-            warnings.push_back(line.text);
+            warnings.push_back(line.message.line());
         }
     }
 }

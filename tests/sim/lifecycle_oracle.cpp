@@ -20,7 +20,7 @@ bool LifecycleOracle::has_warned(std::string_view words) const {
 }
 
 bool LifecycleOracle::is_warned() const {
-    return has_warned("which is wrong if") || has_warned("asks, although");
+    return has_warned("if that is wrong") || has_warned("asks, although");
 }
 
 std::string LifecycleOracle::all_records() const {
@@ -149,7 +149,7 @@ void LifecycleOracle::on_choice(const Start& start) {
         has_missed_end_ |= finished->second.was_unseen;
     }
     const auto known = trainings_.find(start.place);
-    if (known != trainings_.end() && known->second.task != start.task && has_warned("which is wrong if")) {
+    if (known != trainings_.end() && known->second.task != start.task && has_warned("if that is wrong")) {
         if (const auto doubt = doubt_about(start, known->second.task)) {
             earlier_doubts_[{start.place, start.task.index}] = *doubt;
         }
@@ -190,7 +190,7 @@ void LifecycleOracle::check_equal_calls(const Start& start) {
         return trainings_.at(place).profile.traits == start.request.call.profile.traits;
     });
     has_equal_calls_ |= has_equal;
-    require(!has_equal || has_warned("nothing tells"), "equal trainings get no warning");
+    require(!has_equal || has_warned("they look alike"), "equal trainings get no warning");
     if (job_.launch.id == 1 && job_.generation == 1) {
         require(start.loaded == nullptr, "a snapshot is loaded before any fault");
         require(job_.warnings.empty() || has_equal_calls_, "a warning comes before any fault");
@@ -383,7 +383,7 @@ bool LifecycleOracle::is_owed(const Start& start, const Place& place, const Trai
     if (!is_sole_or_named && (may_have_other_input(start, training) || has_warned("left alone"))) {
         return false;
     }
-    if (!is_sole_or_named && was_repeated(training) && has_warned("nothing shows it")) {
+    if (!is_sole_or_named && was_repeated(training) && has_warned("cannot tell whether")) {
         return false;
     }
     if (training.launch.id == launch.id) {

@@ -82,7 +82,7 @@ private:
             call.apply_effects();
             const bool has_warned = std::ranges::any_of(lines, [](const UserLine& line) {
                 return line.level == LogLevel::kWarning &&
-                       line.text.find("since the training in /out") != std::string::npos;
+                       line.message.line().find("since the training in /out") != std::string::npos;
             });
             EXPECT_EQ(has_warned, steps == StepAgreement::kApproximate);
             ++passed_probations;

@@ -25,10 +25,9 @@ FlagWait::FlagWait(const plan::LaunchPlan& plan) {
     }
     if (plan.job.snapshots) {
         flags_.push_back({"--snapshots", &ProgramSigns::has_trainer,
-                          "no call of Hugging Face's Trainer.train, Lightning's Trainer.fit or Megatron's pretrain was "
-                          "seen on rank 0. "
-                          "Other loops need ddlaunch.Training; python -I, -E or -S, or a wrapper that resets "
-                          "variables, hides the call"});
+                          "ddlaunch saw no Hugging Face, Lightning or Megatron trainer start",
+                          "for a loop of your own, use ddlaunch.Training; for a trainer, drop python's -I, -E or -S, "
+                          "and any wrapper that resets the environment"});
         flags_.back().warns_after_stop = true;
     }
     if (plan.chooses_snapshot) {
@@ -81,9 +80,12 @@ std::vector<Say> FlagWait::look(const ProgramSigns& signs, std::optional<Duratio
             lines.push_back({LogLevel::kInfo, flag.name + ": the program has begun to use it"});
         } else if (!(signs.*flag.sign) && has_rank_0_ && is_due && !std::exchange(flag.has_warned, true)) {
             const std::string finding =
-                elapsed ? concat({" has had no effect yet after ", std::to_string(kFlagTimeout.count()), " min: "})
-                        : " had no effect: ";
-            lines.push_back({LogLevel::kWarning, concat({flag.name, finding, flag.explanation})});
+                elapsed ? concat({" has had no effect yet after ", std::to_string(kFlagTimeout.count()), " min"})
+                        : " had no effect";
+            lines.push_back({LogLevel::kWarning,
+                             {.what = flag.name + finding,
+                              .why = std::string(flag.explanation),
+                              .remedy = std::string(flag.remedy)}});
         }
     }
     std::erase_if(flags_, [&signs](const WaitingFlag& flag) { return signs.*flag.sign; });

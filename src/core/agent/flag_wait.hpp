@@ -45,6 +45,7 @@ private:
         std::string name;
         bool ProgramSigns::*sign = nullptr;
         std::string_view explanation;
+        std::string_view remedy{};
         bool warns_after_stop = false;  // the user would otherwise misjudge what the next launch starts from
         bool has_warned = false;
         bool is_required = false;

@@ -626,8 +626,8 @@ std::string SnapshotKeeper::closing_line() const {
         return "";
     }
     if (id == keep_ || parts_written_.size() == id.part_count()) {
-        return concat(
-            {"this node's snapshots up to step ", std::to_string(id.step), " are in ", printable(directory_)});
+        return concat({"this node's snapshots up to step ", std::to_string(id.step), " are in ", printable(directory_),
+                       "; a new launch can continue from there"});
     }
     return concat({"this node has written its share of ", snapshot_of_step(id), " to ", printable(directory_),
                    "; a new launch can use it once all nodes have written theirs"});

@@ -193,7 +193,7 @@ void LiveJob::on_request_from_outside(const core::PortArrived& caller, core::Par
     const std::string why = refusal_of_user(request.user, users);
     send(from, {control::Refusal{why}, id});
     if (++refused_requests_ <= kRefusalsSaid) {
-        parts_.say_here(LogLevel::kWarning, "refused a request of " + printable(request.by) + ": " + why);
+        parts_.say_here(LogLevel::kWarning, {"refused a request of " + printable(request.by) + ": " + why});
     }
 }
 

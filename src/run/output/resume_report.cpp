@@ -1,5 +1,7 @@
 #include "run/output/resume_report.hpp"
 
+#include <algorithm>
+
 #include "plan/shell_words.hpp"
 #include "run/views/view_text.hpp"
 
@@ -7,6 +9,11 @@ namespace ddl::run {
 namespace {
 
 constexpr std::ptrdiff_t kShownTrainings = 3;
+
+UserMessage reminder_of(const wire::ResumeNote& resume) {
+    return {filled("the resume from step {} differs from the run before it, so results may be wrong (see above)",
+                   {resume.step})};
+}
 
 ReportLines way_back(const wire::ResumeNote& resume, const plan::TypedCommand& command) {
     return {
@@ -33,13 +40,15 @@ void add_last_few(ReportLines& report, const std::vector<ReportLines>& of_traini
 
 }  // namespace
 
-ReportLines resume_report(const std::vector<wire::ResumeNote>& resumes, bool has_worker_failed,
-                          const plan::TypedCommand& command) {
+ReportLines resume_report(const std::vector<wire::ResumeNote>& resumes, const std::vector<UserMessage>& unseen,
+                          bool has_worker_failed, const plan::TypedCommand& command) {
     std::vector<ReportLines> warnings;
     std::vector<ReportLines> ways_back;
     for (const wire::ResumeNote& resume : resumes) {
         if (resume.check == wire::ResumeCheck::kDiffered) {
-            warnings.push_back({{.message = {resume.detail}, .level = LogLevel::kWarning}});
+            const auto verdict = std::ranges::find(unseen, resume.detail, &UserMessage::line);
+            warnings.push_back(
+                {{.message = verdict != unseen.end() ? *verdict : reminder_of(resume), .level = LogLevel::kWarning}});
         }
         if (has_worker_failed && resume.resumes >= 2) {
             ways_back.push_back(way_back(resume, command));

@@ -12,8 +12,10 @@
 
 namespace ddl::run {
 
-// Whole lines; empty: there is nothing to say. `has_worker_failed`: the job has ended because of a worker's failure.
-[[nodiscard]] ReportLines resume_report(const std::vector<wire::ResumeNote>& resumes, bool has_worker_failed,
+// Returns no lines if there is nothing to say. A resume that differed gets only a reminder, unless its verdict is among
+// `unseen`, which this node has not printed yet. `has_worker_failed` says that a worker's failure has ended the job.
+[[nodiscard]] ReportLines resume_report(const std::vector<wire::ResumeNote>& resumes,
+                                        const std::vector<UserMessage>& unseen, bool has_worker_failed,
                                         const plan::TypedCommand& command);
 
 }  // namespace ddl::run

@@ -5,6 +5,7 @@
 
 #include "os/wall_clock.hpp"
 #include "wire/fault_history.hpp"
+#include "wire/remedy_length.hpp"
 #include "wire/size_note.hpp"
 #include "wire/spare_notes.hpp"
 
@@ -34,12 +35,13 @@ std::string NoteRelay::on_request(std::string_view request) {
     if (!decoded) {
         return "";
     }
+    const std::size_t remedy_bytes = wire::remedy_length_after<wire::NoteRequest>(request);
     switch (decoded->action) {
         case Action::kInform:
-            say_(LogLevel::kInfo, decoded->note.text);
+            say_(LogLevel::kInfo, with_remedy_at_end(decoded->note.text, remedy_bytes));
             return wire::encode_fields(wire::NoteAnswer{});
         case Action::kWarn:
-            say_(LogLevel::kWarning, decoded->note.text);
+            say_(LogLevel::kWarning, with_remedy_at_end(decoded->note.text, remedy_bytes));
             record(wire::EventKind::kWarning, decoded->note.text);
             return wire::encode_fields(wire::NoteAnswer{});
         case Action::kPut:
@@ -47,6 +49,9 @@ std::string NoteRelay::on_request(std::string_view request) {
             if (decoded->note.key.starts_with(wire::kResumeNotePrefix)) {
                 const auto resume = wire::decode_fields<wire::ResumeNote>(decoded->note.text);
                 put(history_.note_of(resume.value_or(wire::ResumeNote()), note_time_ms()));
+                if (resume && resume->check == wire::ResumeCheck::kDiffered) {
+                    own_differences_.insert(resume->detail);
+                }
             }
             return wire::encode_fields(wire::NoteAnswer{});
         case Action::kList:
@@ -63,9 +68,9 @@ void NoteRelay::put(const wire::JobNote& note) {
     spread(news);
     act_on(news);
     if (memory_.notes().has_forgotten() && !std::exchange(has_warned_, true)) {
-        say_(LogLevel::kWarning,
-             "snapshots: this job has more trainings than it can remember, so a restart may repeat the earliest ones; "
-             "divide them among several launches");
+        say_(LogLevel::kWarning, {.what = "snapshots: this job has more trainings than it can remember, so a restart "
+                                          "may repeat the earliest ones",
+                                  .remedy = "divide them among several launches"});
     }
 }
 
@@ -139,6 +144,18 @@ std::vector<wire::ResumeNote> NoteRelay::resumes(std::uint64_t first_generation)
         }
     }
     return resumes;
+}
+
+std::vector<UserMessage> NoteRelay::unseen_differences() const {
+    std::vector<UserMessage> verdicts;
+    for (const wire::JobNote& note : memory_.notes().with_prefix(wire::kResumeNotePrefix)) {
+        const auto resume = wire::decode_fields<wire::ResumeNote>(note.text);
+        if (resume && resume->check == wire::ResumeCheck::kDiffered && !own_differences_.contains(resume->detail)) {
+            verdicts.push_back(
+                with_remedy_at_end(resume->detail, wire::remedy_length_after<wire::ResumeNote>(note.text)));
+        }
+    }
+    return verdicts;
 }
 
 void NoteRelay::act_on(const std::vector<wire::JobNote>& news) {

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "base/log_level.hpp"
+#include "base/message.hpp"
 #include "core/live/envelope.hpp"
 #include "core/live/job_memory.hpp"
 #include "core/live/state_history.hpp"
@@ -21,7 +22,7 @@ namespace ddl::run {
 class NoteRelay {
 public:
     using Send = std::function<void(core::Party, control::Message)>;
-    using Say = std::function<void(LogLevel, const std::string&)>;
+    using Say = std::function<void(LogLevel, const UserMessage&)>;
     using NeedsChanged = std::function<void(const core::SnapshotNeeds&)>;
     using SparesCalled = std::function<void(const wire::JobNote&)>;
 
@@ -43,6 +44,8 @@ public:
     void on_launch_replaced();
 
     [[nodiscard]] std::vector<wire::ResumeNote> resumes(std::uint64_t first_generation = 0) const;  // earliest first
+    // Returns the verdicts "differs" that only other nodes have printed.
+    [[nodiscard]] std::vector<UserMessage> unseen_differences() const;
     [[nodiscard]] const core::StateHistory& history() const {
         return history_;
     }
@@ -70,7 +73,8 @@ private:
     core::SnapshotNeeds needs_;
     bool has_warned_ = false;
     wire::JobNote fault_history_;
-    std::set<PeerId> nodes_;  // the nodes that this node coordinates
+    std::set<std::string> own_differences_;  // the verdicts "differs" that this node has printed
+    std::set<PeerId> nodes_;                 // the nodes that this node coordinates
 };
 
 }  // namespace ddl::run

@@ -148,7 +148,7 @@ void ddl_snapshots_report_check(ddl_snapshots* snapshots, ddl_resume_check check
         c::need(line, "line");
         if (TrainingStart* const start = snapshots->training->chosen()) {
             const auto level = check == DDL_DIFFERED ? ddl::LogLevel::kWarning : ddl::LogLevel::kInfo;
-            start->report_check(static_cast<ddl::wire::ResumeCheck>(check), level, line);
+            start->report_check(static_cast<ddl::wire::ResumeCheck>(check), level, {line});
         }
     });
 }

@@ -229,8 +229,8 @@ private:
         const bool is_clear = has_trend ? deviation > kSlightDeviation : deviation > kGrossDeviation && is_gross_real;
         const auto first = std::ranges::find_if(
             object, [deviation](const ChangedElement& element) { return element.deviation >= deviation; });
-        const std::string predicate =
-            deviation < 1 ? "is off by " + percent_of_change(deviation) : "changed differently than before";
+        const std::string predicate = deviation < 1 ? "got an update that is off by " + percent_text(deviation)
+                                                    : "changed differently than before";
         return {is_clear ? Agreement::kDifferent : Agreement::kUnclear, about_tensor(*first->tensor, predicate),
                 deviation, cause};
     }
@@ -271,10 +271,10 @@ bool have_same_bits(const SamplePair& pair) {
            have_same_prefix(pair.earlier->bytes, pair.repeated->bytes);
 }
 
-std::string percent_of_change(double deviation) {
+std::string percent_text(double deviation) {
     const double percent = std::max(100 * deviation, 0.001);
     const double unit = std::pow(10, std::floor(std::log10(percent)));
-    return decimal(std::round(percent / unit) * unit) + " % of its change";
+    return decimal(std::round(percent / unit) * unit) + " %";
 }
 
 Comparison compare_state(std::span<const SamplePair> tensors, bool follows_rounding_errors) {

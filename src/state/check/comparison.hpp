@@ -39,7 +39,7 @@ void keep_worse(Comparison& kept, Comparison other);
 
 [[nodiscard]] bool have_same_prefix(std::string_view one, std::string_view other);
 [[nodiscard]] bool have_same_bits(const SamplePair& pair);
-[[nodiscard]] std::string percent_of_change(double deviation);  // "2 % of its change"
+[[nodiscard]] std::string percent_text(double deviation);  // "2 %"
 
 // `follows_rounding_errors`: the step before has left rounding errors in the state, which this step may have amplified.
 [[nodiscard]] Comparison compare_state(std::span<const SamplePair> tensors, bool follows_rounding_errors);

@@ -72,13 +72,12 @@ private:
                 return concat({steps, " changed the saved state as before"});
             case Finding::Kind::kRounding:
                 return concat(
-                    {"after ", steps, ", the saved state is as before to about ", percent_of_change(state_.deviation)});
+                    {steps, " changed the saved state as before, to within about ", percent_text(state_.deviation)});
             case Finding::Kind::kNoise:
             case Finding::Kind::kUndecided:
                 if (kind == Finding::Kind::kNoise && doubts_.empty()) {
-                    return symptom() +
-                           ", which looks like rounding errors that the network amplifies; for a strict check, use "
-                           "deterministic kernels and turn off cudnn.benchmark";
+                    return concat({"the results deviate, probably only because the network amplifies rounding errors (",
+                                   symptom(), ")"});
                 }
                 return symptom() + ", which may be noise or lost state";
             default:
@@ -158,7 +157,8 @@ private:
             return joined_clauses(seen, ", perhaps because ", evidence_.suggested_cause);
         }
         const std::string_view guess =
-            state_.cause.empty() ? "the program has state that no snapshot holds, or has changed" : state_.cause;
+            state_.cause.empty() ? "the snapshot lacks something that the training uses, or the code has changed"
+                                 : state_.cause;
         return joined_clauses(evidence_.suggested_cause, "; otherwise, ", std::string(guess));
     }
 
@@ -166,7 +166,8 @@ private:
         if (has_compared_state_) {
             return "the repeated steps changed nothing in the sample of the saved state";
         }
-        return evidence_.obstacle.empty() ? "no step after its snapshot is on record" : evidence_.obstacle;
+        return evidence_.obstacle.empty() ? "there is no step to compare, which is normal after a stop"
+                                          : evidence_.obstacle;
     }
 
     const ResumeEvidence& evidence_;
@@ -186,6 +187,11 @@ private:
 
 Finding judge_resume(const ResumeEvidence& evidence) {
     return RepeatedSteps(evidence).finding();
+}
+
+std::string remedy_of(Finding::Kind kind) {
+    const bool may_be_noise = kind == Finding::Kind::kNoise || kind == Finding::Kind::kUndecided;
+    return may_be_noise ? "for an exact check, use deterministic kernels and turn off cudnn.benchmark" : "";
 }
 
 std::string predicate_of(const Finding& finding) {

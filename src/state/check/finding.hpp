@@ -47,5 +47,7 @@ enum class StepAgreement : std::uint8_t {
 
 // Returns what follows "the resume from step N ".
 [[nodiscard]] std::string predicate_of(const Finding& finding);
+// Returns what makes the next check conclusive, or nothing. Each rank can work it out from the kind that all agree on.
+[[nodiscard]] std::string remedy_of(Finding::Kind kind);
 
 }  // namespace ddl::state

@@ -16,10 +16,11 @@ using CheckClock = std::chrono::steady_clock;
 // With a doubt, only a difference keeps its own value in events and results.
 Verdict verdict_of(Finding::Kind kind, bool has_doubts, std::string line) {
     using Kind = Finding::Kind;
-    Verdict verdict{.line = std::move(line)};
+    Verdict verdict{.message = {.what = std::move(line), .remedy = remedy_of(kind)}};
     verdict.level = kind >= Kind::kUndecided || has_doubts ? LogLevel::kWarning : LogLevel::kInfo;
     if (kind == Kind::kDifferent) {
         verdict.kind = wire::ResumeCheck::kDiffered;
+        verdict.message.outcome = "later results may be wrong";
     } else if (kind == Kind::kExact && !has_doubts) {
         verdict.kind = wire::ResumeCheck::kExact;
         verdict.steps = StepAgreement::kExact;
@@ -131,9 +132,9 @@ Verdict ResumeCheck::agree_on_verdict() {
         }
     }
     Verdict verdict = verdict_of(static_cast<Finding::Kind>(worst / world.world_size), doubting != 0, line_of(finding));
-    ddlaunch::broadcast(verdict.line, world.world_size - 1 - worst % world.world_size);
+    ddlaunch::broadcast(verdict.message.what, world.world_size - 1 - worst % world.world_size);
     if (verdict.steps != StepAgreement::kNone && has_gaps != 0) {
-        verdict.line += "; some ranks had nothing to compare";
+        verdict.message.outcome = "some ranks had nothing to compare";
         verdict.steps = StepAgreement::kNone;
     }
     return verdict;

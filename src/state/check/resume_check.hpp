@@ -12,6 +12,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/message.hpp"
 #include "state/check/finding.hpp"
 #include "state/engine/engine.hpp"
 #include "wire/job_note.hpp"
@@ -24,7 +25,7 @@ enum class SamplePoint : std::uint8_t { kResume, kSnapshot, kUpdate, kStep };  /
 struct Verdict {
     wire::ResumeCheck kind = wire::ResumeCheck::kUnchecked;
     StepAgreement steps = StepAgreement::kNone;
-    std::string line{};
+    UserMessage message{};
     LogLevel level = LogLevel::kInfo;
 };
 

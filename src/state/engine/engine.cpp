@@ -115,7 +115,7 @@ std::string SnapshotEngine::preserve_loaded() {
         return "";
     }
     const std::string step = std::to_string(to_preserve_.step);
-    return concat({"; the snapshot of step ", step, " is preserved for --resume=", step});
+    return concat({"fix the cause, then go back to the preserved snapshot with --resume=", step});
 }
 
 bool SnapshotEngine::due(std::uint64_t step) noexcept {

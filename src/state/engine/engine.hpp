@@ -64,7 +64,8 @@ public:
     // ranks switch it at the same step.
     void protect_loaded(bool is_on) noexcept;
     // All ranks call it if the resume differs. The loaded snapshot then stays on disk until the user discards it,
-    // unless the training has such a snapshot already. Returns a clause for the verdict, which is empty if none stays.
+    // unless the training has such a snapshot already. Returns the remedy for the verdict, which is empty if none
+    // stays.
     [[nodiscard]] std::string preserve_loaded();
 
     // One snapshot.

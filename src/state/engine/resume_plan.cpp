@@ -545,8 +545,8 @@ private:
         }
         if (furthest > start && furthest <= rules_.at_most && job_.training == 0 && !rules_.exact_step) {
             const std::string step = std::to_string(furthest);
-            say({"passing over the snapshot of step ", step, " in ", rules_.directory,
-                 ", because the training has gone back since it was taken; --resume=", step, " goes on from it"});
+            say({"not using the snapshot of step ", step, " in ", rules_.directory,
+                 ", because the training has gone back since it was taken; to continue from it, pass --resume=", step});
         }
     }
 

@@ -25,8 +25,13 @@ std::string absolute_directory(const std::string& directory) {
 
 }  // namespace
 
+void tell_of_snapshots(LogLevel level, UserMessage message) {
+    message.what.insert(0, "snapshots: ");
+    worker::tell_user(level, message);
+}
+
 void tell_of_snapshots(LogLevel level, std::string_view what) {
-    worker::tell_user(level, concat({"snapshots: ", what}));
+    tell_of_snapshots(level, UserMessage{std::string(what)});
 }
 
 void warn_of_snapshots(std::string_view what) {

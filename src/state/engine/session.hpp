@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "base/log_level.hpp"
+#include "base/message.hpp"
 #include "ddlaunch/snapshots.hpp"
 #include "state/engine/part_pool.hpp"
 #include "state/engine/size_notes.hpp"
@@ -17,6 +18,7 @@
 
 namespace ddl::state {
 
+void tell_of_snapshots(LogLevel level, UserMessage message);
 void tell_of_snapshots(LogLevel level, std::string_view what);
 void warn_of_snapshots(std::string_view what);
 

@@ -30,7 +30,7 @@ std::string argument_difference(std::vector<std::string> earlier, std::vector<st
             arguments->insert(arguments->begin() + 1, "...");
         }
     }
-    return concat({"its command was ", shown_command(earlier), ", and this one is ", shown_command(now)});
+    return concat({"the command was ", shown_command(earlier), ", and is now ", shown_command(now)});
 }
 
 std::string task_name(const Description& description) {
@@ -246,7 +246,7 @@ private:
             is_recognised(profile, one.record.history.has_ended, request_.call)) {
             return "";
         }
-        return "it differs from this call in its " + traits_text(differing_traits(profile, request_.call.profile));
+        return "the training now differs in its " + traits_text(differing_traits(profile, request_.call.profile));
     }
 
     [[nodiscard]] std::string difference_of_launches(const StoredTraining& one) const {
@@ -406,8 +406,8 @@ private:
             reason_ = "several trainings have this command, and ddlaunch cannot tell which one to continue";
         } else if (best.is_finished) {
             say(LogLevel::kWarning,
-                {"the training in ", request_.directory,
-                 " had finished, and starts anew; under --resume=latest the job would end at once"});
+                {"starting again from the beginning: the training in ", request_.directory, " had finished"},
+                "to end the job at once in this case, pass --resume=latest");
         } else {
             continue_with(best);
         }
@@ -426,21 +426,21 @@ private:
         if (is_over || one.is_running || history.has_twin || one.steps.empty()) {
             return;
         }
-        Probation probation{
-            .variables = changes_since(one),
-            .change =
-                concat({change_text(changes_since(one)), " since the training in ", request_.directory, " last ran"}),
-            .remedy = concat({"; its snapshots stay: repeat the command to start a new training, or pass --resume=",
-                              std::to_string(furthest_step(&one)), " to continue that one"})};
+        Probation probation{.variables = changes_since(one),
+                            .change = concat({change_text(changes_since(one)), " since the training in ",
+                                              request_.directory, " last ran"}),
+                            .remedy = concat({"repeat the command to start a new training, or pass --resume=",
+                                              std::to_string(furthest_step(&one)), " to continue the old one"})};
         if (one.record.profile.world_size != request_.call.profile.world_size) {
             refuse(
-                {probation.change, ", and at another world size nothing shows whether that matters", probation.remedy});
+                {probation.refusal("with another number of ranks ddlaunch cannot test whether that matters").line()});
             choice_.probation = probation;
         } else if (const auto step = has_same_fresh_state(one) ? request_.comparable_step(history.key) : std::nullopt) {
             probation.step = *step;
             choice_.probation = probation;
             continue_with(one);
-            say(LogLevel::kInfo, {probation.change, ", so this launch continues it only if the repeated steps agree"});
+            say(LogLevel::kInfo, {"repeating two steps as a test: ", probation.change,
+                                  "; the job goes on only if they give the same results as before"});
         }
     }
 
@@ -505,11 +505,11 @@ private:
         }
         const bool is_foreign =
             std::ranges::any_of(candidates_, has_step) || std::ranges::any_of(of_other_calls_, has_step);
-        refuse(
-            {"--resume=", std::to_string(step), ": ", request_.directory,
-             is_foreign ? " has that step only of another model, call or array task" : " has no snapshot of that step",
-             request_.is_first_of_launch ? "" : " (the step must be one of the interrupted training)",
-             "; `ddlaunch snapshots list ", command_text({request_.directory}), "` shows the choices"});
+        refuse({"--resume=", std::to_string(step), ": ", request_.directory,
+                is_foreign ? " has that step only of another model, training or array task"
+                           : " has no snapshot of that step",
+                request_.is_first_of_launch ? "" : " (the step must be one of the interrupted training)",
+                "; `ddlaunch snapshots list ", command_text({request_.directory}), "` shows the choices"});
     }
 
     void continue_with(const StoredTraining& one) {
@@ -537,8 +537,9 @@ private:
         } else if (!has_same_arguments(one)) {
             const bool has_identity = now_.named_by == NamedBy::kIdentity;
             say(has_identity ? LogLevel::kInfo : LogLevel::kWarning,
-                {"continuing the training that ", has_identity ? "the identity" : "the directory", " names, although ",
-                 argument_difference(earlier.arguments, now_.arguments), "; --resume=never starts anew"});
+                {"continuing the training ", has_identity ? "with this identity" : "in this directory", ", although ",
+                 argument_difference(earlier.arguments, now_.arguments)},
+                kStartAnewRemedy);
         } else if (!choice_.probation && !changes_since(one).empty()) {
             say(LogLevel::kWarning, {"continuing the training although ", change_text(changes_since(one))});
         }
@@ -572,15 +573,16 @@ private:
         const std::string step = std::to_string(furthest_step(&one));
         const bool can_load = may_be_this_call(one) && fits_this_job(one);
         say(is_own_task(one) ? LogLevel::kWarning : LogLevel::kInfo,
-            {continued == nullptr ? "starting a new training and passing" : "passing", " over the snapshot of step ",
-             step, " in ", request_.directory, ": ", reason_for_passing(one), "; ",
-             can_load ? concat({"--resume=", step, " goes on from it, and "}) : "", "`ddlaunch snapshots discard ",
-             command_text({request_.directory}), " ", wire::training_name(one.record.history.key), "` removes it"});
+            {continued == nullptr ? "starting a new training, and " : "", "not using the snapshot of step ", step,
+             " in ", request_.directory, ": ", reason_for_passing(one)},
+            concat({can_load ? concat({"to continue from it, pass --resume=", step, "; "}) : "",
+                    "to delete it, run `ddlaunch snapshots discard ", command_text({request_.directory}), " ",
+                    wire::training_name(one.record.history.key), "`"}));
     }
 
     [[nodiscard]] std::string reason_for_passing(const StoredTraining& one) const {
         if (!may_be_this_call(one)) {
-            return "its program has several trainings, and nothing shows that this call is that one";
+            return "it may belong to another of this program's trainings";
         }
         if (std::string reason = difference(one); !reason.empty()) {
             return reason;
@@ -590,13 +592,14 @@ private:
         }
         if (!changes_since(one).empty()) {
             return change_text(changes_since(one)) +
-                   (has_same_fresh_state(one) ? ", and may matter" : ", and the program builds another initial state");
+                   (has_same_fresh_state(one) ? ", and ddlaunch cannot test whether that matters"
+                                              : ", and the training now starts from other weights, settings or data");
         }
         return reason_.empty() ? "a later launch has started this training anew" : reason_;
     }
 
-    void say(LogLevel level, std::initializer_list<std::string_view> parts) {
-        choice_.lines.push_back({level, concat(parts)});
+    void say(LogLevel level, std::initializer_list<std::string_view> parts, std::string remedy = "") {
+        choice_.lines.push_back({level, {.what = concat(parts), .remedy = std::move(remedy)}});
     }
 
     void refuse(std::initializer_list<std::string_view> parts) {
@@ -617,6 +620,10 @@ private:
 };
 
 }  // namespace
+
+UserMessage Probation::refusal(std::string_view reason) const {
+    return {"not continuing the training", concat({change, ", and ", reason}), "its snapshots are kept", remedy};
+}
 
 TrainingChoice choose_training(const std::vector<StoredTraining>& stored, const ChoiceRequest& request) {
     return TrainingChooser(stored, request).choose();

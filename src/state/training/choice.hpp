@@ -9,9 +9,11 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "base/log_level.hpp"
+#include "base/message.hpp"
 #include "state/training/recognition.hpp"
 #include "state/training/variables.hpp"
 
@@ -58,9 +60,11 @@ struct ChoiceRequest {
     std::function<std::optional<std::uint64_t>(wire::TrainingKey)> comparable_step{};
 };
 
+inline constexpr char kStartAnewRemedy[] = "to start a new training instead, pass --resume=never";
+
 struct UserLine {
     LogLevel level = LogLevel::kInfo;
-    std::string text{};
+    UserMessage message{};
 };
 
 // A launch whose variables have changed continues a training on probation: it changes nothing until the repeated steps
@@ -68,8 +72,11 @@ struct UserLine {
 struct Probation {
     std::uint64_t step = 0;                // of the snapshot to start from
     std::vector<std::string> variables{};  // those that have changed
-    std::string change{};                  // these two begin and end the error if the probation fails
-    std::string remedy{};
+    std::string change{};                  // says which they are, and which training they concern
+    std::string remedy{};                  // what the user can do if the probation fails
+
+    // Returns the error for a failed probation. `reason` continues the sentence about the change.
+    [[nodiscard]] UserMessage refusal(std::string_view reason) const;
 };
 
 struct TrainingChoice {

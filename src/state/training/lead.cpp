@@ -163,7 +163,7 @@ TrainingDecision TrainingLead::choose_and_claim(std::vector<StoredTraining> stor
             if (choice.probation) {
                 save_failed_probation(*choice.probation);
             }
-            return {.error = choice.lines.front().text};
+            return {.error = choice.lines.front().message.line()};
         }
         if (choice.kind == TrainingChoice::Kind::kFinished) {
             storage_.tell(choice.lines.front());

@@ -2,8 +2,6 @@
 
 #include <algorithm>
 
-#include "base/concat.hpp"
-
 namespace ddl::state {
 
 TrainingTracker& Lifecycle::open(ChoiceRequest request, std::uint64_t generation, std::vector<TrainingNote> launch) {
@@ -30,7 +28,8 @@ Lifecycle::Start Lifecycle::start(const SnapshotFacts& snapshot) {
     is_resumed_ = resume_->has_snapshot && snapshot.checkpoint_lead <= 0;
     is_finished_ = is_resumed_ && snapshot.is_last;
     if (resume_->has_snapshot && !is_resumed_) {
-        lines_.push_back({LogLevel::kInfo, "the program's own checkpoint is newer than the snapshot, and stands"});
+        lines_.push_back(
+            {LogLevel::kInfo, {"continuing from the program's own checkpoint, which is newer than the snapshot"}});
     }
     if (is_on_probation() && (!is_resumed_ || is_finished_)) {
         fail_probation();
@@ -45,35 +44,36 @@ Lifecycle::Start Lifecycle::start(const SnapshotFacts& snapshot) {
 void Lifecycle::on_step() {
     if (std::exchange(is_finished_, false)) {
         lines_.push_back({LogLevel::kWarning,
-                          "the training had finished before this resume, but its loop makes further steps; "
-                          "skip a loop that ends by `break` if `training.finished` is true"});
+                          {.what = "the training had finished before this resume, but its loop makes further steps",
+                           .remedy = "skip a loop that ends by `break` if `training.finished` is true"}});
     }
 }
 
 void Lifecycle::on_late_state(std::uint64_t digest) {
     if (tracker_ && !tracker_->on_late_state(digest) && is_on_probation()) {
-        fail_probation("the program builds another initial state");
+        fail_probation("the program now sets the training up differently");
     }
 }
 
 void Lifecycle::on_verdict(StepAgreement steps) {
     if (is_on_probation() && steps == StepAgreement::kNone) {
-        fail_probation("the repeated steps have not agreed closely");
+        fail_probation("the repeated steps did not give the same results as before");
     } else if (resume_ && refusal_.empty() && std::exchange(resume_->is_on_probation, false) && tracker_) {
         if (const std::optional<Probation> probation = tracker_->probation();
             probation && steps == StepAgreement::kApproximate) {
             lines_.push_back({LogLevel::kWarning,
-                              probation->change + "; the training continues, but the check could miss a small effect "
-                                                  "of that change; to start anew, pass --resume=never"});
+                              {"continuing the training",
+                               probation->change + ", but the repeated steps gave nearly the same results",
+                               "a small effect could go unnoticed", kStartAnewRemedy}});
         }
         tracker_->on_probation_passed();
     }
 }
 
 void Lifecycle::fail_probation(std::string_view reason) {
-    const Probation probation =
-        (tracker_ ? tracker_->probation() : std::nullopt).value_or(Probation{.change = "a variable has changed"});
-    refusal_ = concat({probation.change, ", and ", reason, probation.remedy});
+    const Probation probation = (tracker_ ? tracker_->probation() : std::nullopt)
+                                    .value_or(Probation{.change = "an environment variable has changed"});
+    refusal_ = probation.refusal(reason).line();
 }
 
 void Lifecycle::on_snapshot_begun() {

@@ -99,7 +99,7 @@ public:
     }
 
 private:
-    void fail_probation(std::string_view reason = "no repeated step has shown whether that matters");
+    void fail_probation(std::string_view reason = "no step could be repeated to test whether that matters");
 
     std::optional<TrainingTracker> tracker_;
     std::optional<Resume> resume_;

@@ -43,7 +43,7 @@ bool NodeStorage::has_exited(wire::SeriesId series) {
 }
 
 void NodeStorage::tell(const UserLine& line) {
-    tell_of_snapshots(line.level, line.text);
+    tell_of_snapshots(line.level, line.message);
 }
 
 Result<TrainingsByKey> NodeStorage::list(const std::string& directory) {

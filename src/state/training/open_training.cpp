@@ -118,7 +118,7 @@ void OpenTraining::conclude_check() {
     }
     Verdict verdict = check_.agree_on_verdict();
     if (verdict.kind == wire::ResumeCheck::kDiffered && !lifecycle_.is_on_probation()) {
-        verdict.line += engine_.preserve_loaded();
+        verdict.message.remedy = engine_.preserve_loaded();
     }
     engine_.protect_loaded(false);
     report(verdict);
@@ -126,8 +126,8 @@ void OpenTraining::conclude_check() {
     apply_effects();
     if (verdict.kind == wire::ResumeCheck::kDiffered && is_launch_strict()) {
         ddlaunch::barrier();  // no rank may end the job before rank 0 has reported
-        ddlaunch::do_not_retry("--strict: " + verdict.line);
-        throw ddlaunch::CheckpointError("--strict: " + verdict.line);
+        ddlaunch::do_not_retry("--strict: " + verdict.message.line());
+        throw ddlaunch::CheckpointError("--strict: " + verdict.message.line());
     }
 }
 
@@ -137,7 +137,7 @@ void OpenTraining::abandon_check() try {
     Verdict verdict = check_.verdict_of_this_rank();
     const bool can_preserve = world.local_world_size == world.world_size && !lifecycle_.is_on_probation();
     if (verdict.kind == wire::ResumeCheck::kDiffered && can_preserve) {
-        verdict.line += engine_.preserve_loaded();
+        verdict.message.remedy = engine_.preserve_loaded();
     }
     report(verdict);
 } catch (const std::exception&) {  // NOLINT(bugprone-empty-catch): the agent is gone, and a destructor is calling
@@ -145,7 +145,7 @@ void OpenTraining::abandon_check() try {
 
 void OpenTraining::report(const Verdict& verdict) {
     if (TrainingStart* const start = chosen(); start != nullptr && start->lead() != nullptr) {
-        start->report_check(verdict.kind, verdict.level, verdict.line);
+        start->report_check(verdict.kind, verdict.level, verdict.message);
     }
 }
 
@@ -223,7 +223,7 @@ void OpenTraining::apply_effects() {
     }
     if (TrainingLead* const lead = chosen() != nullptr ? chosen()->lead() : nullptr) {
         for (const UserLine& line : lifecycle_.take_lines()) {
-            tell_of_snapshots(line.level, line.text);
+            tell_of_snapshots(line.level, line.message);
         }
         lead->save();
     }

@@ -98,14 +98,15 @@ Trait trait_named(std::string_view name) {
 }
 
 std::string traits_text(TraitSet traits) {
+    constexpr std::array<std::string_view, kTraitCount> kShownNames{
+        "initial weights", "initial values", "arguments", "folder", "data", "settings", "tensor shapes"};
     std::vector<std::string> names;
     for (std::size_t trait = 0; trait < kTraitCount; ++trait) {
         if ((traits & trait_set(trait)) != 0) {
-            names.push_back(
-                concat({(trait_set(trait) & kFreshStateTraits) != 0 ? "initial " : "", kTraitNames[trait]}));
+            names.emplace_back(kShownNames[trait]);
         }
     }
-    return join(names, ", ");
+    return join(names, " and ");
 }
 
 }  // namespace ddl::state

@@ -14,6 +14,7 @@
 #include "state/peers/exchange.hpp"
 #include "state/training/directory.hpp"
 #include "state/training/record_offer.hpp"
+#include "wire/remedy_length.hpp"
 #include "worker/agent_notes.hpp"
 
 namespace ddl::state {
@@ -242,20 +243,22 @@ void TrainingStart::on_finish() {
     }
 }
 
-void TrainingStart::report_check(wire::ResumeCheck check, LogLevel level, const std::string& line) {
+void TrainingStart::report_check(wire::ResumeCheck check, LogLevel level, const UserMessage& verdict) {
+    const std::string line = verdict.line();
+    const std::size_t remedy_bytes = line.size() <= kMaxCheckLineBytes ? verdict.remedy.size() : 0;
     resume_.check = check;
     resume_.detail = line.substr(0, kMaxCheckLineBytes);
-    tell_of_snapshots(level, line);
-    put_resume_note("latest");
+    tell_of_snapshots(level, verdict);
+    put_resume_note("latest", remedy_bytes);
     if (check == wire::ResumeCheck::kDiffered) {
-        put_resume_note("differed");
+        put_resume_note("differed", remedy_bytes);
     }
 }
 
-void TrainingStart::put_resume_note(const char* kind) const {
+void TrainingStart::put_resume_note(const char* kind, std::size_t remedy_bytes) const {
     worker::put_note(session_.world.generation,
                      concat({wire::kResumeNotePrefix, std::to_string(decision_.series), "/", kind}),
-                     wire::encode_fields(resume_));
+                     wire::encode_with_remedy_length(resume_, remedy_bytes));
 }
 
 }  // namespace ddl::state

@@ -42,13 +42,13 @@ public:
     // Call it after the resume. A node with a directory of its own then copies the record at the next snapshot.
     void commit(const ResumeTask& task, std::optional<ddlaunch::Store> store);
     // On any rank: tells the user and the job's report how the resume has compared with the run before it.
-    void report_check(wire::ResumeCheck check, LogLevel level, const std::string& line);
+    void report_check(wire::ResumeCheck check, LogLevel level, const UserMessage& verdict);
     void on_finish();
 
 private:
     void agree(const std::optional<ddlaunch::Store>& store, const WaitLimit& limit);
     void join_series();
-    void put_resume_note(const char* kind) const;
+    void put_resume_note(const char* kind, std::size_t remedy_bytes = 0) const;
 
     SnapshotSession& session_;
     NodeStorage storage_;

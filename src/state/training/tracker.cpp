@@ -10,6 +10,11 @@
 namespace ddl::state {
 namespace {
 
+// Under --snapshots the program calls none of our functions, so a folder is the first advice wherever it is enough.
+constexpr char kFolderAdvice[] =
+    "give each training its own output folder, or a name (`identity=` in ddlaunch.train, fit or Training)";
+constexpr char kNameAdvice[] = "give each training a name (`identity=` in ddlaunch.train, fit or Training)";
+
 bool is_over(const TrainingNote& note) {
     return note.history.has_ended || note.profile.was_left;
 }
@@ -256,23 +261,31 @@ void TrainingTracker::continue_profile(const Profile& earlier) {
     const bool is_sole = profile.distinctions.empty() && call.siblings.empty() && !has_unknown_siblings;
     const bool has_only_other_values =
         differing == trait_set(Trait::kValues) && earlier.world_size == profile.world_size;
+    const std::string continuing = "continuing the interrupted training in " + note_.directory;
     if (!note_.was_over && is_sole && (differing & ~kFreshStateTraits) == 0 && !has_only_other_values) {
         profile.was_taken_on_trust = profile.was_taken_on_trust || differing != 0;
     } else if (!note_.was_over && differing != 0) {
-        warn(
-            concat({"this call continues the interrupted training in ", note_.directory, " although it differs in its ",
-                    traits_text(differing), ", which is wrong if it is another training"}));
+        const bool has_new_folder = (differing & trait_set(Trait::kDirectory)) != 0;
+        warn_of_guess(
+            {continuing, "the program seems to run the same one again, apart from its " + traits_text(differing),
+             has_new_folder ? "its results are now split between the old folder and the new one" : ""},
+            kNameAdvice);
     } else if (!call.siblings.empty() && !call.follows_steps) {
         return;  // an earlier call of this round has warned
     } else if (note_.was_over) {
-        warn(concat({"this call is taken for the finished training in ", note_.directory,
-                     " and gets its result, which is wrong if the program has skipped that training"}));
+        warn_of_guess({"skipping a training, and restoring its result from " + note_.directory,
+                       "it looks like one that had already finished there"},
+                      kFolderAdvice);
     } else if (is_known_only_by_fresh_state(profile)) {
-        warn(concat({"this call is taken for the interrupted training in ", note_.directory,
-                     " by its initial state alone, which is wrong if the program has skipped that training"}));
+        warn_of_guess(
+            {continuing,
+             "it seems to be the same one, but only its initial weights tell it from the program's other trainings"},
+            kFolderAdvice);
     } else if (has_unknown_siblings) {
-        warn(concat({"this call continues the interrupted training in ", note_.directory,
-                     " although its program had opened no other, which is wrong if it is a later one"}));
+        warn_of_guess(
+            {continuing,
+             "it seems to be the same one, but the program runs several trainings, and this may be a later one"},
+            kFolderAdvice);
     }
 }
 
@@ -295,8 +308,10 @@ void TrainingTracker::warn_of_passed_sibling() {
                (other.is_recorded || other.is_inherited);
     });
     if (passes_state && !request_.call.follows_steps && !request_.is_byte_interface) {
-        warn(concat({"this call starts a new training in ", note_.directory,
-                     ", since nothing shows it to be one of those before the restart"}));
+        lines_.push_back({LogLevel::kWarning,
+                          {.what = "starting a new training in " + note_.directory,
+                           .why = "ddlaunch cannot tell whether it is one of those that ran before the restart",
+                           .remedy = concat({"to resume after a restart, ", kFolderAdvice})}});
     }
 }
 
@@ -436,12 +451,18 @@ bool TrainingTracker::introduce_to(TrainingNote& other) {
         return gets_successor;
     }
     if (distinction == 0) {
-        warn(concat({"nothing tells this training from an earlier one in ", note_.directory,
-                     ", so neither is restored after a fault"}));
+        lines_.push_back(
+            {LogLevel::kWarning,
+             {.what = concat({"two trainings in ", note_.directory, " will start from the beginning after a failure"}),
+              .why = "they look alike, so ddlaunch cannot tell whose snapshot is whose",
+              .remedy = kFolderAdvice}});
     }
     if (std::exchange(other.profile.was_taken_on_trust, false)) {
-        warn(concat({"the program has several trainings, so the call that resumed in ", other.directory,
-                     " with other initial state may have got another call's snapshot"}));
+        lines_.push_back(
+            {LogLevel::kWarning,
+             {.what = concat({"the training in ", other.directory, " may have been resumed from the wrong snapshot"}),
+              .why = "its initial weights had changed, and the program turns out to run several trainings",
+              .remedy = concat({"to be safe, launch again with --resume=never, and ", kNameAdvice})}});
     }
     return true;
 }
@@ -501,10 +522,9 @@ TrainingRecord TrainingTracker::amended(TrainingRecord record, const TrainingNot
     return record;
 }
 
-void TrainingTracker::warn(std::string_view what) {
-    lines_.push_back(
-        {LogLevel::kWarning,
-         concat({what, "; to name each training, pass `identity` to Training, ddlaunch.train or ddlaunch.fit"})});
+void TrainingTracker::warn_of_guess(UserMessage guess, std::string_view prevention) {
+    guess.remedy = concat({"if that is wrong, launch again with --resume=never, and ", prevention});
+    lines_.push_back({LogLevel::kWarning, std::move(guess)});
 }
 
 }  // namespace ddl::state

@@ -121,7 +121,7 @@ private:
     void warn_of_passed_sibling();
     bool introduce_to(TrainingNote& other);
     void on_record_changed();
-    void warn(std::string_view what);
+    void warn_of_guess(UserMessage guess, std::string_view prevention);
 
     ChoiceRequest request_;
     std::vector<TrainingNote> launch_;  // the launch's notes when this call opened

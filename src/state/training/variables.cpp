@@ -55,8 +55,8 @@ std::string change_text(std::vector<std::string> names) {
         names.resize(kMaxShownNames);
         names.back() = "...";
     }
-    return names.size() == 1 ? concat({"the variable ", names.front(), " has changed"})
-                             : concat({"the variables ", join(names, ", "), " have changed"});
+    return names.size() == 1 ? concat({"the environment variable ", names.front(), " has changed"})
+                             : concat({"the environment variables ", join(names, ", "), " have changed"});
 }
 
 }  // namespace ddl::state

@@ -34,11 +34,11 @@ NEW = "begins with its first step"
 RESUMED = "goes on from the state that it had saved"
 SPARED = "returns without a step"
 
-TAKEN_FOR_FINISHED = "taken for the finished"
-KNOWN_BY_STATE = "initial state alone"
-NOT_TOLD_APART = "neither is restored"
-NOT_RECOGNISED = "nothing shows it"
-PASSED_OVER = "passing over"
+TAKEN_FOR_FINISHED = "had already finished"
+KNOWN_BY_STATE = "only its initial weights"
+NOT_TOLD_APART = "they look alike"
+NOT_RECOGNISED = "cannot tell whether"
+PASSED_OVER = "not using the snapshot"
 EDIT_EXCUSED = "as --resume asks"
 
 

@@ -125,7 +125,7 @@ TEST(Finding, SaysWhatTheStepsShowedAndWhatIsLost) {
     };
     EXPECT_EQ(line_with_loss(with_weights()),
               "is only partly confirmed: one repeated step changed the saved state as before, but `history` is lost");
-    EXPECT_THAT(line_with_loss(with_weights({1.01F, -2, 3})), HasSubstr("% of its change, but `history` is lost"));
+    EXPECT_THAT(line_with_loss(with_weights({1.01F, -2, 3})), HasSubstr("%, but `history` is lost"));
     EXPECT_THAT(line_with_loss(with_weights({1.2F, -2, 3})), HasSubstr("or lost state; besides, `history` is lost"));
     EXPECT_THAT(line_with_loss(with_weights({2, -2, 3})), HasSubstr("first step; likely cause: `history` is lost"));
     EXPECT_THAT(line_with_loss({.obstacle = "no step"}), HasSubstr("no step; besides, `history` is lost"));
@@ -144,7 +144,8 @@ TEST(Finding, ShowsASuggestedCauseOnlyIfNothingKnownExplainsTheDifference) {
 TEST(Finding, TakesAWideDeviationForNoiseOnlyIfItGrowsFromRounding) {
     const Floats amplified{0.0001F, 0.001F, 0.6F, 0.6F, 0.6F, 0.6F};
     EXPECT_EQ(judge_resume(with_model(amplified)).kind, Kind::kNoise);
-    EXPECT_THAT(line_of(with_model(amplified)), HasSubstr("cudnn.benchmark"));
+    EXPECT_THAT(line_of(with_model(amplified)), HasSubstr("amplifies rounding errors"));
+    EXPECT_THAT(remedy_of(Kind::kNoise), HasSubstr("cudnn.benchmark"));
     EXPECT_EQ(judge_resume(with_model({0.02F, 0.02F, 0.6F, 0.6F, 0.6F, 0.6F})).kind, Kind::kDifferent);  // a batch
     EXPECT_EQ(judge_resume(with_model(amplified, 3)).kind, Kind::kDifferent);  // a lost optimiser
     ResumeEvidence explained = with_model(amplified);

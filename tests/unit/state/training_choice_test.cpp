@@ -46,7 +46,7 @@ protected:
         choice = choose_training(stored, request);
         said.clear();
         for (const UserLine& line : choice.lines) {
-            said += line.text + "\n";
+            said += line.message.line() + "\n";
         }
         return choice.continued != nullptr ? choice.continued->record.history.key : wire::TrainingKey();
     }

@@ -1,4 +1,4 @@
-// Which key a new training gets, and which of the nodes' copies of a record counts.
+// Which key a new training gets, which of the nodes' copies of a record counts, and what a guess tells the user.
 #include <gmock/gmock.h>
 
 #include "state/training/tracker.hpp"
@@ -82,6 +82,24 @@ TEST_P(TrainingTrackerTest, AFinishedRecordStaysOnlyOnSeparateDisks) {
 
 INSTANTIATE_TEST_SUITE_P(EachWayOfNaming, TrainingTrackerTest,
                          ::testing::Values(NamedBy::kCommand, NamedBy::kIdentity, NamedBy::kDirectory));
+
+TEST(TrainingWarnings, ARestartInAnotherFolderSaysThatTheResultsAreSplit) {
+    ChoiceRequest request{.description = {.named_by = NamedBy::kCommand}, .directory = "exp"};
+    request.call.profile = {std::vector<std::uint64_t>(kTraitCount), 1};
+    TrainingTracker first(request, 1, {});
+    first.accept({}, {}, wire::TrainingKey{1});
+    first.on_resumed({}, 1);
+    first.on_snapshot();
+    const std::vector<TrainingNote> notes = first.take_effects({}).notes;
+    request.directory = "exp2";
+    request.call.profile.traits[static_cast<std::size_t>(Trait::kDirectory)] = 2;
+    TrainingTracker second(request, 2, notes);
+    second.continue_restarted(first.record(), {});
+    const UserMessage warning = second.take_effects(notes).lines.at(0).message;
+    EXPECT_EQ(warning.what, "continuing the interrupted training in exp");
+    EXPECT_THAT(warning.outcome, ::testing::HasSubstr("split between the old folder and the new one"));
+    EXPECT_THAT(warning.remedy, ::testing::HasSubstr("--resume=never"));
+}
 
 }  // namespace
 }  // namespace ddl::state
