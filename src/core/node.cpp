@@ -226,7 +226,7 @@ void Node::on_coordinator_said(const wire::Message& message) {
         }
         link_.up.reset();
         dial();
-        to_agent(SessionDown{retire->why});
+        to_agent(SessionDown{retire->why, !retire->successor.name.empty()});
         to_election(LeaderSaid{message});
     } else if (const auto* welcome = std::get_if<wire::Welcome>(&message)) {
         if (!std::exchange(port_taken_, "").empty()) {

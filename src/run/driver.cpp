@@ -427,8 +427,7 @@ void Driver::pass_signal(int signal) {
         workers_.signal(workers_.ranks_that_catch(decision.signal), decision.signal, true);
     } else if (!exit_code_) {
         put(core::AgentEvent(core::SignalCame{decision.signal, workers_.order_steps({}).able,
-                                              !exit_context_.order_to_leave.empty(),
-                                              workers_.catcher_of(decision.signal)}));
+                                              exit_context_.order_to_leave, workers_.catcher_of(decision.signal)}));
     } else if (decision.is_impatient) {  // only others are waited for
         leave();
     }

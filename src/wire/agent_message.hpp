@@ -240,6 +240,7 @@ struct Leaving {
     int signal = 0;
     std::string unfit;         // why; empty: a signal it was
     bool by_hardware = false;  // `unfit` is a fault that this pod has found after a failure
+    std::string request{};     // the `ddlaunch stop` or `drain` that `signal` stands for, with who asked
 
     friend bool operator==(const Leaving&, const Leaving&) = default;
 };
@@ -369,6 +370,7 @@ struct Refused {
     std::string reason;
     std::string job_id{};         // of the job that refuses it; empty: not said
     std::string endpoint_name{};  // likewise
+    int remedy_bytes = 0;         // of the remedy at the end of `reason`
 
     friend bool operator==(const Refused&, const Refused&) = default;
 };
@@ -384,6 +386,10 @@ struct Notice {
     bool is_recipient = false;          // that node
     std::optional<JobSettings> settings{};  // of the job, for a node that has others
     bool wants_snapshots = false;           // to a spare: the round may need the parts that it holds
+    // These are the lengths of the parts of `text`; see core/notice.hpp.
+    int why_bytes = 0;
+    int outcome_bytes = 0;
+    int remedy_bytes = 0;
 
     friend bool operator==(const Notice&, const Notice&) = default;
 };
@@ -493,6 +499,7 @@ struct Stop {
     bool last = false;            // no other round follows
     int signal = 0;               // that has stopped a node, if that is the reason
     bool ends_processes = false;  // the workers of run_elastic end too
+    bool is_requested = false;    // a user has asked for it, and all nodes have been told so
 
     friend bool operator==(const Stop&, const Stop&) = default;
 };
@@ -511,7 +518,8 @@ struct JobOver {
     std::vector<Trace> traces{};  // if the last round hung
     bool without_quorum = false;  // who says so had lost the others: the job may go on, or have ended in another way
     std::optional<JobAccount> account{};
-    int signal = 0;  // as in Stop
+    int signal = 0;        // as in Stop
+    int remedy_bytes = 0;  // of the remedy at the end of `why`
 
     friend bool operator==(const JobOver&, const JobOver&) = default;
 };

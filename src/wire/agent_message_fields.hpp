@@ -233,6 +233,7 @@ void fields(Archive& archive, Leaving& v) {
     archive("signal", v.signal);
     archive("unfit", v.unfit);
     archive.since("by_hardware", v.by_hardware);
+    archive.since("request", v.request);
 }
 
 template <class Archive>
@@ -278,6 +279,7 @@ void fields(Archive& archive, Refused& v) {
     archive("reason", v.reason);
     archive("job_id", v.job_id);
     archive.since("endpoint_name", v.endpoint_name);
+    archive.since("remedy_bytes", v.remedy_bytes);
 }
 
 template <class Archive>
@@ -291,6 +293,9 @@ void fields(Archive& archive, Notice& v) {
     archive.since("is_recipient", v.is_recipient);
     archive.since("settings", v.settings);
     archive.since("wants_snapshots", v.wants_snapshots);
+    archive.since("why_bytes", v.why_bytes);
+    archive.since("outcome_bytes", v.outcome_bytes);
+    archive.since("remedy_bytes", v.remedy_bytes);
 }
 
 template <class Archive>
@@ -407,6 +412,7 @@ void fields(Archive& archive, Stop& v) {
     archive.since("last", v.last);
     archive.since("signal", v.signal);
     archive.since("ends_processes", v.ends_processes);
+    archive.since("is_requested", v.is_requested);
 }
 
 template <class Archive>
@@ -420,6 +426,7 @@ void fields(Archive& archive, JobOver& v) {
     archive("doubtful", v.without_quorum);
     archive.since("account", v.account);
     archive.since("signal", v.signal);
+    archive.since("remedy_bytes", v.remedy_bytes);
 }
 
 }  // namespace ddl::wire

@@ -236,6 +236,8 @@ def test_drain_and_stop_wait_for_a_checkpoint_and_cost_no_restart(hosts, start, 
         assert status(on[1], ranks=left)["restart_count"] == 0
         for agent in running.agents.values():
             agent.wait_for_text(f"of {left}", 30, "out")
+            assert agent.err.count(f"node h{leaves} leaves the job, as requested by") == 1, agent.describe()
+            assert "SIGTERM" not in agent.err and "warning" not in agent.err, agent.describe()
     assert "minimum of 2" in ask(on[1], "drain", "10.77.0.3", code=1).err
     ask(on[2], "stop")
     for agent in running.agents.values():

@@ -153,7 +153,7 @@ def test_first_host_that_only_this_machine_knows(hosts, ddlaunch, tool):
 def test_exit_code_of_a_worker_ends_all(hosts):
     two = hosts()
     done = two.start("--no-python", "/bin/sh", "-c", "test $RANK = 3 && exit 7; exec sleep 300").expect(7, 60)
-    assert done.err.count("stopping round 1: rank 3 on h1") == 1, f"one line for all hosts\n{done.describe()}"
+    assert done.err.count("first failure: rank 3 on h1") == 1, f"one line for all hosts\n{done.describe()}"
     two.assert_nothing_left()
 
 

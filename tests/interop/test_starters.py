@@ -74,7 +74,7 @@ def test_ranks_variables_and_output(many, tmp_path):
 
 def test_exit_code_of_a_worker_ends_all(many, mark):
     done = many.start("--no-python", "/bin/sh", "-c", "test $RANK = 3 && exit 7; exec sleep 300").expect(7, 60)
-    assert done.err.count(f"stopping round 1: rank 3 on {many.names[1]}") == 1, f"one line for all\n{done.describe()}"
+    assert done.err.count(f"first failure: rank 3 on {many.names[1]}") == 1, f"one line for all\n{done.describe()}"
     many.assert_nothing_left()
 
 

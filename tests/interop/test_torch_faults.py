@@ -79,6 +79,10 @@ class Trial:
     def until(self, pattern, count):
         wait_until(lambda: len([*self.folder.glob(pattern)]) == count, self.said, 90)
 
+    def until_round_stops(self):
+        events = self.folder / "events0"
+        wait_until(lambda: events.exists() and '"round_stopping"' in events.read_text(), self.said, 60)
+
     def said(self):
         return "\n".join(agent.describe() for agent in self.agents)
 
@@ -88,7 +92,7 @@ class Trial:
 
     def strike_from_outside(self, slow):
         if self.row.fault == "slow_kill":
-            self.agents[0].wait_for_text("stopping round", 60)
+            self.until_round_stops()
             time.sleep(1)
             slow.release()
         elif self.row.fault == "driver":  # NCCL cannot start while NVML hangs
@@ -103,7 +107,7 @@ class Trial:
                 self.adapter.set_port("1: DOWN")
                 self.gpus.stall()
             (self.folder / "struck").touch()
-            self.agents[0].wait_for_text("stopping round", 60)
+            self.until_round_stops()
             self.gpus.stall_file.unlink(missing_ok=True)
 
 

@@ -506,7 +506,9 @@ void Cluster::perform(Node& node, const core::SweepFamilies& effect) {
 }
 
 void Cluster::perform(Node& node, const core::Say& effect) {
-    said_.push_back({node.options.name, effect.message.line()});
+    if (effect.severity != core::Severity::kDebug) {
+        said_.push_back({node.options.name, effect.message.line()});
+    }
 }
 
 void Cluster::perform(Node& node, const core::Report& effect) {

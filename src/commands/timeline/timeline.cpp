@@ -262,11 +262,12 @@ private:
         constexpr std::int64_t kSameMoment = 5'000'000;
         const auto known = rounds_.find(event.generation);
         std::size_t round = known == rounds_.end() ? made_.rounds.size() : known->second;
-        const bool is_announced = event.cause || event.event == EventKind::kNodeExcluded;
+        const bool is_late_request = event.event == EventKind::kSteered && round + 1 != made_.rounds.size();
+        const bool is_announced = event.cause || event.event == EventKind::kNodeExcluded || is_late_request;
         if (!is_announced || rounds_.empty()) {
             return round;
         }
-        if (known == rounds_.end() || noted("restart told", round, event.node) != nullptr) {
+        if (known == rounds_.end() || is_late_request || noted("restart told", round, event.node) != nullptr) {
             const auto told = announced_.find(event.text);
             const bool repeats = told != announced_.end() && at - told->second.second < kSameMoment;
             round = repeats ? told->second.first : made_.rounds.size() - 1;

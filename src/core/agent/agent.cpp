@@ -6,6 +6,7 @@
 
 #include "base/text.hpp"
 #include "core/agent/job_exit.hpp"
+#include "core/notice.hpp"
 #include "core/rounds/restart_policy.hpp"
 
 namespace ddl::core {
@@ -109,10 +110,7 @@ void Agent::on_message(const wire::Message& message) {
         [this](const wire::RoundProgress& m) { ledger_.note_progress(m, context_.now); },
         [this](const wire::Stop& m) { on_stop(m); },
         [this](const wire::JobOver& m) { finish_with(m); },
-        [this](const wire::Refused& m) {
-            finish_with(own_verdict(kExitUsage, "refused by the coordinator at " + context_.settings.endpoint_text +
-                                                    ": " + m.reason + as_hint(context_.settings.inference)));
-        },
+        [this](const wire::Refused& m) { on_refused(m); },
         [&confused](const auto&) { confused(); },
     };
     heard_at_ = context_.now;
@@ -123,6 +121,7 @@ void Agent::on_message(const wire::Message& message) {
 }
 
 void Agent::on_time() {
+    stop_notice_.on_time(context_);
     if (const std::optional<std::string> why = search_.on_time(context_, session_ != Session::kDown)) {
         finish_with(own_verdict(search_.member() ? kExitTooFewNodes : kExitJoinTimeout, *why));
         return;
@@ -154,7 +153,7 @@ std::optional<Instant> Agent::next_deadline() const {
         return std::nullopt;
     }
     return earliest({search_.next_deadline(), lease_.next_deadline(), interruption_.next_deadline(context_),
-                     store_.next_deadline(), checkpoint_.next_deadline(),
+                     store_.next_deadline(), checkpoint_.next_deadline(), stop_notice_.next_deadline(),
                      checkpoint_.catcher_while_waiting() ? std::nullopt : held_exits_.next_deadline(),
                      ending_ ? ending_->next_deadline() : std::nullopt});
 }
@@ -247,6 +246,16 @@ void Agent::on_welcome(const wire::Welcome& welcome) {
     }
 }
 
+void Agent::on_refused(const wire::Refused& refused) {
+    const AgentSettings& settings = context_.settings;
+    const UserMessage reason = with_remedy_at_end(refused.reason, static_cast<std::size_t>(refused.remedy_bytes));
+    wire::JobOver over = own_verdict(kExitUsage, "");
+    set_reason(over, {.what = "refused by the coordinator at " + settings.endpoint_text,
+                      .why = reason.what,
+                      .remedy = UserMessage{.what = reason.remedy, .remedy = settings.inference}.line()});
+    finish_with(std::move(over));
+}
+
 void Agent::on_session_down(const SessionDown& event) {
     if (std::exchange(session_, Session::kDown) == Session::kDown) {
         return;
@@ -270,6 +279,7 @@ void Agent::on_session_down(const SessionDown& event) {
         search_.attempt_failed(event.why);
         return;
     }
+    stop_notice_.say_now(context_);
     if (!event.replaced && context_.settings.speaks_for_others()) {
         context_.say(Severity::kWarning,
                      "lost the coordinator at " + context_.settings.endpoint_text + ": " + event.why);
@@ -423,6 +433,7 @@ void Agent::on_assignment(const wire::Assignment& assignment) {
     if (!ready || assignment.generation <= round_.generation()) {
         return;
     }
+    stop_notice_.say_now(context_);
     if (lease_.begin_round(context_, assignment, local_)) {
         state_ = State::kInRound;
         interruption_.begin_round(context_, assignment.config.is_final);
@@ -493,8 +504,11 @@ void Agent::on_notice(const wire::Notice& notice) {
     if (notice.is_recipient) {
         fault_ = notice.text;
     }
+    if (notice.cause) {
+        stop_notice_.drop();
+    }
     if (!notice.common || !is_said_elsewhere()) {
-        context_.say(notice.warning ? Severity::kWarning : Severity::kInfo, notice.text);
+        context_.say(notice.warning ? Severity::kWarning : Severity::kInfo, message_in(notice));
     }
 }
 
@@ -540,7 +554,7 @@ void Agent::on_stop(const wire::Stop& stop) {
         return;
     }
     if (!is_said_elsewhere()) {
-        context_.say(Severity::kWarning, "stopping round " + std::to_string(job_.round) + ": " + stop.why);
+        stop_notice_.on_stop(context_, job_.round, stop);
     }
     if (stop.trace && round_.runs() && !round_.traced()) {
         held_stop_ = stop;
@@ -719,7 +733,7 @@ void Agent::on_signal(const SignalCame& event) {
         forward(event);
         return;
     }
-    by_command_ = event.by_command;
+    request_ = event.request;
     const bool job_ends = state_ == State::kAwaitingVerdict || (ending_ && ending_->next() == Next::kVerdict);
     const Duration grace = grace_after(event.signal);
     const StopSignals::Meaning meaning = stop_signals_.next(event.signal, context_.now);
@@ -732,16 +746,14 @@ void Agent::on_signal(const SignalCame& event) {
             leave_by_signal(event.signal, {.grace = Duration::zero()});
         }
     } else if (meaning == StopSignals::Meaning::kStop && job_ends && session_ == Session::kGreeted) {
-        context_.send(wire::Leaving{event.signal, ""});  // answered by the end of the job
-        context_.say(
-            Severity::kWarning,
-            signal_name(event.signal) + ": the job is already ending; send another signal to kill the workers now");
+        context_.send(wire::Leaving{event.signal, "", false, request_});  // answered by the end of the job
+        context_.say(request_.empty() ? Severity::kWarning : Severity::kDebug,
+                     {.what = signal_name(event.signal), .why = "the job is already ending", .remedy = kHowToKill});
     } else if (meaning == StopSignals::Meaning::kStop && !checkpoint_.ask(context_, round_, event, grace)) {
         leave_by_signal(event.signal, {.grace = grace});
     } else if (meaning == StopSignals::Meaning::kRequest) {
-        context_.say(
-            Severity::kWarning,
-            signal_name(event.signal) + ": this node is already leaving; send another signal to kill the workers now");
+        context_.say(Severity::kWarning,
+                     {.what = signal_name(event.signal), .why = "this node is already leaving", .remedy = kHowToKill});
     }
 }
 
@@ -825,8 +837,8 @@ bool Agent::resume_leaving() {
 void Agent::leave_by_signal(int signal, const WorkerEnding::Order& order) {
     const int exit_code = round_.generation().counter > 0 ? kExitStopped : kExitSignalBase + signal;
     const std::string name = signal_name(signal);
-    leave({signal, ""}, own_verdict(exit_code, "stopped by " + name),
-          by_command_ ? "received a stop or drain request" : "received " + name, order);
+    leave({signal, "", false, request_}, own_verdict(exit_code, "stopped by " + name),
+          request_.empty() ? "received " + name : "received a stop or drain request", order);
 }
 
 // For this node alone, as far as it can know.
@@ -837,25 +849,29 @@ void Agent::leave(const wire::Leaving& word, wire::JobOver over, const std::stri
     if (!outcome_) {
         outcome_ = Outcome{.over = std::move(over), .known_at = context_.now, .leaving = true};
     }
-    const bool was_signalled = !by_command_ && word.unfit.empty();
-    const std::string hint = was_signalled ? "; send another signal to kill the workers now" : "";
+    const bool by_command = !request_.empty();
+    const bool was_signalled = !by_command && word.unfit.empty();
+    const std::string hint = was_signalled ? kHowToKill : "";
     const bool is_told_by_another_line =
-        by_command_ || order.announced || (context_.settings.stops_in_one_line() && word.signal == SIGTERM);
+        by_command || order.announced || (context_.settings.stops_in_one_line() && word.signal == SIGTERM);
     const bool is_quiet = is_told_by_another_line && word.unfit.empty();
     const Severity severity = is_quiet ? Severity::kDebug : Severity::kWarning;
     if (ending_) {
         ending_->finish_instead(view());
-        context_.say(severity, cause + "; this node leaves once its workers have ended" + hint);
+        context_.say(severity,
+                     {.what = cause, .outcome = "this node leaves once its workers have ended", .remedy = hint});
         return;
     }
     const std::size_t running = round_.workers().running().size();
     const std::string limit = ", with " + std::to_string(static_cast<int>(seconds(order.grace))) + " s to exit";
-    const std::string ending = "; stopping " + std::to_string(running) + (running == 1 ? " worker" : " workers") +
-                               (order.announced ? "" : limit + hint);
-    context_.say(severity, cause + (running == 0 ? "; this node leaves the job" : ending));
+    const std::string ending = "stopping " + std::to_string(running) + (running == 1 ? " worker" : " workers") +
+                               (order.announced ? "" : limit);
+    context_.say(severity, {.what = cause,
+                            .outcome = running == 0 ? "this node leaves the job" : ending,
+                            .remedy = running == 0 || order.announced ? "" : hint});
     order.signal = word.signal;
     // A command's line does not name the grace period, so workers that take long get a line of their own.
-    order.announced = !by_command_ || context_.settings.stops_in_one_line();
+    order.announced = !by_command || context_.settings.stops_in_one_line();
     end_workers(order);
 }
 
@@ -885,6 +901,9 @@ void Agent::give_up_on(const std::optional<std::string>& unkillable) {
 void Agent::finish() {
     state_ = State::kOver;
     wire::JobOver& over = outcome_->over;
+    if (over.deaths.empty()) {  // otherwise the report tells of the failure
+        stop_notice_.say_now(context_);
+    }
     for (wire::Death& death : over.deaths) {  // the workers may have taken long to end
         death.age += context_.now - outcome_->known_at;
     }

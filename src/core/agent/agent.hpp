@@ -53,6 +53,7 @@
 #include "core/agent/local_round.hpp"
 #include "core/agent/local_store.hpp"
 #include "core/agent/own_lease.hpp"
+#include "core/agent/stop_notice.hpp"
 #include "core/agent/stop_signals.hpp"
 #include "core/agent/worker_ending.hpp"
 #include "core/rounds/ledger.hpp"
@@ -112,6 +113,7 @@ private:
     void on_session_retry(const SessionRetry& event);
     void on_join_forbidden(const JoinForbidden& event);
     void on_welcome(const wire::Welcome& welcome);
+    void on_refused(const wire::Refused& refused);
     void on_session_down(const SessionDown& event);
     void on_round_awaited(const RoundAwaited& event);
     void on_lease(const wire::Lease& lease);
@@ -174,9 +176,9 @@ private:
     AgentContext context_;
     State state_ = State::kSeeking;
     Session session_ = Session::kDown;
-    bool local_ = false;       // the last session is with a coordinator in this process
-    Instant heard_at_{};       // of the coordinator, last
-    bool by_command_ = false;  // it is told to leave
+    bool local_ = false;   // the last session is with a coordinator in this process
+    Instant heard_at_{};   // of the coordinator, last
+    std::string request_;  // the command that tells it to leave, if there is one
     Job job_;
     std::optional<wire::Stop> held_stop_;              // of a round that hangs, until the traces are there
     std::optional<wire::Assignment> held_assignment_;  // its lease was over: it waits for the next
@@ -195,6 +197,7 @@ private:
     LastCheckpoint checkpoint_;
     HeldExits held_exits_;
     StopSignals stop_signals_;
+    StopNotice stop_notice_;
     std::optional<WorkerEnding> ending_;  // in State::kEnding
 };
 

@@ -13,6 +13,8 @@
 
 namespace ddl::core {
 
+inline constexpr const char* kHowToKill = "send another signal to kill the workers now";
+
 struct AgentSettings {
     wire::JobConfig terms;
     wire::NodeFacts node;              // connection_address is filled in when the session is up
@@ -61,6 +63,9 @@ struct AgentContext {
     }
     void say(Severity severity, std::string text) {
         emit(Say{severity, {std::move(text)}});
+    }
+    void say(Severity severity, UserMessage message) {
+        emit(Say{severity, std::move(message)});
     }
     // True once: a deadline that has come is cleared.
     [[nodiscard]] bool due(std::optional<Instant>& deadline) const {

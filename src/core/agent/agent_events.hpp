@@ -136,8 +136,8 @@ struct SystemFailed {  // a system resource that the agent cannot do without
 enum class SignalCatcher : std::uint8_t { kNone, kProgram, kLibrary };
 struct SignalCame {
     int signal = 0;
-    bool asks = false;        // every worker asks before each step whether to write a checkpoint
-    bool by_command = false;  // nobody has sent one: it stands for `ddlaunch stop` or `drain`
+    bool asks = false;      // every worker asks before each step whether to write a checkpoint
+    std::string request{};  // if not empty, nobody has sent a signal: it stands for this `ddlaunch stop` or `drain`
     SignalCatcher catcher = SignalCatcher::kNone;
     // Node sets this to the running round if this node coordinates it without having workers in it.
     std::optional<Generation> coordinated_round{};

@@ -58,8 +58,8 @@ std::optional<std::string> CoordinatorSearch::on_time(AgentContext& context, boo
             for_ever ? "the job resumes when the coordinator answers" : std::to_string(left.count()) + " s left";
         const bool alone = !connected && !member_;
         if (settings.speaks_for_others()) {
-            context.say(Severity::kInfo, "waiting for the coordinator at " + settings.endpoint_text + ": " + why +
-                                             "; " + outlook + (alone ? as_hint(settings.line_for_seekers) : ""));
+            context.say(Severity::kInfo, {"waiting for the coordinator at " + settings.endpoint_text, why, outlook,
+                                          alone ? settings.line_for_seekers : ""});
         }
         // If the other nodes were only inferred, none may be there to speak for this one.
         if (alone && !settings.inference.empty() && !std::exchange(inference_said_, true)) {

@@ -32,10 +32,10 @@ bool LastCheckpoint::ask(AgentContext& context, const LocalRound& round, const S
     context.send(wire::CheckpointWish{generation_, left});
     const std::string text = "this node leaves when all workers have saved their state, or in " +
                              std::to_string(static_cast<int>(seconds(left))) + " s";
-    if (context.settings.stops_in_one_line() || event.by_command) {
+    if (context.settings.stops_in_one_line() || !event.request.empty()) {
         context.say(Severity::kDebug, text);
     } else {
-        context.say(Severity::kWarning, "SIGTERM: " + text + "; send another signal to kill the workers now");
+        context.say(Severity::kWarning, {.what = "SIGTERM", .why = text, .remedy = kHowToKill});
     }
     return true;
 }

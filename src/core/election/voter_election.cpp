@@ -330,7 +330,7 @@ void VoterElection::proceed(Campaign::Progress progress) {
         }
     } else if (progress == Campaign::Progress::kElected) {
         const Campaign::Try won = *campaign_.current();
-        emit(Say{Severity::kWarning,
+        emit(Say{Severity::kInfo,
                  {"this node is the new coordinator (election term " + std::to_string(won.term) + ")"}});
         lead({won.term, won.predecessor, own_contact().address}, {own_contact(), won.term, false, ballot_.latest()});
         report_ended_voters();

@@ -5,6 +5,7 @@
 
 #include "base/concat.hpp"
 #include "base/text.hpp"
+#include "core/notice.hpp"
 #include "core/rounds/program_facts.hpp"
 
 namespace ddl::core {
@@ -44,11 +45,11 @@ struct Disagreement {
     [[nodiscard]] std::string about(const std::string& flag, const std::string& theirs, const std::string& ours) const {
         return flag + " is " + theirs + " on " + node + " but " + ours + " on " + host;
     }
-    [[nodiscard]] std::string settled(const std::string& flag, const std::string& theirs, const std::string& ours,
+    [[nodiscard]] UserMessage settled(const std::string& flag, const std::string& theirs, const std::string& ours,
                                       const std::string& line) const {
-        return about(flag, theirs, ours) + "; try " + line + " on " + node;
+        return {.what = about(flag, theirs, ours), .remedy = "try " + line + " on " + node};
     }
-    [[nodiscard]] std::string settled(const std::string& flag, const std::string& theirs,
+    [[nodiscard]] UserMessage settled(const std::string& flag, const std::string& theirs,
                                       const std::string& ours) const {
         return settled(flag, theirs, ours, flag + " " + ours);
     }
@@ -61,16 +62,17 @@ wire::ProgramFacts local_program(const Roster& roster) {
 }
 
 // Two people, or two jobs of one, have chosen the same port.
-std::string of_another_job(const Job& job, const wire::Hello& hello, const wire::ProgramFacts& own) {
+UserMessage of_another_job(const Job& job, const wire::Hello& hello, const wire::ProgramFacts& own) {
     constexpr std::uint16_t kLastPort = 65'535;
     const std::uint16_t port = job.settings.self.port;
     const std::string free =
         port == 0 || port == kLastPort
             ? "another port in --rdzv-endpoint"
             : "--rdzv-endpoint " + host_and_port(job.settings.endpoint_host, static_cast<std::uint16_t>(port + 1));
-    return "another job runs at this port: " +
-           how_commands_differ({hello.node.name, hello.node.program}, {job.settings.local_name, own}) + "; try " +
-           free + " on all nodes of the new job. If both programs belong to one job, give them the same --rdzv-id";
+    return {.what = "another job runs at this port: " +
+                    how_commands_differ({hello.node.name, hello.node.program}, {job.settings.local_name, own}),
+            .remedy = "try " + free +
+                      " on all nodes of the new job. If both programs belong to one job, give them the same --rdzv-id"};
 }
 
 }  // namespace
@@ -87,14 +89,14 @@ bool Admission::has_number_of_its_own(const Job& job, const wire::Hello& hello) 
     return number != Number{} && !is_taken(number) && !is_taken(Number{});
 }
 
-std::string Admission::objection(const Job& job, const wire::Hello& hello) const {
+UserMessage Admission::objection(const Job& job, const wire::Hello& hello) const {
     const wire::JobConfig& ours = job.settings.terms;
     const wire::JobConfig& theirs = hello.terms;
     const Disagreement differs{hello.node.name, job.settings.local_name};
     if (hello.protocol != wire::kProtocolVersion) {
-        return differs.about("the agent protocol", std::to_string(hello.protocol),
-                             std::to_string(wire::kProtocolVersion)) +
-               "; run the same ddlaunch release on both";
+        return {.what = differs.about("the agent protocol", std::to_string(hello.protocol),
+                                      std::to_string(wire::kProtocolVersion)),
+                .remedy = "run the same ddlaunch release on both"};
     }
     const wire::ProgramFacts own = local_program(job.roster);
     const bool other_program = are_other_programs(hello.node.program, own);
@@ -103,8 +105,8 @@ std::string Admission::objection(const Job& job, const wire::Hello& hello) const
                              : differs.settled("--rdzv-id", theirs.job_id, ours.job_id);
     }
     if (theirs.has_another_endpoint_than(ours)) {
-        return differs.about("the endpoint", theirs.endpoint_name, ours.endpoint_name) +
-               "; if both are parts of one job, give them the same --rdzv-id";
+        return {.what = differs.about("the endpoint", theirs.endpoint_name, ours.endpoint_name),
+                .remedy = "if both are parts of one job, give them the same --rdzv-id"};
     }
     // Without an id or a place of its own it may as well be another job's node that found this port.
     const bool belongs_here =
@@ -120,8 +122,8 @@ std::string Admission::objection(const Job& job, const wire::Hello& hello) const
             const std::string name(info.name);
             if (info.is_flag() && info.default_text == "off") {  // a switch takes no value
                 const bool has_it = of_node != info.default_text;
-                return differs.about(name, has_it ? "given" : "missing", has_it ? "missing" : "given") +
-                       "; pass it on all nodes or on none";
+                return {.what = differs.about(name, has_it ? "given" : "missing", has_it ? "missing" : "given"),
+                        .remedy = "pass it on all nodes or on none"};
             }
             const std::string typed = of_job.substr(0, of_job.find(' '));  // without its unit
             return differs.settled(
@@ -133,35 +135,38 @@ std::string Admission::objection(const Job& job, const wire::Hello& hello) const
         return differs.settled("--rdzv-backend", theirs.backend, ours.backend);
     }
     if (theirs.command_digest != ours.command_digest && !belongs_here) {
-        return how_commands_differ({hello.node.name, hello.node.program}, {job.settings.local_name, own}) +
-               "; use the same command on all nodes or, if the difference is intended, pass the same --rdzv-id on each";
+        return {.what = how_commands_differ({hello.node.name, hello.node.program}, {job.settings.local_name, own}),
+                .remedy = "use the same command on all nodes, or allow this with a common --rdzv-id"};
     }
     if (const auto unfit = banned_.find(hello.node.name); unfit != banned_.end()) {
-        return hello.node.name + " was removed as faulty: " + unfit->second;
+        return {hello.node.name + " was removed as faulty: " + unfit->second};
     }
     if (hello.node.workers < 1 || hello.node.workers > kMaxWorkersPerNode) {
-        return "--nproc-per-node is " + std::to_string(hello.node.workers) + " on " + hello.node.name +
-               "; the allowed range is 1 to " + std::to_string(kMaxWorkersPerNode);
+        return {"--nproc-per-node is " + std::to_string(hello.node.workers) + " on " + hello.node.name +
+                "; the allowed range is 1 to " + std::to_string(kMaxWorkersPerNode)};
     }
-    return "";
+    return {};
 }
 
 void Admission::ban(const std::string& node, const std::string& why) {
     banned_[node] = why;
 }
 
-void Admission::refuse(Job& job, PeerId id, const std::string& name, const std::string& reason, bool awaited) {
+void Admission::refuse(Job& job, PeerId id, const std::string& name, const UserMessage& reason, bool awaited) {
     const std::string& address = job.roster.at(id).address;
-    const std::string text = name + (address.empty() ? "" : " (" + address + ")") + " was refused: " + reason;
+    const UserMessage text{.what = name + (address.empty() ? "" : " (" + address + ")") + " was refused",
+                           .why = reason.what,
+                           .remedy = reason.remedy};
     if (++refusals_ <= kRefusalsSaid) {
         job.say(Severity::kWarning, text);
         for (const PeerId other : job.roster.remote()) {
             if (awaited && other != id && job.roster.at(other).hello) {
-                job.send(other, wire::Notice{text, true, true});
+                job.send(other, as_notice(text, true));
             }
         }
     }
-    job.send(id, wire::Refused{reason, job.settings.terms.job_id, job.settings.terms.endpoint_name});
+    job.send(id, wire::Refused{reason.line(), job.settings.terms.job_id, job.settings.terms.endpoint_name,
+                               static_cast<int>(reason.remedy.size())});
 }
 
 void Admission::report_unable(Job& job, const std::string& node, const std::string& how) {

@@ -16,12 +16,12 @@ namespace ddl::core {
 class Admission {
 public:
     // Why this node may not take part; empty: it may.
-    [[nodiscard]] std::string objection(const Job& job, const wire::Hello& hello) const;
+    [[nodiscard]] UserMessage objection(const Job& job, const wire::Hello& hello) const;
     // A worker holds its node for unfit: it is refused from now on.
     void ban(const std::string& node, const std::string& why);
 
     // `awaited`: the other nodes wait for this one, and are told, too.
-    void refuse(Job& job, PeerId id, const std::string& name, const std::string& reason, bool awaited);
+    void refuse(Job& job, PeerId id, const std::string& name, const UserMessage& reason, bool awaited);
     void report_unable(Job& job, const std::string& node, const std::string& how);
 
     void remark_on_newcomer(Job& job, PeerId id, bool first_round);

@@ -8,6 +8,7 @@
 #include "base/text.hpp"
 #include "core/agent/last_words.hpp"
 #include "core/deadline.hpp"
+#include "core/notice.hpp"
 #include "core/rounds/large_job.hpp"
 #include "core/rounds/sick_nodes.hpp"
 
@@ -127,7 +128,7 @@ Overview Coordinator::overview(Instant now) const {
     if (const auto* round = std::get_if<Running>(&phase_)) {
         view.status.standstill = round->standstill.status(now);
     }
-    view.status.waiting = is<Gathering>() || is<Stopping>() ? progress_text() : "";
+    view.status.waiting = is<Gathering>() || is<Stopping>() ? progress_message().line() : "";
     view.can_hand_over = history_.has_begun() && mandate_->successor(job_);
     return view;
 }
@@ -234,7 +235,7 @@ void Coordinator::on_message(PeerId id, const wire::Message& message) {
         const std::string dissent = mandate_->on_message(job_, id, message);
         dissent.empty() ? advance() : drop(id, dissent);
     } else if (!on_round_report(id, message)) {
-        refuse(id, "an agent", "only a coordinator sends this message");
+        refuse(id, "an agent", {"only a coordinator sends this message"});
     }
 }
 
@@ -310,8 +311,9 @@ void Coordinator::on_hello(PeerId id, const wire::Hello& hello) {
     if (is_over()) {
         return;
     }
-    const std::string objection = job_.roster.at(id).hello ? "hello was sent twice" : admission_.objection(job_, hello);
-    if (!objection.empty()) {
+    const UserMessage objection =
+        job_.roster.at(id).hello ? UserMessage{"hello was sent twice"} : admission_.objection(job_, hello);
+    if (!objection.what.empty()) {
         refuse(id, hello.node.name, objection, is<Gathering>());
     } else if (!mandate_->admits(job_, hello)) {
         drop(id, "it has promised to follow a later coordinator");
@@ -325,7 +327,7 @@ bool Coordinator::turn_away_other_user(PeerId id, const wire::Hello& hello) {
     if (users_.is_of_another_job(job_, hello)) {
         drop(id, "it is a node of another user's job");
     } else if (!users_.admits(job_, hello.node.user)) {
-        refuse(id, hello.node.name, refusal_of_user(hello.node.user, users_.all()));
+        refuse(id, hello.node.name, {refusal_of_user(hello.node.user, users_.all())});
     }
     return !job_.roster.contains(id);
 }
@@ -548,8 +550,9 @@ void Coordinator::on_leaving(PeerId id, const wire::Leaving& leaving) {
     if (peer.finished && is<Running>() && id != PeerId::kLocal) {
         return;  // its part is done
     }
-    const std::string how = "was stopped by " + signal_name(leaving.signal);
-    const std::string why = "node " + job_.name_of(peer) + " " + how;
+    const bool is_requested = !leaving.request.empty();
+    const std::string how = is_requested ? "left on request" : "was stopped by " + signal_name(leaving.signal);
+    const std::string why = is_requested ? leaving.request : "node " + job_.name_of(peer) + " " + how;
     const bool begun = history_.has_begun();
     const bool enough = !begun || peer.survivor_of < 0 || job_.roster.counts().present >= job_.sizes().min;
     // An orderly reboot sends SIGTERM, too. A job that would wait long enough for a lost node waits for this one.
@@ -566,10 +569,13 @@ void Coordinator::on_leaving(PeerId id, const wire::Leaving& leaving) {
             return;
         }
     }
-    // If the coordinator's own node is being stopped too, its report tells of that.
-    job_.say(is_own_node_leaving(job_) ? Severity::kDebug : Severity::kWarning, why);
+    // This node may tell of it in another line: that of the request, that of the round's end, or its own report.
+    const bool stops_own_workers =
+        is<Running>() && peer.member && job_.roster.contains(PeerId::kLocal) && job_.roster.at(PeerId::kLocal).member;
+    job_.say(is_requested || stops_own_workers || is_own_node_leaving(job_) ? Severity::kDebug : Severity::kWarning,
+             why);
     absences_.note_left(peer.node().name, how);
-    let_go(id, StopReason::kMembership, why, leaving.signal);
+    let_go(id, StopReason::kMembership, why, leaving.signal, is_requested);
 }
 
 // It is lost, though it says goodbye.
@@ -602,11 +608,11 @@ void Coordinator::on_unfit(PeerId id, const wire::Leaving& leaving) {
     end_if_too_few_can_come();
 }
 
-void Coordinator::let_go(PeerId id, StopReason reason, const std::string& why, int signal) {
+void Coordinator::let_go(PeerId id, StopReason reason, const std::string& why, int signal, bool is_requested) {
     retiring_ = retiring_ || id == PeerId::kLocal;
     withdraw_proposal();
     if (is<Running>() && (job_.roster.at(id).member || retiring_)) {
-        stop_round(reason, why, false, signal);
+        stop_round(reason, why, false, signal, is_requested);
     }
     advance();
 }
@@ -627,11 +633,11 @@ void Coordinator::on_unable(PeerId id, const wire::Unable& unable) {
     }
 }
 
-void Coordinator::refuse(PeerId id, const std::string& name, const std::string& reason, bool awaited) {
+void Coordinator::refuse(PeerId id, const std::string& name, const UserMessage& reason, bool awaited) {
     admission_.refuse(job_, id, name, reason, awaited);
     drop(id, "refused");
     if (awaited) {
-        absences_.note_unable(job_, name, "it was refused: " + reason, kExitUsage);
+        absences_.note_unable(job_, name, "it was refused: " + reason.what, kExitUsage);
         end_if_too_few_can_come();
     }
 }
@@ -725,8 +731,9 @@ void Coordinator::on_time() {
     }
     if ((is<Gathering>() || is<Stopping>()) && notice_at_ <= job_.now) {
         notice_at_ = job_.now + kNoticeInterval;
-        job_.news.push_back({wire::EventKind::kWaiting, progress_text()});
-        job_.notify_all(job_.news.back().text);
+        const UserMessage progress = progress_message();
+        job_.news.push_back({wire::EventKind::kWaiting, progress.line()});
+        job_.notify_all(as_notice(progress));
     }
 }
 
@@ -788,7 +795,7 @@ void Coordinator::advance() {
     }
     if (const auto* round = in<Running>()) {
         if (const std::optional<std::string> why = round->restart.due(job_.now, round->checkpoint)) {
-            stop_round(StopReason::kMembership, *why);
+            stop_round(StopReason::kMembership, *why, false, 0, !round->checkpoint.is_under_way());
         }
     }
     if (is<Stopping>() && job_.roster.counts().ending_workers == 0) {
@@ -938,14 +945,14 @@ void Coordinator::tell_spare(PeerId id) {
     }
 }
 
-void Coordinator::stop_round(StopReason reason, const std::string& why, bool trace, int signal) {
+void Coordinator::stop_round(StopReason reason, const std::string& why, bool trace, int signal, bool is_requested) {
     if (auto* round = in<Running>()) {
         round->checkpoint.release_idle_node(job_);
         const bool ends_processes = round->restart.is_requested();
         phase_.emplace<Stopping>(Stopping{job_.now + job_.settings.farewell_timeout});
         notice_at_ = job_.now + kNoticeInterval;
         policy_.set_node_replaceable(can_do_without_a_node(job_, static_cast<int>(history_.places().size())));
-        settlement_.stop(job_, policy_, reason, why, trace, signal, ends_processes);
+        settlement_.stop(job_, policy_, reason, why, trace, signal, ends_processes, is_requested);
         ledger_.stop_round(job_.now);
         if (!settlement_.ends_the_job()) {
             repeat_checks_of_spares(job_);
@@ -1000,7 +1007,10 @@ void Coordinator::settle() {
 }
 
 wire::Notice Coordinator::notice_of(const RestartPolicy::Decision& restart) const {
-    return {restart.text, false, true, restart.cause, ledger_.record(job_.now)};
+    wire::Notice notice = as_notice(restart.message, true);
+    notice.cause = restart.cause;
+    notice.record = ledger_.record(job_.now);
+    return notice;
 }
 
 // Of the node that had the coordinator before.
@@ -1055,11 +1065,12 @@ void Coordinator::give_up_gathering() {
         return;
     }
     if (job_.snapshot_needs.lacks_parts()) {
-        verdict.why = "no further node came within " + limit + where +
-                      "; launch again with the nodes that have them, go back with --resume=STEP, or start anew with "
-                      "--resume=never";
+        set_reason(verdict, {.what = "no further node came within " + limit + where,
+                             .remedy = "launch again with the nodes that have them, go back with --resume=STEP, or "
+                                       "start anew with --resume=never"});
     } else if (job_.sizes().is_kept() && settings.terms.min_nodes < settings.terms.max_nodes) {
-        verdict.why += "; launch again at that size, or start anew with --resume=never";
+        set_reason(verdict,
+                   {.what = verdict.why, .remedy = "launch again at that size, or start anew with --resume=never"});
     }
     verdict.without_quorum = !backed;
     end_job(std::move(verdict));
@@ -1078,8 +1089,7 @@ void Coordinator::hand_over() {
     word.why = node + (handover ? " leaves; another node will coordinate" : " leaves; its replacement will coordinate");
     word.agents = job_.roster.counts().present;
     if (handover) {
-        job_.say(Severity::kWarning,
-                 "handing the coordinator role to node " + job_.roster.at(handover->to).node().name);
+        job_.say(Severity::kInfo, "handing the coordinator role to node " + job_.roster.at(handover->to).node().name);
     }
     for (const PeerId id : job_.roster.remote()) {
         job_.send(id, word);
@@ -1116,26 +1126,28 @@ std::string Coordinator::roster_text() const {
            (gathering != nullptr ? gathering->time_text(job_.now) + as_hint(job_.sizes().why_kept) : "");
 }
 
-std::string Coordinator::progress_text() const {
+UserMessage Coordinator::progress_message() const {
     if (const auto* stopping = std::get_if<Stopping>(&phase_)) {
         const auto left = std::chrono::ceil<std::chrono::seconds>(stopping->limit.value_or(job_.now) - job_.now);
-        return "waiting for the workers to end on " + peers_text(job_, &Peer::is_ending_workers) +
-               (saving_.empty() && stopping->limit != teardown_heard_until_ ? "; giving up in " + whole_seconds(left)
-                                                                            : "");
+        return {"waiting for the workers to end on " + peers_text(job_, &Peer::is_ending_workers) +
+                (saving_.empty() && stopping->limit != teardown_heard_until_ ? "; giving up in " + whole_seconds(left)
+                                                                             : "")};
     }
     const CoordinatorSettings& settings = job_.settings;
     const int present = job_.roster.counts().present;
     const auto* gathering = std::get_if<Gathering>(&phase_);
     const Instant pause_end = (gathering != nullptr ? gathering->pause_end() : std::nullopt).value_or(job_.now);
     if (history_.has_begun() && present >= job_.sizes().min && pause_end > job_.now) {
-        return "the next round begins in " +
-               whole_seconds(std::chrono::ceil<std::chrono::seconds>(pause_end - job_.now));
+        return {"the next round begins in " +
+                whole_seconds(std::chrono::ceil<std::chrono::seconds>(pause_end - job_.now))};
     }
     const std::string lack =
         present >= job_.sizes().min && !mandate_->is_backed(job_) ? mandate_->lack_text(job_.now) : "";
     const bool alone = !history_.has_begun() && present < 2;
-    return "waiting for nodes at " + settings.endpoint_text + ": " + roster_text() + as_hint(lack) +
-           (alone ? as_hint(settings.line_for_others) + as_hint(settings.inference) : "");
+    const UserMessage advice{.what = settings.line_for_others, .remedy = settings.inference};
+    return {.what = "waiting for nodes at " + settings.endpoint_text + ": " + roster_text(),
+            .outcome = lack,
+            .remedy = alone ? advice.line() : ""};
 }
 
 }  // namespace ddl::core

@@ -115,9 +115,9 @@ private:
 
     [[nodiscard]] bool turn_away_other_user(PeerId id, const wire::Hello& hello);
     void welcome(PeerId id, const wire::Hello& hello);
-    void refuse(PeerId id, const std::string& name, const std::string& reason, bool awaited = false);
+    void refuse(PeerId id, const std::string& name, const UserMessage& reason, bool awaited = false);
     void drop(PeerId id, const std::string& why);
-    void let_go(PeerId id, wire::StopReason reason, const std::string& why, int signal = 0);
+    void let_go(PeerId id, wire::StopReason reason, const std::string& why, int signal = 0, bool is_requested = false);
     void note_loss(const Peer& peer, const std::string& why);
     void check_leases();
     [[nodiscard]] bool waits_out_interruption_of(PeerId id) const;
@@ -135,7 +135,8 @@ private:
     [[nodiscard]] bool awaits_beats() const;
     void open_round();
     void tell_spare(PeerId id);
-    void stop_round(wire::StopReason reason, const std::string& why, bool trace = false, int signal = 0);
+    void stop_round(wire::StopReason reason, const std::string& why, bool trace = false, int signal = 0,
+                    bool is_requested = false);
     void stop_for_failure(bool trace);
     void on_examined(const JobExamined& examined);
     void stop_for_hang(const wire::Death& hang);
@@ -150,7 +151,7 @@ private:
     void say_farewell();
 
     [[nodiscard]] std::string roster_text() const;
-    [[nodiscard]] std::string progress_text() const;
+    [[nodiscard]] UserMessage progress_message() const;
 
     Job job_;
     std::unique_ptr<Mandate> mandate_;

@@ -5,6 +5,7 @@
 
 #include "base/text.hpp"
 #include "core/deadline.hpp"
+#include "core/notice.hpp"
 
 namespace ddl::core {
 namespace {
@@ -171,8 +172,7 @@ void HangAlarm::tell(Job& job, const std::string& finding, const std::string& ad
     const std::vector<int>& ranks = verdict_.ranks;
     job.news.push_back(
         {wire::EventKind::kStandstill, finding, "", ranks.empty() ? std::nullopt : std::optional(ranks.front())});
-    const std::string places = verdict_.places.empty() ? "" : "; " + verdict_.places;
-    job.notify_all(finding + places + (advice.empty() ? "" : "; " + advice), !advice.empty());
+    job.notify_all(as_notice({.what = finding, .outcome = verdict_.places, .remedy = advice}, !advice.empty()));
 }
 
 // A job that has worked within the last minute has a witness, who will speak when the work stops.

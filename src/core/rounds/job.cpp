@@ -48,6 +48,10 @@ void Job::say(Severity severity, std::string text) {
     emit(Say{severity, {std::move(text)}});
 }
 
+void Job::say(Severity severity, UserMessage message) {
+    emit(Say{severity, std::move(message)});
+}
+
 void Job::notify_all(const std::string& text, bool warning) {
     notify_all(wire::Notice{text, warning, true});
 }

@@ -38,8 +38,9 @@ struct Job {
 
     void emit(CoordinatorEffect effect);
     void send(PeerId peer, wire::Message message);
-    void send_to_all(const wire::Message& message);                  // that were welcomed
-    void say(Severity severity, std::string text);                   // on this node
+    void send_to_all(const wire::Message& message);  // that were welcomed
+    void say(Severity severity, std::string text);   // on this node
+    void say(Severity severity, UserMessage message);
     void notify_all(const std::string& text, bool warning = false);  // on every node
     void notify_all(const wire::Notice& notice);
     void note(wire::EventKind event, const Peer& about, const std::string& what);

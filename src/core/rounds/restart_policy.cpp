@@ -9,6 +9,7 @@
 #include "base/text.hpp"
 #include "core/agent/error_texts.hpp"
 #include "core/agent/last_words.hpp"
+#include "core/notice.hpp"
 #include "core/stacks/deadlock.hpp"
 
 namespace ddl::core {
@@ -149,10 +150,19 @@ std::string describe_end(const wire::Death& death) {
     return "node " + death.node + (death.status == 0 ? " was lost" : " was removed as faulty") + message;
 }
 
+// A long error usually names its cause in its first sentences, and goes on with general advice.
 std::string shortened(const std::string& line) {
     constexpr std::size_t kLongest = 300;
-    const std::string text(trim(printable(line)));
-    return text.size() > kLongest ? text.substr(0, kLongest) + "..." : text;
+    constexpr std::size_t kShortest = 100;
+    std::string text(trim(printable(line)));
+    if (text.size() <= kLongest) {
+        return text;
+    }
+    if (const std::size_t stop = text.find(". ", kShortest); stop < kLongest) {
+        return text.substr(0, stop) + "...";
+    }
+    const std::size_t space = text.rfind(' ', kLongest);
+    return text.substr(0, space >= kShortest && space <= kLongest ? space : kLongest) + "...";
 }
 
 // Skips tqdm's progress bar, which draws itself once more when the program exits.
@@ -161,6 +171,27 @@ std::string quote_last_line(const std::string& label, const std::vector<std::str
         return line.find("%|") != std::string::npos && line.ends_with(']');
     });
     return last == lines.rend() ? "" : " (" + label + ": " + shortened(*last) + ")";
+}
+
+UserMessage failure_and_error(const wire::Death& death) {
+    std::string text = describe(death);
+    if (death.kind != wire::DeathKind::kExited && death.kind != wire::DeathKind::kSignalled) {
+        return {text};
+    }
+    const LastWords words = last_words(death);
+    const bool may_have_other_reason = exited_without_known_error(death);
+    if (may_have_other_reason && !death.stdout_unseen) {  // either stream may have it
+        text += quote_last_line("last on stdout", death.stdout_tail) +
+                quote_last_line(death.stdout_tail.empty() ? "last line" : "last on stderr", death.stderr_tail);
+    }
+    const std::string on_stderr = last_logged_error(death.stderr_tail);
+    const std::string logged = on_stderr.empty() ? last_logged_error(death.stdout_tail) : on_stderr;
+    const std::string error = shortened(words.kind == Words::kNoError ? logged : words.error);
+    if (error.empty() || (may_have_other_reason && text.find(error) != std::string::npos)) {
+        return {text};
+    }
+    const bool is_reason = words.kind != Words::kNoError && !death.may_be_old && !may_have_other_reason;
+    return {is_reason ? text : text + "; it had printed", error};
 }
 
 }  // namespace
@@ -185,24 +216,15 @@ bool exited_without_known_error(const wire::Death& death) {
 }
 
 std::string describe_with_error(const wire::Death& death) {
-    std::string text = describe(death);
-    if (death.kind != wire::DeathKind::kExited && death.kind != wire::DeathKind::kSignalled) {
-        return text;
+    return failure_and_error(death).line();
+}
+
+UserMessage cause_of_restart(const wire::Death& death) {
+    UserMessage message = failure_and_error(death);
+    if (message.why.ends_with('.') && !message.why.ends_with("..")) {
+        message.why.pop_back();
     }
-    const LastWords words = last_words(death);
-    const bool may_have_other_reason = exited_without_known_error(death);
-    if (may_have_other_reason && !death.stdout_unseen) {  // either stream may have it
-        text += quote_last_line("last on stdout", death.stdout_tail) +
-                quote_last_line(death.stdout_tail.empty() ? "last line" : "last on stderr", death.stderr_tail);
-    }
-    const std::string on_stderr = last_logged_error(death.stderr_tail);
-    const std::string logged = on_stderr.empty() ? last_logged_error(death.stdout_tail) : on_stderr;
-    const std::string error = shortened(words.kind == Words::kNoError ? logged : words.error);
-    if (error.empty() || (may_have_other_reason && text.find(error) != std::string::npos)) {
-        return text;
-    }
-    const bool is_reason = words.kind != Words::kNoError && !death.may_be_old && !may_have_other_reason;
-    return text + (is_reason ? ": " : "; it had printed: ") + error;
+    return message;
 }
 
 int exit_code_of(const wire::Death& death) {
@@ -282,8 +304,8 @@ std::optional<wire::JobOver> RestartPolicy::end_of_job(const std::vector<wire::D
         over = over_by_launcher(kExitDontRetry,
                                 describe(first) + "; not restarting a crash loop: the same failure occurred " +
                                     (rules_.auto_backoff ? std::to_string(repeats_ + 2) + " times" : "twice") +
-                                    ", each time within " + duration_text(rules_.crash_loop_window) +
-                                    " of the start; to restart anyway: --crash-loop-window 0");
+                                    ", each time within " + duration_text(rules_.crash_loop_window) + " of the start");
+        set_reason(*over, {.what = over->why, .remedy = "to restart anyway: --crash-loop-window 0"});
     } else if (rules_.same_error_limit > 0 &&
                next_streak(streak_, deaths, round_age, work_).same_error >= rules_.same_error_limit) {
         over =

@@ -10,6 +10,7 @@
 #include <string>
 #include <vector>
 
+#include "base/message.hpp"
 #include "base/time.hpp"
 #include "core/rounds/failure_streak.hpp"
 #include "core/rounds/first_cause.hpp"
@@ -32,6 +33,8 @@ inline constexpr int kExitSignalBase = 128;
 
 // The same with the error that it had said: "...: ValueError: shard 17 is damaged".
 [[nodiscard]] std::string describe_with_error(const wire::Death& death);
+// Returns the same with the error apart, and without the error's full stop, so that the line can go on.
+[[nodiscard]] UserMessage cause_of_restart(const wire::Death& death);
 // Whether the rank chose an exit code other than 0, and printed either no error or one that it may have caught.
 [[nodiscard]] bool exited_without_known_error(const wire::Death& death);
 
@@ -56,6 +59,7 @@ public:
         Duration delay{};                    // before that round
         std::string text;                    // "restart 2 of 3 allowed per 1 h"
         std::optional<wire::Death> cause{};  // as wire::Notice has it
+        UserMessage message{};               // the failure, with `text` as its outcome
     };
 
     // A round has ended by failure. `deaths`: the first cause first, not empty. `round_age`: since its workers were

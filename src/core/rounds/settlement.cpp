@@ -79,7 +79,7 @@ bool Settlement::awaits_cause(const wire::Death& death, const std::vector<Former
 }
 
 void Settlement::stop(Job& job, const RestartPolicy& policy, wire::StopReason reason, const std::string& why,
-                      bool trace, int signal, bool ends_processes) {
+                      bool trace, int signal, bool ends_processes, bool is_requested) {
     constexpr auto kEarlierDeathsAreTold = std::chrono::milliseconds(200);
     // If a signal has stopped a node, the other ranks' connection errors are no failures.
     const bool has_lost_peers = std::exchange(cause_until_, std::nullopt).has_value();
@@ -93,7 +93,8 @@ void Settlement::stop(Job& job, const RestartPolicy& policy, wire::StopReason re
     if (may_be_last && !last_ && policy.cause_matters()) {
         first_cause_known_at_ = job.now + kEarlierDeathsAreTold;
     }
-    send_stop(job, {job.generation, reason_, why, trace || is_unexplained, last_, signal, ends_processes});
+    send_stop(job,
+              {job.generation, reason_, why, trace || is_unexplained, last_, signal, ends_processes, is_requested});
 }
 
 std::vector<wire::Death> Settlement::deaths(Instant now, const std::vector<NodeEvidence>& nodes) const {
@@ -168,8 +169,9 @@ RestartPolicy::Decision judge_deaths(RestartPolicy& policy, const std::vector<wi
     }
     const wire::Death& first = deaths.front();
     const std::string log = first.log_file.empty() ? "" : " (" + first.node + ":" + first.log_file + ")";
-    decision.text =
-        describe_with_error(first) + log + (first.undecided ? "; the evidence blames no node; " : "; ") + decision.text;
+    UserMessage& message = decision.message = cause_of_restart(first);
+    (message.why.empty() ? message.what : message.why) += log;
+    message.outcome = (first.undecided ? "the evidence blames no node; " : "") + decision.text;
     wire::Death& cause = decision.cause.emplace();
     cause.kind = first.kind;
     cause.rank = first.rank;

@@ -28,7 +28,7 @@ public:
 
     // Tells the members to end their workers. `trace`: the round hangs; they find out first what the workers do.
     void stop(Job& job, const RestartPolicy& policy, wire::StopReason reason, const std::string& why, bool trace,
-              int signal = 0, bool ends_processes = false);
+              int signal = 0, bool ends_processes = false, bool is_requested = false);
     [[nodiscard]] bool ends_the_job() const {
         return last_;
     }

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <string>
 
+#include "core/notice.hpp"
+
 namespace ddl::core {
 namespace {
 
@@ -35,7 +37,7 @@ void announce_exclusion(Job& job, const wire::NodeFailures& node, const std::vec
     const std::string failures = node.in_a_row == 1 ? "failure" : std::to_string(node.in_a_row) + " failures";
     const std::string& fault = job.roster.at(agents.front()).hardware.text;
     const std::string why = fault.empty() ? "it caused the last " + failures + " (--node-failure-limit)" : fault;
-    wire::Notice notice{"node " + node.name + " is excluded: " + why, true, true};
+    wire::Notice notice = as_notice({"node " + node.name + " is excluded", why}, true);
     notice.excluded = node.name;
     for (const auto& [id, peer] : job.roster) {
         if (peer.hello) {
@@ -117,8 +119,7 @@ void update_exclusions(Job& job, Ledger& ledger, const std::set<PeerId>& left_ou
             announce_exclusion(job, node, agents);
         } else if (node.excluded && std::ranges::count(members, agents.front(), &Candidate::peer) > 0) {
             ledger.set_excluded(node.name, false);
-            job.notify_all("the excluded node " + node.name + " rejoins, because the job has too few nodes without it",
-                           true);
+            job.notify_all("the excluded node " + node.name + " rejoins: the job has too few nodes without it", true);
         }
     }
     mark_excluded(job, ledger.record(job.now).account);
@@ -149,9 +150,10 @@ void announce_pattern(Job& job, const wire::FailureStreak& before, const wire::F
                        true);
     }
     if (streak.same_error == kRoundsWorthANote && job.settings.terms.same_error_limit == 0) {
-        job.notify_all("the same error has now ended " + std::to_string(streak.same_error) +
-                           " rounds with no sign of progress; set --same-error-limit to end such jobs early",
-                       true);
+        job.notify_all(
+            as_notice({.what = "the same error has ended " + std::to_string(streak.same_error) + " rounds in a row",
+                       .remedy = "--same-error-limit ends such jobs early"},
+                      true));
     }
 }
 

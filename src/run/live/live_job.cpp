@@ -2,9 +2,11 @@
 
 #include <unistd.h>
 
+#include <set>
 #include <utility>
 
 #include "base/text.hpp"
+#include "core/notice.hpp"
 #include "os/clock.hpp"
 #include "os/wall_clock.hpp"
 
@@ -223,6 +225,7 @@ void LiveJob::on_request(core::Party from, std::uint64_t id, const control::Requ
         // Reply first, since the orders may close this connection.
         send(from, {control::Done{decision->what.text, view.status.generation}, id});
         announce(decision->what);
+        tell_other_nodes(*decision, view.peers);
         deliver(std::move(decision->orders));
         if (std::holds_alternative<control::RestartJob>(request.command)) {
             parts_.happened(core::RestartRequested{decision->what.text});
@@ -285,6 +288,19 @@ void LiveJob::announce(wire::JobEvent what) {
     parts_.say(what.text);
     parts_.node.chronicle().note(std::move(what), os::now());
     parts_.journal.write_news();
+}
+
+// A node that gets an order learns of the request from that order.
+void LiveJob::tell_other_nodes(const core::Steering::Decision& decision, const std::vector<PeerId>& peers) {
+    std::set<PeerId> told{PeerId::kLocal};
+    for (const core::Envelope& order : decision.orders) {
+        told.insert(order.to.peer);
+    }
+    for (const PeerId peer : peers) {
+        if (!told.contains(peer)) {
+            parts_.rendezvous.perform(core::ToPort{peer, core::as_notice({decision.what.text})});
+        }
+    }
 }
 
 // ---- what goes out ----------------------------------------------------------------------------------------------

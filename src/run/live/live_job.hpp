@@ -95,6 +95,7 @@ private:
     void stay_for(Duration time);
     void refresh_time_limit();
     void announce(wire::JobEvent what);
+    void tell_other_nodes(const core::Steering::Decision& decision, const std::vector<PeerId>& peers);
     void deliver(core::Envelopes letters);
     [[nodiscard]] core::Overview overview() const;
 

@@ -283,7 +283,10 @@ ReportLine verdict(const wire::JobOver& over, int reported) {
     if (over.origin == wire::ExitOrigin::kWorker) {
         return {.message = {.what = code + ": taken from a worker", .outcome = over.why}};
     }
-    return {.message = {code, over.why.empty() ? "set by ddlaunch, not by a worker" : over.why},
+    const UserMessage reason = with_remedy_at_end(over.why, static_cast<std::size_t>(over.remedy_bytes));
+    return {.message = {.what = code,
+                        .why = over.why.empty() ? "set by ddlaunch, not by a worker" : reason.what,
+                        .remedy = reason.remedy},
             .level = core::is_stopped_by_signal(over) ? LogLevel::kInfo : LogLevel::kError};
 }
 
@@ -294,8 +297,8 @@ ReportLines earliest_failure(const wire::JobOver& over, const std::vector<wire::
     }
     // A restart's text goes on with the log file or with the decision.
     const Death& last = over.deaths.front();
-    const std::string error = core::lasting_part(core::describe_with_error(last));
-    if (starts_with_any(core::lasting_part(first->text), {error + ";", error + " ("}) &&
+    const std::string error = core::lasting_part(core::cause_of_restart(last).line());
+    if (starts_with_any(core::lasting_part(first->text), {error + ";", error + ".;", error + " ("}) &&
         first->status.value_or(last.status) == last.status) {
         return {};
     }

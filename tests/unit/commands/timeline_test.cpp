@@ -65,6 +65,16 @@ End end_of(int signalled, int status, int stopped, int exit_code = 1) {
     return course.first_worker();
 }
 
+TEST(Timeline, ShowsARequestOnceThoughASpareTellsItWithAnEarlierRound) {
+    Course course;
+    course.round(1, {"a", "b"});
+    course.round(2, {"a"});
+    course.add("steered", "a", 2).text = "stop";
+    course.add("steered", "b", 1).text = "stop";
+    course.add("steered", "c", 0).text = "stop";
+    EXPECT_EQ(std::ranges::count(course.incidents(), "steered: stop"), 1);
+}
+
 TEST(Timeline, BelievesTheEventWhoHasEndedAWorker) {
     EXPECT_EQ(end_of(1, SIGKILL, 1), End::kStopped);
     EXPECT_EQ(end_of(0, 1, 1), End::kStopped);

@@ -31,8 +31,17 @@ public:
     explicit AgentHarness(AgentSettings settings = agent_settings()) : agent_(std::move(settings), Instant{}) {
     }
 
+    // Returns all effects. said_once_test.cpp tests the late line about a failed round, which may come with any event.
+    std::vector<AgentEffect> step_with_late_line(const AgentEvent& event) {
+        return agent_.step(event, now_);
+    }
     std::vector<AgentEffect> step(const AgentEvent& event) {
-        last_ = agent_.step(event, now_);
+        last_ = step_with_late_line(event);
+        std::erase_if(last_, [](const AgentEffect& effect) {
+            const auto* said = std::get_if<Say>(&effect);
+            return said != nullptr && said->severity == Severity::kWarning &&
+                   said->message.what.starts_with("stopping round");
+        });
         return last_;
     }
     std::string text(const AgentEvent& event) {

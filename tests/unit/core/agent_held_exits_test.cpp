@@ -120,8 +120,8 @@ TEST(Sigusr1, AsksForASnapshotOnlyIfTheLibraryHandlesIt) {
     settings.forward_signals = {SIGUSR1};
     AgentHarness agent(settings);
     agent.run();
-    EXPECT_EQ(agent.text(SignalCame{SIGUSR1, true, false, SignalCatcher::kProgram}), "USR1 to 0+1, say");
-    EXPECT_EQ(agent.text(SignalCame{SIGUSR1, true, false, SignalCatcher::kLibrary}), "USR1 to 0+1, wish 30s, say");
+    EXPECT_EQ(agent.text(SignalCame{SIGUSR1, true, "", SignalCatcher::kProgram}), "USR1 to 0+1, say");
+    EXPECT_EQ(agent.text(SignalCame{SIGUSR1, true, "", SignalCatcher::kLibrary}), "USR1 to 0+1, wish 30s, say");
     EXPECT_EQ(agent.hear(wire::StepOrder{{0, 1}, 0, wire::StepAction::kDone}), "-");
 }
 

@@ -468,6 +468,15 @@ TEST(Coordinator, WaitsForALeavingMembersWorkersBeforeTheNextRound) {
     EXPECT_EQ(coordinator.sent<wire::Assignment>(0).restart_count, 0);
 }
 
+TEST(Coordinator, GivesTheRequestAsTheReasonOfADrain) {
+    C coordinator(for_nodes(1, 2));
+    coordinator.join(0);
+    coordinator.join(1);
+    coordinator.say(1, wire::Leaving{SIGTERM, "", false, "ann has asked"});
+    EXPECT_EQ(coordinator.sent<wire::Stop>(0).why, "ann has asked");
+    EXPECT_TRUE(coordinator.sent<wire::Stop>(0).is_requested);
+}
+
 TEST(Coordinator, IgnoresReadyOfOneThatLeaves) {
     C coordinator(for_nodes(2, 3));
     coordinator.join(0);

@@ -196,6 +196,7 @@ TEST(EndOfTime, IsAnnouncedByTheFirstNode) {
 TEST(EndOfTime, WaitsForARoundAndIsNoNewsToAShortJob) {
     AgentHarness between(ending_in(seconds(500)));
     between.wait_again();
+    between.hear(wire::Notice{.text = "restart 1 of 3", .cause = wire::Death{}});
     EXPECT_EQ(between.time(), "-");
     EXPECT_EQ(between.time(), "-");
     EXPECT_EQ(between.now(), Instant{} + seconds(385));

@@ -48,7 +48,7 @@ TEST(JobSettings, EachDifferenceIsNamedAndOnlyAFewRefuseANode) {
         wire::Hello hello;
         hello.terms = job.settings.terms;
         hello.terms.adopt(settings);
-        std::string text = Admission().objection(job, hello);
+        std::string text = Admission().objection(job, hello).line();
         if (text.empty()) {
             Admission().correct_settings(job, PeerId{1}, settings);
             const wire::Notice notice = notice_in(job.effects.at(0));

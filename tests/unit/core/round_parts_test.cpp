@@ -52,11 +52,12 @@ TEST(Leases, OnlyTheNextBeatConfirmsOne) {
 TEST(Admission, RefusesABannedNodeAndFallsSilentAfterEight) {
     Job job = job_of(2);
     Admission admission;
-    EXPECT_EQ(admission.objection(job, job.roster.at(kN1).hello.value()), "");
+    EXPECT_EQ(admission.objection(job, job.roster.at(kN1).hello.value()).line(), "");
     admission.ban("n1", "ECC errors");
-    EXPECT_EQ(admission.objection(job, job.roster.at(kN1).hello.value()), "n1 was removed as faulty: ECC errors");
+    EXPECT_EQ(admission.objection(job, job.roster.at(kN1).hello.value()).line(),
+              "n1 was removed as faulty: ECC errors");
     for (int i = 1; i <= 9; ++i) {
-        admission.refuse(job, kN1, "n1", "why", false);
+        admission.refuse(job, kN1, "n1", {"why"}, false);
         EXPECT_EQ(take_effects(job), i <= 8 ? "say, 1:refused" : "1:refused");
     }
 }

@@ -111,7 +111,8 @@ TEST(AgentMessage, ThereIsASampleOfEachType) {
 }
 
 TEST(AgentMessage, LeavingHasTheseBytes) {
-    EXPECT_EQ(encode(Leaving{15, ""}), framed(R"({"type":"leaving","signal":15,"unfit":"","by_hardware":false})"));
+    EXPECT_EQ(encode(Leaving{15, ""}),
+              framed(R"({"type":"leaving","signal":15,"unfit":"","by_hardware":false,"request":""})"));
 }
 
 TEST(AgentMessage, OptionalRanksMayBeAbsent) {
@@ -286,7 +287,10 @@ TEST(AgentMessage, EveryOtherFieldOfEveryMessageIsNeeded) {
                                        "stdout_unseen",   "may_be_old",
                                        "lingers",         "knows_restart",
                                        "is_rehearsal",    "ends_processes",
-                                       "knows_revisions", "revision"};
+                                       "knows_revisions", "revision",
+                                       "request",         "is_requested",
+                                       "why_bytes",       "outcome_bytes",
+                                       "remedy_bytes"};
         bool is_setting = text.ends_with("\"settings");
         for_each_setting([&](auto /*member*/, const SettingInfo& info) {
             is_setting = is_setting || text.ends_with('"' + std::string(info.key));
