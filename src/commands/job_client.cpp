@@ -12,6 +12,7 @@
 #include <set>
 #include <utility>
 
+#include "base/message.hpp"
 #include "base/text.hpp"
 #include "commands/slurm/slurm_jobs.hpp"
 #include "net/agent_sessions.hpp"
@@ -221,8 +222,8 @@ Result<std::vector<JobAddress>> find_jobs(const plan::AskJob& wish, bool of_all_
     const bool is_drawn_id = job.size() == 16 && job.find_first_not_of("0123456789abcdef") == std::string::npos;
     if (found.empty() && (job.empty() || endpoints.empty() || is_drawn_id)) {
         const std::string& wanted = job.empty() ? job_id : job;
-        return fail("no job " + (wanted.empty() ? "" : wanted + " ") +
-                    "of this user runs on this machine; for a remote job, pass its endpoint (HOST:PORT)");
+        return fail_with_remedy("no job " + (wanted.empty() ? "" : wanted + " ") + "of this user runs on this machine",
+                                "for a remote job, pass its endpoint (HOST:PORT)");
     }
     return found.empty() ? std::vector<JobAddress>{{"", endpoints, job}} : found;
 }

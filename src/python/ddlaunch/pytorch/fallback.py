@@ -2,7 +2,6 @@
 from __future__ import annotations
 
 import glob
-import multiprocessing
 import os
 import sys
 from collections.abc import Iterable
@@ -45,8 +44,9 @@ def has_own_ranks() -> bool:
     """Returns True, with a warning, if a worker has spawned the ranks of torch.distributed.
 
     The library would take those ranks for separate trainings of that worker."""
-    dist = sys.modules.get("torch.distributed")
-    if not multiprocessing.parent_process() or not dist or not dist.is_available() or not dist.is_initialized():
+    dist, multiprocessing = sys.modules.get("torch.distributed"), sys.modules.get("multiprocessing")
+    is_spawned = multiprocessing and multiprocessing.parent_process()
+    if not is_spawned or not dist or not dist.is_available() or not dist.is_initialized():
         return False
     # Such a program often overwrites RANK and WORLD_SIZE, so other variables must give the job's size.
     variables = "ROLE_WORLD_SIZE", "GROUP_WORLD_SIZE", "LOCAL_WORLD_SIZE"
