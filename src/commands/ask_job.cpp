@@ -22,15 +22,16 @@
 namespace ddl::commands {
 namespace {
 
-int not_done(const plan::AskJob& wish, const std::string& why) {
-    static_cast<void>(complain({wish.verb + ": " + printable(why)}));
+int not_done(const plan::AskJob& wish, const std::string& why, std::size_t remedy_bytes = 0) {
+    static_cast<void>(complain({.message = wish.verb + ": " + printable(why), .remedy_bytes = remedy_bytes}));
     return 1;
 }
 
 // The records answer in place of the error `why`, unless Slurm or another host has had something to say.
-int not_running(const plan::AskJob& wish, const Result<EndedJobs>& ended, const std::string& why) {
+int not_running(const plan::AskJob& wish, const Result<EndedJobs>& ended, const std::string& why,
+                std::size_t remedy_bytes = 0) {
     if (wish.json || !ended || ended->text.empty()) {
-        not_done(wish, why);
+        not_done(wish, why, remedy_bytes);
         return ended || wish.json ? 1 : not_done(wish, ended.error().message);
     }
     std::fputs(ended->text.c_str(), stderr);
@@ -243,7 +244,7 @@ int perform(const plan::AskJob& wish, const plan::HostFacts& host) {
         jobs = wish.job.empty() || !wish.job_id.empty() ? jobs : find_by_start(wish, root_lists, ended, jobs);
     }
     if (!jobs) {
-        return not_running(wish, ended, jobs.error().message);
+        return not_running(wish, ended, jobs.error().message, jobs.error().remedy_bytes);
     }
     for (JobAddress& job : *jobs) {
         job.may_lack_token = token->is_standard;

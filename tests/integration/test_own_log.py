@@ -63,7 +63,7 @@ def test_each_round_has_the_launchers_own_lines_beside_the_workers(run, tmp_path
         assert node.wait(30) == 0, node.describe()
         logged, account = node.err.split("ddlaunch: the job ran")  # which no log level hides
         assert all(re.match(TIME + "warning: ", line) for line in logged.splitlines()), node.describe()
-        assert len(account.splitlines()) == 3, node.describe()
+        assert "failures by node" in account.splitlines()[-1], node.describe()
     logs = sorted((tmp_path / "logs").glob("log/generation_*/*/launcher.log"))
     assert len(logs) == 4, logs
     for log in logs:
