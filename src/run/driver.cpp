@@ -672,7 +672,11 @@ void Driver::perform(const core::Report& effect) {
         resume_report(resumes, snapshots_.notes().unseen_differences(), has_worker_failed(over), plan_.typed_command),
         std::back_inserter(on_history));
     const LocalProgram local{plan_.node_name, plan_.program};
-    const ReportLines report = failure_report(over, exit.code, os::wall_now(), served_store, on_history, local);
+    wire::JobOver shown = over;
+    if (!over.why.empty() && over.why == exit_context_.order_to_leave) {  // an earlier line has said who asked
+        shown.why = "stopped on request";
+    }
+    const ReportLines report = failure_report(shown, exit.code, os::wall_now(), served_store, on_history, local);
     if (exit.output == Output::kReportToStarter) {
         farewell_.report = render(report);
     } else if (exit.output == Output::kReport && !exit.stopped_by.empty()) {

@@ -43,7 +43,7 @@ def test_what_a_rank_may_have_caught_counts_against_no_node(run, ddlaunch):
     process = run(agent(ddlaunch, script)).expect(1, 30)
     report = process.err.partition("first failure: ")[2]
     assert "no node is blamed" in report, process.describe()
-    assert "exit code 1: taken from rank 0" in report
+    assert "exit code 1: rank 0 on " in report
 
 
 def test_a_culprit_that_is_stopped_in_a_long_and_noisy_clean_up_is_named(run, ddlaunch):

@@ -62,7 +62,7 @@ def test_a_stopped_rank_is_named_with_its_stack(run, ddlaunch, probe, mark):
     launcher = run(agent(ddlaunch, ["--no-python", probe, int(LIMIT * 1000), *DUMPS], workers_here=4))
     stop_and_wait(launcher, pids([launcher], 4)[3])
     launcher.expect(STOPPED)
-    assert re.search(rf"first failure: rank 3 on \S+ \(pid \d+\) {messages.NO_PROGRESS}.*: in section 'step' for "
+    assert re.search(rf"first failure: rank 3 on \S+ \(pid \d+\) {messages.HUNG}.*: in section 'step' for "
                      rf"\d\.\d s, limit 2 s; .*{messages.STOPPED_BY_SIGNAL}", launcher.err), launcher.describe()
     for rank in range(4):
         assert re.match(r"\(native stack\).*main \(hang_probe\)", doing(rank, launcher.err))
@@ -128,7 +128,7 @@ def test_a_silent_job(cluster, ddlaunch, mark):
                           "--max-restarts=1")
     for launcher in launchers:
         launcher.expect(HUNG)
-        assert re.search(rf"first failure: the job {messages.NO_PROGRESS}.* --hang-timeout of 2 s",
+        assert re.search(rf"first failure: the job {messages.HUNG}.* --hang-timeout of 2 s",
                          launcher.err), launcher.describe()
         assert "restart 1 of 1" in launcher.err
         assert "before the restart: rank" in launcher.err

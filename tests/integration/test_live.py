@@ -96,7 +96,8 @@ def test_standalone_jobs_are_found_told_apart_watched_and_stopped(hosts, ddlaunc
     watch = h0.run([ddlaunch, "status", "--watch", "--json", job["job_id"]])
     wait_until(lambda: watch.out.count("\n") >= 2, "it is shown again", 30)
     assert job["job_id"] in ask(h0, "stop", job["job_id"]).out
-    assert first.expect(66).err.endswith(f"stopping job {job['job_id']}, as requested by root on h0\n")
+    assert first.expect(66).err.endswith("exit code 66: stopped on request\n")
+    assert first.err.count(f"stopping job {job['job_id']}, as requested by root on h0\n") == 1
     watch.expect(0)
     assert second.running
     assert f"job {job['job_id']} was stopped" in ask(h0, "status", job["job_id"], code=1).err
@@ -157,7 +158,7 @@ def test_every_node_tells_of_all_and_of_those_that_do_not_answer(hosts, start, s
     for job in (status(on[0], ranks=6), status(on[2], ranks=6), status(on[3], "h0:29400", ranks=6)):
         assert {rank["rank"]: rank["pid"] for rank in ranks_of(job)} == procfs.workers(mark)
     running.agents[0].wait_for_text(
-        f"ranks 0-1 on h0, ranks 2-3 on h1, ranks 4-5 on h2; store {job['store']}; logs in logs/j/gen")
+        f"ranks 0-1 on h0, ranks 2-3 on h1, ranks 4-5 on h2; master at {job['store']}; logs in logs/j/gen")
     running.agents[1].wait_for_text("ranks 2-3 on h1 (the job has 6 ranks on 3 nodes)")
 
     running.agents[1].signal(signal.SIGSTOP)

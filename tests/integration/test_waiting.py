@@ -91,7 +91,7 @@ def test_one_report_under_srun(cluster, ddlaunch):
         agent.expect(3)
     assert [agent.err.count("first failure") for agent in agents] == [1, 0, 0]
     for agent in agents:
-        assert agent.err.endswith("ddlaunch: exit code 3: taken from rank 1 on h1\n")
+        assert agent.err.endswith("ddlaunch: exit code 3: rank 1 on h1 failed\n")
 
 
 def test_scripts_that_differ(cluster, ddlaunch):

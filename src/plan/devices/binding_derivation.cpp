@@ -264,8 +264,7 @@ void derive_threads(Asked& asked, const HostFacts& host, LaunchPlan& plan) {
     } else if (plan.workers > 1 && plan.worker_variables == WorkerVariables::kTorchrun &&
                !value_for_workers(host, plan, "OMP_NUM_THREADS")) {
         plan.fixed_environment.push_back({"OMP_NUM_THREADS", "1", "default with several workers"});
-        plan.notes.emplace_back(
-            "OMP_NUM_THREADS is not set, so each worker gets 1 thread; --omp auto divides the cores among them");
+        plan.notes.emplace_back("OMP_NUM_THREADS is not set, so each worker gets 1 thread; for more, pass --omp auto");
     } else if (const auto threads = value_for_workers(host, plan, "OMP_NUM_THREADS");
                plan.workers > 1 && !plan.platform.name.empty() && threads && *threads != "1" &&
                *threads == lookup(host.environment, "NCPUS").value) {

@@ -69,7 +69,7 @@ std::string line_for_others(const LaunchPlan& plan) {
                "; if they take longer, check them and the headless Service";
     }
     if (!is_loopback_host(host) || is_loopback_host(rendezvous.local_addr)) {
-        return "the endpoint must be the same on all nodes: " + flags_for(rendezvous, host);
+        return "start all nodes with " + flags_for(rendezvous, host);
     }
     const std::string& own = rendezvous.local_addr.empty() ? plan.node_name : rendezvous.local_addr;
     return host + " is not reachable from other nodes; start them with " + flags_for(rendezvous, own);
@@ -87,8 +87,7 @@ std::string line_for_this_node(const LaunchPlan& plan) {
     if (!rendezvous.endpoint_name.empty()) {
         return "this is normal until that pod has run for 30 s; after that, check the pod and its headless Service";
     }
-    return "is ddlaunch running at that address, with the same " + flags_for(rendezvous, rendezvous.endpoint.host) +
-           "?";
+    return "is ddlaunch running there, with " + flags_for(rendezvous, rendezvous.endpoint.host) + "?";
 }
 
 }  // namespace ddl::plan

@@ -62,7 +62,7 @@ std::string Journal::round_line(const wire::Assignment& round) const {
                                 ? " (the job has " + std::to_string(round.world_size) + " ranks on " +
                                       std::to_string(round.group_world_size) + " nodes)"
                                 : "";
-    return "round " + std::to_string(round.round()) + " begins: " + join(places, ", ") + all + "; store " + store_ +
+    return "round " + std::to_string(round.round()) + " begins: " + join(places, ", ") + all + "; master at " + store_ +
            (logs_.empty() ? "" : "; logs in " + logs_.substr(0, logs_.rfind('/')));
 }
 

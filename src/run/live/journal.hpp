@@ -23,7 +23,7 @@ public:
     void write_news();
     // `logs`: this node's folder for the round; empty: none.
     void begin_round(const core::StartWorkers& start, const std::string& logs);
-    // "round 1: ranks 0-7 on h0, 8-15 on h1; store h0:31368; logs in …". Only a coordinator knows the others' ranks.
+    // "round 1: ranks 0-7 on h0, 8-15 on h1; master at h0:31368". Only a coordinator knows the others' ranks.
     [[nodiscard]] std::string round_line(const wire::Assignment& round) const;
 
     [[nodiscard]] const std::string& store() const {

@@ -65,8 +65,7 @@ std::string what_happened(const Death& death) {
         case DeathKind::kOutOfMemory:
             return "was killed by the kernel because the memory ran out";
         case DeathKind::kHung:
-            return death.told_to_end ? std::string(core::what_the_absent_rank_did(death))
-                                     : "made no progress and was stopped by ddlaunch";
+            return death.told_to_end ? std::string(core::what_the_absent_rank_did(death)) : "hung and was stopped";
     }
     return "ended";
 }
@@ -278,10 +277,10 @@ ReportLine verdict(const wire::JobOver& over, int reported) {
         const bool rank = first.kind != DeathKind::kNodeLost && first.rank >= 0;
         return {.message = {core::fell_silent(first)
                                 ? code + ": the job hung"
-                                : code + ": taken from " + (rank ? rank_on_node(first) : who(first))}};
+                                : code + ": " + (rank ? rank_on_node(first) : who(first)) + " failed"}};
     }
     if (over.origin == wire::ExitOrigin::kWorker) {
-        return {.message = {.what = code + ": taken from a worker", .outcome = over.why}};
+        return {.message = {.what = code + ": a worker failed", .outcome = over.why}};
     }
     const UserMessage reason = with_remedy_at_end(over.why, static_cast<std::size_t>(over.remedy_bytes));
     return {.message = {.what = code,

@@ -18,7 +18,7 @@
 namespace ddl::run {
 
 // Several lines for the console; the last one always says exit code and its reason:
-//   "exit code 7: taken from rank 3 on n1"  /  "exit code 64: too few nodes joined …".
+//   "exit code 7: rank 3 on n1 failed"  /  "exit code 64: too few nodes joined …".
 // `reported`: the exit status of this process, which --exit-code=class makes another number. `now`: when `over` was
 // made, from which the deaths' ages count. `served_store`: MASTER_ADDR:MASTER_PORT if an agent listened there.
 // `on_history`: the lines of earliest_failure() and of resume_report.hpp.

@@ -21,7 +21,7 @@ std::string account_time(Duration time) {
 std::string lost_time_line(const wire::JobAccount& account) {
     std::vector<std::string> parts;
     if (account.standstill >= kShortestShown) {
-        parts.push_back(account_time(account.standstill) + " standing still");
+        parts.push_back(account_time(account.standstill) + " hanging");
     }
     for (const wire::LostTime& lost : wire::kLostTimes) {
         const Duration apart = lost.time == &wire::JobAccount::detecting ? account.standstill : Duration::zero();
@@ -47,16 +47,15 @@ std::string failures_line(const wire::JobAccount& account) {
             parts.emplace_back("and others");
             break;
         }
-        parts.push_back(filled("{} {} of {}{}", {plain_text(node.name), node.failures, account.failures,
-                                                 node.excluded ? " (excluded)" : ""}));
+        parts.push_back(filled("{} of {} on {}{}", {node.failures, account.failures, plain_text(node.name),
+                                                    node.excluded ? " (excluded)" : ""}));
     }
     return "failures by node: " + join(parts, ", ");
 }
 
 std::string training_text(const wire::JobAccount& account) {
     if (!account.steps_reported) {
-        return filled("at most {} of training (the program reports no steps)",
-                      {account_time(account.unknown.value_or(account.training))});
+        return filled("the workers ran for {} of that", {account_time(account.unknown.value_or(account.training))});
     }
     const double share = account.total > Duration::zero() ? seconds(account.training) / seconds(account.total) : 0;
     const bool may_repeat = account.rounds > 1 && !account.repeated_steps;

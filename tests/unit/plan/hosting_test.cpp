@@ -162,14 +162,14 @@ TEST(Hosting, SaysWhatToTypeOnTheOthers) {
         return line_for_others(*plan);
     };
     EXPECT_EQ(line({{Flag::kNnodes, "2"}, {Flag::kRdzvEndpoint, "h0"}}),
-              "the endpoint must be the same on all nodes: --rdzv-endpoint h0:29400");
+              "start all nodes with --rdzv-endpoint h0:29400");
     EXPECT_EQ(line({{Flag::kNnodes, "2"}, {Flag::kRdzvEndpoint, "localhost:6000"}}),
               "localhost is not reachable from other nodes; start them with --rdzv-endpoint n0:6000");
     EXPECT_EQ(
         line({{Flag::kNnodes, "2"}, {Flag::kMasterAddr, "localhost"}, {Flag::kLocalAddr, "10.0.0.5"}}),
         "localhost is not reachable from other nodes; start them with --master-addr 10.0.0.5 --master-port 29500");
     EXPECT_EQ(line({{Flag::kNnodes, "2"}, {Flag::kRdzvEndpoint, "127.0.0.1"}, {Flag::kLocalAddr, "127.0.0.1"}}),
-              "the endpoint must be the same on all nodes: --rdzv-endpoint 127.0.0.1:29400");
+              "start all nodes with --rdzv-endpoint 127.0.0.1:29400");
     EXPECT_EQ(line({{Flag::kRdzvEndpoint, "h0"}}), "") << "there are no others";
 }
 

@@ -99,10 +99,8 @@ TEST(Threads, OneEachWithSeveralWorkersAsInTorchrun) {
     EXPECT_THAT(one.notes, IsEmpty());
     const LaunchPlan two = plan_of(request({{Flag::kNprocPerNode, "2"}}));
     EXPECT_EQ(fixed_value(two, "OMP_NUM_THREADS"), "1 by default with several workers");
-    EXPECT_THAT(
-        two.notes,
-        ElementsAre(
-            "OMP_NUM_THREADS is not set, so each worker gets 1 thread; --omp auto divides the cores among them"));
+    EXPECT_THAT(two.notes,
+                ElementsAre("OMP_NUM_THREADS is not set, so each worker gets 1 thread; for more, pass --omp auto"));
 }
 
 TEST(Threads, AnInheritedNumberIsLeftAlone) {

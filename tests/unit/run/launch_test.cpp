@@ -137,7 +137,7 @@ TEST_F(Launch, AWorkersExitCodeIsTheJobs) {
     EXPECT_EQ(process->wait(), 7);
     EXPECT_THAT(process->err(), HasSubstr("first failure: rank 1 on "));
     EXPECT_THAT(process->err(), HasSubstr("    no weights\n"));
-    EXPECT_THAT(process->err(), HasSubstr("ddlaunch: exit code 7: taken from rank 1 on "));
+    EXPECT_THAT(process->err(), HasSubstr("ddlaunch: exit code 7: rank 1 on "));
     EXPECT_THAT(process->err(), Not(HasSubstr("rank 0 on"))) << "it was stopped, which is no failure";
     ASSERT_EQ(result()["deaths"].size(), 1U);
     EXPECT_EQ(result()["deaths"][0]["rank"], 1);

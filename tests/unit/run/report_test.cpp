@@ -60,8 +60,7 @@ TEST(FailureReport, TellsWhatTheWorkersOfARoundThatHungWereDoing) {
     end.traces = {{{3}, wire::parse_stack("(stack by gdb): load")},
                   {{0, 1, 2}, wire::parse_stack("(stack by gdb): poll < barrier")}};
     const std::string report = report_of(end);
-    EXPECT_THAT(report,
-                HasSubstr("made no progress and was stopped by ddlaunch: in section 'step' for 12.0 s, limit 10 s\n"));
+    EXPECT_THAT(report, HasSubstr("hung and was stopped: in section 'step' for 12.0 s, limit 10 s\n"));
     EXPECT_THAT(report, HasSubstr("what the ranks were doing:\nddlaunch:     rank 3 (stack by gdb):\n"
                                   "ddlaunch:       load\n"
                                   "ddlaunch:     ranks 0-2 (stack by gdb):\n"
@@ -76,8 +75,7 @@ TEST(FailureReport, BlamesNobodyForASilentJob) {
     silence.status = SIGABRT;
     silence.message = "silence for 600 s";
     const std::string report = report_of(silence);
-    EXPECT_THAT(report,
-                HasSubstr("first failure: the job made no progress and was stopped by ddlaunch: silence for 600 s"));
+    EXPECT_THAT(report, HasSubstr("first failure: the job hung and was stopped: silence for 600 s"));
     EXPECT_EQ(last_line(report), "ddlaunch: exit code 1: the job hung");
 }
 
@@ -97,7 +95,7 @@ TEST(FailureReport, NamesTheFirstCauseAndWhoDecided) {
     EXPECT_THAT(report, HasSubstr("    ValueError: no weights\n"));
     EXPECT_THAT(report, HasSubstr("\nddlaunch:   " + os::time_of_day(kNow - 2s) +
                                   ", 0.250 s later: rank 5 on n1 (pid 405) exited with code 1\n"));
-    EXPECT_EQ(last_line(report), "ddlaunch: exit code 7: taken from rank 3 on n1");
+    EXPECT_EQ(last_line(report), "ddlaunch: exit code 7: rank 3 on n1 failed");
 }
 
 TEST(FailureReport, LauncherDecisionsBeginWithTheirReason) {
@@ -109,13 +107,12 @@ TEST(FailureReport, LauncherDecisionsBeginWithTheirReason) {
     EXPECT_EQ(last_line(with_death), "ddlaunch: exit code 65: why");
     EXPECT_EQ(report_of(over(0, wire::ExitOrigin::kSuccess, {})),
               "ddlaunch: exit code 0: every rank exited with code 0\n");
-    EXPECT_EQ(report_of(over(3, wire::ExitOrigin::kWorker, {}, "w")),
-              "ddlaunch: exit code 3: taken from a worker; w\n");
+    EXPECT_EQ(report_of(over(3, wire::ExitOrigin::kWorker, {}, "w")), "ddlaunch: exit code 3: a worker failed; w\n");
 }
 
 TEST(FailureReport, NamesTheExitStatusWhereItIsAnother) {
     EXPECT_EQ(render(failure_report(over(7, wire::ExitOrigin::kWorker, {}, "w"), 67)),
-              "ddlaunch: exit code 7, which ddlaunch returns as 67 (see --exit-code): taken from a worker; w\n");
+              "ddlaunch: exit code 7, which ddlaunch returns as 67 (see --exit-code): a worker failed; w\n");
 }
 
 TEST(FailureReport, EveryLineIsMarkedAsOurs) {
@@ -156,7 +153,7 @@ TEST(FailureReport, OfWhoWasEndedLeavesTheExitCodeToTheNextCause) {
     EXPECT_THAT(report, HasSubstr("first failure: rank 1 on n1 (pid 401) reported an error, and was then stopped"));
     EXPECT_THAT(report, Not(HasSubstr("[rank1]"))) << "the same traceback twice";
     EXPECT_THAT(report, Not(HasSubstr("hint:")));
-    EXPECT_THAT(report, HasSubstr("exit code 1: taken from rank 0 on n1"));
+    EXPECT_THAT(report, HasSubstr("exit code 1: rank 0 on n1 failed"));
     end.deaths = {survivor};
     EXPECT_THAT(render(failure_report(end, 1)), HasSubstr("hint: this rank lost its connection to another"));
 }
@@ -194,7 +191,7 @@ TEST(FailureReport, LostNodesHaveNoRank) {
     const std::string report = report_of(over(1, wire::ExitOrigin::kWorker, {lost}));
     EXPECT_THAT(report, HasSubstr("first failure: node n1 was lost: no sign of life for 10 s\n"));
     EXPECT_THAT(report, Not(HasSubstr("rank -1")));
-    EXPECT_EQ(last_line(report), "ddlaunch: exit code 1: taken from node n1");
+    EXPECT_EQ(last_line(report), "ddlaunch: exit code 1: node n1 failed");
 }
 
 TEST(FailureReport, ANodeThatItsWorkerTookOutWasNotLost) {
@@ -321,7 +318,7 @@ TEST(Report, AJobOfSeveralRoundsEndsWithItsAccount) {
               "ddlaunch:   time lost: 2m 00s detecting failures, 1.5s stopping workers, 28.5s waiting for nodes or a "
               "restart, "
               "30.0s starting workers, 3m 00s repeating 90 steps\n"
-              "ddlaunch:   failures by node: n2 3 of 5 (excluded), n1 2 of 5\n"
+              "ddlaunch:   failures by node: 3 of 5 on n2 (excluded), 2 of 5 on n1\n"
               "ddlaunch:   rank 3 failed in the same way on two nodes; check the program or its data\n"
               "ddlaunch:   the same error ended 4 rounds in a row, with no sign of progress\n");
     EXPECT_THAT(render(failure_report(end, 1)),

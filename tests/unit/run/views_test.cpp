@@ -191,8 +191,8 @@ TEST(Views, ShowAStandstillAndTheNewestSnapshot) {
     job.standstill = {30s, 2s, {1}};
     job.snapshot = {6, 31s, 4, 50s};
     job.nodes[0].ranks[0].snapshot_stall = 250ms;
-    for (const char* text : {"rank 1 is stuck", "snapshot  step 6, 31s ago; step 4 is on disk; a write takes 50s",
-                             "30.0s standing still\n"}) {
+    for (const char* text :
+         {"rank 1 is stuck", "snapshot  step 6, 31s ago; step 4 is on disk; a write takes 50s", "30.0s hanging\n"}) {
         EXPECT_THAT(status_table(job), HasSubstr(text));
     }
     EXPECT_THAT(status_line(job), HasSubstr("no step for 30s"));
@@ -207,7 +207,7 @@ TEST(Views, ShowNoNumberForWhatIsUnknown) {
     wire::JobStatus job = job_of(1, 1);
     job.account = {.rounds = 2, .total = 100s, .training = 99s, .steps_reported = false, .unknown = 99s};
     job.nodes[0].ranks[0].stdout_seen = false;
-    EXPECT_THAT(status_table(job), ::testing::AllOf(HasSubstr("at most 1m 39s"), Not(HasSubstr("%"))));
+    EXPECT_THAT(status_table(job), ::testing::AllOf(HasSubstr("the workers ran for 1m 39s"), Not(HasSubstr("%"))));
     EXPECT_THAT(wire::status_json(job), HasSubstr("\"training_s\":null"));
     for (const char* name : {"\nddlaunch_training", "\nddlaunch_standstill", "\nddlaunch_rank_silent"}) {
         EXPECT_THAT(metrics_text(job), Not(HasSubstr(name)));
