@@ -60,7 +60,7 @@ BAD = [
     (["--config=/proc", *TRUE], "Is a directory"),
     (["--hostfile=/proc", *TRUE], "Is a directory"),
     (["accelerate", "launch", "--config_file=/proc", "/bin/true"], "Is a directory"),
-    (["config", "--from"], "--from accelerate [FILE]"),
+    (["config", "--from"], "(accelerate [FILE])"),
     (["--local-addr=no-such-host.invalid", *TRUE], "no-such-host.invalid"),
     (["--log-dir=/dev/zero", "-r", "3", *TRUE], "--log-dir"),
     (["--log-dir=/dev/null/below", "-t", "3", *TRUE], "--log-dir"),

@@ -35,7 +35,8 @@ TERMINAL = shlex.join([sys.executable, "-c", "import pty, sys; pty.spawn(sys.arg
 
 
 def report_in(text):
-    return "\n".join(line for line in text.splitlines() if line.startswith("ddlaunch:  "))
+    """Returns the lines that the report quotes. On a terminal, they are indented and have no prefix."""
+    return "\n".join(line for line in text.splitlines() if line.startswith(("ddlaunch:  ", "    ")))
 
 
 @pytest.mark.parametrize("line", [

@@ -105,7 +105,7 @@ def test_a_resume_after_a_planned_stop_reports_lost_data_and_strict_fails(run, d
     job = run([ddlaunch, "--redirects=3", "--log-dir=logs", "--result-file=result", "train.py"], env=env).expect(0, 120)
     (resume,) = json.loads((tmp_path / "result").read_text())["resumes"]
     assert (resume["check"], resume["step"]) == ("differed", len(first.out.split()))
-    assert job.err.count(resume["text"]) == 2 and resume["text"] in job.err.splitlines()[-1]
+    assert job.err.count(resume["text"]) == 1 and f"step {resume['step']} differs" in job.err.splitlines()[-1]
 
 
 def test_without_ddlaunch_nothing_more_is_imported():

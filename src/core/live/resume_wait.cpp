@@ -10,7 +10,7 @@ std::vector<std::string> verdict_lines(const std::vector<wire::ResumeNote>& note
     std::vector<std::string> lines;
     for (const wire::ResumeNote& note : notes) {
         const std::string unchecked = "the workers have found the snapshot of step " + std::to_string(note.step) +
-                                      ", but no resume from it was checked: the program has no check, or has "
+                                      ", but the resume was not checked: the program has no check, or has "
                                       "preferred a newer checkpoint of its own";
         lines.push_back(note.detail.empty() ? unchecked : note.detail);
     }

@@ -106,10 +106,11 @@ void add_evidence(ReportLines& report, const Death& first, const std::vector<std
     }
     // A traceback in the error file is on stderr as well.
     if (!first.stderr_tail.empty()) {
-        const std::string error = core::last_words("", first.stderr_tail).error;
-        const bool said = message.size() > 1 && first.message.find(error) != std::string::npos;
+        const core::LastWords words = core::last_words("", first.stderr_tail);
+        const bool said = message.size() > 1 && first.message.find(words.error) != std::string::npos;
         if (!said) {
-            add_block(report, "its last lines on stderr:", first.stderr_tail, error);
+            add_block(report, "its last lines on stderr:", first.stderr_tail,
+                      words.kind == core::Words::kNoError ? "" : words.error);
         }
     } else if (message.empty() && !core::is_only_stopped(first) &&
                ((first.kind == DeathKind::kExited && first.status != 0) || first.kind == DeathKind::kSignalled)) {
@@ -162,6 +163,9 @@ void add_further_failures(ReportLines& report, const std::vector<Death>& deaths,
     for (std::size_t i = 1; i < deaths.size() && i <= kMaxFurther; ++i) {
         add_detail(report, concat({os::time_of_day(time_of(deaths[i], now)), ", ", after(deaths[0], deaths[i]),
                                    who(deaths[i]), " ", what_happened(deaths[i])}));
+        if (deaths[i].kind == DeathKind::kHung && deaths[i].rank < 0) {  // no other line says which limit has acted
+            report.back().message.why = deaths[i].message;
+        }
     }
     if (deaths.size() > kMaxFurther + 1) {
         add_detail(report, "and " + std::to_string(deaths.size() - kMaxFurther - 1) + " more");
