@@ -6,13 +6,14 @@ import statistics
 
 import goodput_faults as costs
 import goodput_jobs as jobs
+import guards
 import projection
 from goodput_runs import OURS, RUNS, SEED, Scenario, folder_of
 from goodput_storage import BYTES_PER_SECOND
 from measuring import finish, median
 
 MIB, MB_PER_SECOND = 2**20, BYTES_PER_SECOND // 10**6
-GOODPUT_GOALS = {"Trainer": 0.9, "C++": 0.95}
+GOODPUT_GOALS = {"Trainer": 0.9, "C++": guards.CPP_GOODPUT}
 FOUR_HOURS = 4 * 3600
 
 METHOD = f"""Goodput is the share of a job's time that went into steps that it kept, each at the mean length of a step

@@ -6,6 +6,7 @@ import statistics
 import sys
 from pathlib import Path
 
+import guards
 from measuring import QUICK, chart, cpu_seconds, finish, hosts, launcher, median, number, ratio, sandbox
 
 # isort: split
@@ -111,8 +112,7 @@ def rows_of(size, samples):
 
     column = f"{size:,} ranks: "
     is_judged = size == GOAL_SIZE
-    rows = [median(f"{column}{step}", of(OURS, step), "s", at_most=2 if is_judged and step == START else None)
-            for step in steps_of(size).values()]
+    rows = [median(f"{column}{step}", of(OURS, step), "s") for step in steps_of(size).values()]
     rows[1:1] = [median(f"{column}the same on {name}", of(name, START), "s") for name in servers() if name != OURS]
     rows += [median(f"{column}the start: {text}", of(name, what), unit) for text, name, what, unit in (
         ("received from each rank", OURS, "in", "bytes"), ("sent to each rank", OURS, "out", "bytes"),
@@ -123,11 +123,12 @@ def rows_of(size, samples):
                  median(f"{column}the start: until all are played on PyTorch", of(THEIRS, "seconds"), "s"),
                  ratio(f"{column}`ddlaunch store` / PyTorch, the start", of(ALONE, START), of(THEIRS, START))]
         rows += [ratio(f"{column}ddlaunch / PyTorch, {step}", of(OURS, step), of(THEIRS, step),
-                       at_most=(0.5 if step == START else 1) if is_judged else None)
+                       at_most=(guards.NCCL_START_TO_PYTORCH if step == START else 1) if is_judged else None)
                  for step in steps_of(size).values()]
     if size // 4 in SIZES:
         rows += [ratio(f"{column}against a quarter of the ranks, {step}", of(OURS, step),
-                       samples[size // 4, OURS, step], at_most=5)
+                       samples[size // 4, OURS, step],
+                       at_most=guards.NCCL_START_TO_QUARTER if is_judged and step == START else 5)
                  for command, step in steps_of(size).items() if command != "gather"]  # its result grows with the ranks
     return rows
 

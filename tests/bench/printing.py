@@ -8,7 +8,7 @@ ROWS = 1_000_000
 RUNS = 2 if QUICK else 11
 GOAL = 1.2
 METHOD = f"""A program prints {ROWS:,} rows with `printf`, {RUNS} times with ddlaunch and without it in turns. The
-figures are CPU time of all processes, ddlaunch's start included. A log gets each line at once, so it has no goal."""
+figures are CPU time of all processes, ddlaunch's start included. A log gets each line at once, which costs more."""
 
 # The shell's command, and whether the rows are data.
 CASES = {

@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from goodput_faults import best_interval
 from measuring import number
-from report import paragraph, table
+from sections import paragraph, table
 
 DAY = 86400
 SIZES = 1_000, 16_000
@@ -37,27 +37,42 @@ WAYS = {
     "Snapshots at the best interval": Saves(COPY, NETWORK, NETWORK),
 }
 
-ASSUMPTIONS = f"""This table is arithmetic, not a measurement. The failure rates are Meta's: 419 unexpected
-interruptions in 54 days on 16,384 GPUs for [Llama 3](https://arxiv.org/abs/2407.21783), and 6.5 failures in 1,000 days
-of an eight-GPU node on [RSC-1](https://arxiv.org/abs/2410.21680).
+ASSUMPTIONS = f"""At the failure rates of real clusters, snapshots give only slightly more goodput than asynchronous
+saves to shared storage. If the gradients fill the network link, snapshots are even slightly behind at 1,000 GPUs. The
+goodputs in the table are calculated, not measured, and they assume that a restart takes equally long under every
+launcher.
 
-Each GPU has {STATE_GB} GB of state, the most that Llama 3 reports, and its share of that cluster's storage, which gives
-16,000 GPUs 2 TB/s. So a save or a load takes {STORAGE:g} s. The rest is assumed: {COPY:g} s for a copy to the host's
-memory, {NETWORK:g} s for one to another node, and {RESTART_SECONDS // 60} minutes to detect a fault and restart, under
-any launcher. A fault costs that restart, a load, half an interval, and the time that a save needs to become usable.
+The failure rates in the table are those that Meta has published. The training of
+[Llama 3](https://arxiv.org/abs/2407.21783) had 419 unexpected interruptions in 54 days on 16,384 GPUs. The cluster
+[RSC-1](https://arxiv.org/abs/2410.21680) had 6.5 failures for every 1,000 days that a node with eight GPUs ran.
 
-The rows of the default follow ddlaunch's rule through jobs of {JOB_DAYS} days, which begin without knowing the failure
-rate or the link. At 1,000 GPUs, a job of under a week meets too few faults to be sure of beating asynchronous saves.
-The rows with a best interval know the rate from the start. In the last two rows the gradients fill the link, so that
-each save or copy also takes {NETWORK:g} s from the training."""
+The calculation gives each GPU {STATE_GB} GB of state, which is the most that the report on Llama 3 names. The storage
+of that training moves 2 TB/s for 16,000 GPUs, and each GPU gets an equal share. So saving to the storage or loading
+from it takes {STORAGE:g} s. We assume that a copy to the host's memory takes {COPY:g} s, and a copy to another node
+{NETWORK:g} s. We also assume {RESTART_SECONDS // 60} minutes for detecting a fault and restarting. Each fault costs
+that restart, the loading of the state, and the work since the last usable save. On average, that work is half the
+interval between two saves, plus the time that a save needs to become usable.
+
+The rows "at the best interval" assume that the failure rate is known from the start. The rows "by default" apply
+ddlaunch's own rule for the interval to jobs of {JOB_DAYS} days. That rule has to learn the failure rate and the load on
+the link while the job runs. At 1,000 GPUs, a job of less than a week meets too few faults to learn from, so its
+snapshots may not beat asynchronous saves. In the rows "on a full link", the gradients use the whole network link, so
+each save or snapshot also delays the training by {NETWORK:g} s. A stall budget is the share of the time that the
+training may spend waiting for snapshots."""
 
 NODE_GB = 10, 100, 600
 NODE_COPY_GB_S, NODE_DISK_GB_S, OWN_LINK_GBIT_S, SHARED_LINK_GBIT_S = 80, 2, 100, 25
-NODE_ASSUMPTIONS = f"""This table is arithmetic, not a measurement. A node's eight GPUs hold shards, and copy
-{NODE_COPY_GB_S} GB/s to the host in all. The training waits for that whole copy, so one that overlaps the computing
-costs less. Copies to the next node have a free link of {OWN_LINK_GBIT_S} Gbit/s, or share one of {SHARED_LINK_GBIT_S}
-Gbit/s that the gradients fill. The job is a day old, and has the default pace. A lost node costs half an interval, the
-time until a snapshot counts, and the spare's fetch; the restart comes on top."""
+NODE_ASSUMPTIONS = f"""The larger the state is, the less often ddlaunch takes a snapshot, and the more work a fault
+loses. The table is calculated, not measured. It assumes a job that has run for one day, and lets ddlaunch choose the
+interval between snapshots. Each of a node's eight GPUs holds a different part of the state, and together they copy
+{NODE_COPY_GB_S} GB/s to the host's memory. The calculation lets the training wait for that whole copy. A copy that runs
+during the next step would cost less.
+
+A snapshot counts, which means that it survives the loss of a node, once it has been copied to the next node. In the
+rows "Free link", that copy has a link of {OWN_LINK_GBIT_S} Gbit/s to itself. In the rows "Full link", the copy shares
+a link of {SHARED_LINK_GBIT_S} Gbit/s that the gradients already fill. "Interval; cost" gives the time between two
+snapshots, and the share of the job's time that they take. A lost node costs half an interval, plus the time until a
+snapshot counts, plus the time in which the spare node fetches the state. The time for the restart is not included."""
 
 
 def goodput(saves, between_faults, restart=RESTART_SECONDS):

@@ -10,6 +10,7 @@ import sys
 from operator import truediv
 from pathlib import Path
 
+import guards
 from measuring import QUICK, built, chart, clean_environment, finish, launcher, median
 
 # isort: split
@@ -108,7 +109,7 @@ def main():
                 rates = rates_of({"bare loop": port, **ports}, load)
             rows.append(median(what, rates["ddlaunch"], "/s"))
             rows += [median(f"{what}: ddlaunch / {name}", list(map(truediv, rates["ddlaunch"], theirs)), "times",
-                            at_least=0.9 if name == "bare loop" else 1)
+                            at_least=guards.STORE_TO_BARE_LOOP[what] if name == "bare loop" else 1)
                      for name, theirs in rates.items() if name != "ddlaunch"]
             if load[0] == 512:
                 charts.append(chart("Replies to add on 512 connections", "/s", rates))

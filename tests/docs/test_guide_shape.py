@@ -1,4 +1,4 @@
-"""The manual stays short, each page of the guide begins with a command, and pages that a release names still exist."""
+"""The README and the guide stay short, each guide page begins with a command, and pages that releases name exist."""
 import pytest
 from pages import ROOT, pages_matching
 

@@ -1,5 +1,6 @@
 """The page that tests/bench/run writes says what was measured."""
 import json
+import re
 import subprocess
 import sys
 from xml.etree import ElementTree
@@ -10,10 +11,13 @@ from pages import ROOT
 
 sys.path.insert(0, str(ROOT / "tests" / "bench"))
 import goodput_defaults  # noqa: E402
+import guards  # noqa: E402
 import measuring  # noqa: E402
+import missed_goals  # noqa: E402
 import report  # noqa: E402
 from goodput_defaults import DEADLOCK, SILENT, Outcome  # noqa: E402
 from rounding import Figure  # noqa: E402
+from sections import figures_table, table  # noqa: E402
 
 
 @pytest.mark.parametrize("goal, verdict", [
@@ -97,9 +101,9 @@ def test_figures_and_conditions_come_from_the_data(sections):
     (0.897, 0, {"at_least": 0.9, "at_most": 2}, "just under 0.9 s | at least 0.9: missed"),
     (13.3, 2, {"at_least": 15}, "13 s | at least 15: undecided"),
     (14, 2, {"at_most": 15}, None)])
-def test_the_page_lists_each_goal_that_is_not_met(sections, value, margin, goal, cells):
+def test_each_goal_that_is_not_met_is_listed(sections, value, margin, goal, cells):
     sections["nccl"]["rows"] = [measuring.Row("A call", value, value - margin, value + margin, "s", **goal).cells()]
-    lines = [line for line in report.page(sections).splitlines() if "A call" in line]
+    lines = [line for line in missed_goals.page(sections).splitlines() if "A call" in line]
     assert lines == ([f"| `nccl` | A call | {cells} |"] if cells else [])
 
 
@@ -115,12 +119,14 @@ def test_a_job_that_was_given_up_or_ended_in_its_pause_is_shown_as_such(sections
                 Outcome(DEADLOCK, "torchrun", 80), Outcome(SILENT, "ddlaunch", 7),
                 Outcome(SILENT, "torchrun", 90, is_given_up=True)]
     sections["goodput_defaults"] = {
-        "method": " ".join(goodput_defaults.METHOD.split()), "notes": goodput_defaults.NOTES,
+        "method": " ".join(goodput_defaults.METHOD.split()),
+        "notes": [" ".join(note.split()) for note in goodput_defaults.NOTES],
         "setup": sections["goodput"]["setup"], "rows": [row.cells() for row in goodput_defaults.rows_of(outcomes)]}
     page, readme = report.page(sections), report.readme((ROOT / "README.md").read_text(encoding="utf-8"), sections)
-    for cells in "| yes | no | yes |", "| 60 s | 10 s | 80 s |", "| 7 s |  | more than 90 s |":
+    assert "| yes | no | yes |" in page
+    for cells in "| 60 s | 10 s | 80 s |", "| 7 s |  | more than 90 s |":
         assert cells in page and cells in readme
-    assert "| 0.75 | at most 0.5: missed |" in page
+    assert "| 0.75 | at most 0.5: missed |" in missed_goals.page(sections)
 
 
 def test_kept_steps_are_drawn_to_scale(sections):
@@ -133,7 +139,7 @@ def test_kept_steps_are_drawn_to_scale(sections):
 
 def test_a_layout_selects_rows_and_places_them():
     results = {"a: x": "1", "other": "2", "b: y": "3", "b: x": "4"}
-    assert report.figures_table("(?P<line>.*): (?P<column>.*)", results) == report.table(
+    assert figures_table("(?P<line>.*): (?P<column>.*)", results) == table(
         ["", "x", "y"], [["a", "1", ""], ["b", "4", "3"]])
 
 
@@ -150,8 +156,26 @@ def test_the_readme_shows_the_data_file(sections):
     assert [new.split(" | ")[3] for old, new in pairs if old != new] == ["0.12 |"]
 
 
-@pytest.mark.parametrize("verdict", ["met", "MISSED"])
-def test_the_readme_says_whether_goodput_misses_its_goal(sections, verdict):
-    set_result(sections["goodput"], "Goodput: ddlaunch", "0.8", goal=f"at least 0.77: {verdict}")
-    text = report.readme((ROOT / "README.md").read_text(encoding="utf-8"), sections)
-    assert ("0.77" in text) == (verdict == "MISSED")
+def test_the_missed_goals_are_listed_with_the_benchmarks_and_not_in_the_manual(sections):
+    listed = (ROOT / missed_goals.PATH).read_text(encoding="utf-8")
+    assert listed == missed_goals.page(sections), "run tests/bench/run --rewrite"
+    for path in ROOT / "README.md", ROOT / "docs" / report.PAGE:
+        assert not re.search(r"\bgoals?\b", path.read_text(encoding="utf-8"), re.IGNORECASE), path
+
+
+def test_the_readme_and_the_page_show_the_stored_projection(sections):
+    row = "| Snapshots by default | 0.1111 | 0.2222 | 0.3333 | 0.4444 |"
+    sections["goodput"]["appendix"] = re.sub(r"\| Snapshots by default \|.*", row, sections["goodput"]["appendix"])
+    assert row in report.page(sections)
+    assert "0.333" in report.readme((ROOT / "README.md").read_text(encoding="utf-8"), sections)
+
+
+@pytest.mark.parametrize("name, what, bound", [
+    *(("store", f"{load}: ddlaunch / bare loop", bound) for load, bound in guards.STORE_TO_BARE_LOOP.items()),
+    ("many_ranks", "16,384 ranks: ddlaunch / PyTorch, NCCL start, with connecting", guards.NCCL_START_TO_PYTORCH),
+    ("many_ranks", "16,384 ranks: against a quarter of the ranks, NCCL start, with connecting",
+     guards.NCCL_START_TO_QUARTER),
+    ("goodput", "Goodput: ddlaunch, C++", guards.CPP_GOODPUT)])
+def test_the_stored_results_were_judged_by_the_present_guards(sections, name, what, bound):
+    (goal,) = (row[3] for row in sections[name]["rows"] if row[0] == what)
+    assert f" {measuring.number(bound)}: " in goal
