@@ -5,6 +5,7 @@ processes, one for each node on which the reader would type it.
 """
 import os
 import re
+import shlex
 import shutil
 import signal
 import subprocess
@@ -24,8 +25,9 @@ from pages import ROOT, all_pages
 
 LIMIT_S = 300  # Ray starts a dozen Pythons on each node
 BUILD_LIMIT_S = 900  # the compilers of one session get one share of a busy machine
+IN_RELEASE_TIER = {"ray", "pdb", "debugpy", "nsys", "uv", "apptainer"}  # these are slow, or need a download
 EXAMPLES = [pytest.param(page, block, id=block.where,
-                         marks=pytest.mark.tier("release" if block.options.get("with") == "ray" else "full"))
+                         marks=pytest.mark.tier("release" if block.options.get("with") in IN_RELEASE_TIER else "full"))
             for page in all_pages() for block in page.blocks if block.language == "sh" and "by" not in block.options]
 
 # What the C++ examples leave to the reader.
@@ -178,13 +180,89 @@ def with_allocation(with_slurm):
 def with_pyxis(with_allocation):
     """Pyxis is not installed, so srun runs without the options for a container."""
     srun = 'srun() { for arg; do shift; [[ $arg == --container-* ]] || set -- "$@" "$arg"; done; command srun "$@"; }'
-    return lambda command: with_allocation([*command[:-1], f"{srun}\n{command[-1]}"])
+    return within_script(with_allocation, before=srun)
+
+
+def within_script(start, before="", after=""):
+    """Like `start`, but the shell runs further lines before and after those of the block."""
+    return lambda command: start([*command[:-1], f"{before}\n{command[-1]}\n{after}"])
+
+
+@pytest.fixture
+def with_docker(with_nothing):
+    """Docker is not installed, so the command that follows the image's name runs directly on the host."""
+    return within_script(with_nothing, before='docker() { shift; while [[ $1 == --* ]]; do shift; done; "${@:2}"; }')
+
+
+@pytest.fixture
+def with_hangup(with_nothing):
+    """The block's background job gets SIGHUP, as from a shell whose terminal is closed, and must still succeed."""
+    return within_script(with_nothing, before="set -m",
+                         after="until [ -e ready ]; do sleep 0.05; done; kill -HUP %1; touch logged_out; wait $!")
+
+
+@pytest.fixture
+def with_pdb(on_hosts, cluster):
+    """The block runs on a terminal, at which three commands are typed once pdb has shown its prompt."""
+    python = os.environ.get("TORCH_PYTHON") or str(ROOT / ".venvs/torch/bin/python")
+    if not os.access(python, os.X_OK):
+        pytest.skip(f"no {python} (set TORCH_PYTHON, or run tests/run --full)")
+    start = on_hosts(cluster(1), PYTHON_EXEC=python)
+    typist = "until grep -qs '(Pdb)' screen; do sleep 0.1; done; printf '%s\\n' up seen.rank=1 continue"
+    return lambda command: start(["bash", "-c", f'({typist}) | script -qefc "$0" screen', shlex.join(command)])
+
+
+@pytest.fixture
+def recipes():
+    """The environment with the tools that questions.md has recipes for."""
+    python = Path(os.environ.get("RECIPES_PYTHON") or ROOT / ".venvs/recipes/bin/python")
+    if not os.access(python, os.X_OK):
+        pytest.skip(f"no {python} (set RECIPES_PYTHON, or run tests/run --release)")
+    return python.parents[1]
+
+
+@pytest.fixture
+def with_debugpy(on_hosts, cluster, recipes):
+    start = on_hosts(cluster(1), PYTHON_EXEC=str(recipes / "bin/python"))
+    return within_script(start, before="python3 tests/docs/editor.py 5680 5681 &", after="wait $!")
+
+
+@pytest.fixture
+def with_nsys(on_hosts, cluster, recipes, tmp_path):
+    (nsys,) = recipes.glob("nsight/nsight-compute*/host/target-linux-*/nsys")
+    return on_hosts(cluster(1), PATH=f"/usr/local/bin:/usr/bin:{nsys.parent}", TMPDIR=str(tmp_path))
+
+
+@pytest.fixture
+def with_uv(on_hosts, cluster, recipes, folder):
+    (folder / "pyproject.toml").write_text('[project]\nname = "training"\nversion = "1"\nrequires-python = ">=3.8"\n')
+    return on_hosts(cluster(1), PATH=f"/usr/local/bin:/usr/bin:{recipes / 'bin'}", UV_OFFLINE="1")
+
+
+@pytest.fixture
+def with_apptainer(on_hosts, cluster, block, recipes, folder, ddlaunch):
+    """The image train.sif has a shell, Python and ddlaunch, with the libraries that they need."""
+    root, tools = folder / "image", f"{recipes / 'apptainer/bin'}:/usr/bin:/usr/sbin"
+    programs = {"bin/sh": "/bin/sh", "usr/bin/python3": "/usr/bin/python3", "usr/local/bin/ddlaunch": ddlaunch}
+    libraries = re.findall(r"/(\S+) \(0x", run_checked("ldd", *programs.values()))
+    for name, source in {**programs, **{library: f"/{library}" for library in libraries}}.items():
+        (root / name).parent.mkdir(parents=True, exist_ok=True)
+        shutil.copy(source, root / name)
+    (standard_library,) = Path("/usr/lib").glob("python3.*")
+    shutil.copytree(standard_library, root / "usr/lib" / standard_library.name, symlinks=True,
+                    ignore=shutil.ignore_patterns("__pycache__", "config-*", "test"))
+    run_checked("env", f"PATH={tools}", f"HOME={folder}", "apptainer", "build", folder / "train.sif", root)
+    return on_hosts(cluster(nodes(block)), PATH=tools, APPTAINER_NO_PRIVS="1")  # a cluster's users are not root
+
+
+def shown_output(page, block):
+    """A list with the block that shows this block's output, or an empty list."""
+    return [one for one in page.blocks[page.blocks.index(block) + 1:][:1] if "output" in one.options]
 
 
 def missing_output(page, block, process):
     """The lines that the page shows as the block's output and that the process has not printed."""
-    following = page.blocks[page.blocks.index(block) + 1:][:1]
-    shown = [line for one in following if "output" in one.options for line in one.text.splitlines()]
+    shown = [line for one in shown_output(page, block) for line in one.text.splitlines()]
     return [line for line in shown
             if not re.search(".*".join(map(re.escape, line.split("..."))), process.out + process.err)]
 
@@ -202,6 +280,8 @@ def test_commands(page, block, folder, request):
     for process in processes:
         process.expect(int(block.options.get("exit", 0)), limit)
     assert not missing_output(page, block, first), first.describe()
+    for shown in shown_output(page, block):
+        assert shown.options["output"] != "all" or first.out == shown.text, first.describe()
     sizes = re.findall(r"\d+", block.options.get("ranks", ""))
     expected = [f"{rank}/{size}" for size in sizes for rank in range(int(size))]
     assert sorted((folder / "ranks").read_text().split()) == sorted(expected), first.describe()

@@ -163,6 +163,14 @@ fill_kubernetes() {
         unpack_debs "$venvs/kubernetes/debian" containerd runc containernetworking-plugins busybox-static
 }
 
+# The tools that docs/guide/questions.md has recipes for. conda-forge has nsys only as a part of Nsight Compute.
+fill_recipes() {
+    local install=("$venvs/recipes/bin/python" tests/setup/conda_install.py)
+    pip_into recipes 'py-rattler==0.25.*' debugpy==1.8.23 uv==0.14.0 &&
+        "${install[@]}" "$venvs/recipes/apptainer" 'apptainer 1.4.*' &&
+        "${install[@]}" "$venvs/recipes/nsight" 'nsight-compute 2026.1.*'
+}
+
 # The programs of tests/interop/sgelab.
 fill_gridengine() {
     unpack_debs "$venvs/gridengine/debian" gridengine-master gridengine-exec gridengine-client gridengine-common \
