@@ -27,7 +27,8 @@ LIMIT_S = 300  # Ray starts a dozen Pythons on each node
 BUILD_LIMIT_S = 900  # the compilers of one session get one share of a busy machine
 IN_RELEASE_TIER = {"ray", "pdb", "debugpy", "nsys", "uv", "apptainer"}  # these are slow, or need a download
 EXAMPLES = [pytest.param(page, block, id=block.where,
-                         marks=pytest.mark.tier("release" if block.options.get("with") in IN_RELEASE_TIER else "full"))
+                         marks=pytest.mark.tier("release" if "slow" in block.options
+                                                or block.options.get("with") in IN_RELEASE_TIER else "full"))
             for page in all_pages() for block in page.blocks if block.language == "sh" and "by" not in block.options]
 
 # What the C++ examples leave to the reader.

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from pages import ROOT, Page, all_pages, notes_beside_code, pages_for_users
 
-SHELL_OPTIONS = {"ranks", "nodes", "with", "exit", "server", "setup", "program"}
+SHELL_OPTIONS = {"ranks", "nodes", "with", "exit", "server", "setup", "program", "slow"}
 COMMAND = re.compile(r"^ *(\$ |(\S*/)?(ddlaunch|srun|sbatch|mpirun|pip|cmake|ctest) +(-|install|.*\.py))", re.MULTILINE)
 PATH = re.compile(r"(src|include|tests|examples|docs|cmake)/[\w./-]*")
 LAUNCHERS = {"torchrun", "deepspeed", "accelerate", "horovodrun", "ft_launcher"}
