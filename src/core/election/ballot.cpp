@@ -20,9 +20,9 @@ void Ballot::vote(Term term, const std::string& candidate) {
     voted_for_ = candidate;
 }
 
-// The proposal's basis says which rounds may have been opened before it. Only the coordinator knows whether it has
-// opened or withdrawn its own earlier proposals, and its election proves that any which it does not know were never
-// opened.
+// Accepts a proposed round, unless it is outdated. The proposal's `basis` lists the rounds that may have been opened
+// before it, and replaces this voter's own list. That is safe: only the coordinator knows whether it has opened or
+// withdrawn its own earlier proposals, and its election proves that proposals unknown to it were never opened.
 bool Ballot::accept(const wire::Propose& proposal) {
     const Generation generation = proposal.config.generation;
     if (proposal.basis.empty() || generation.term < promised_) {

@@ -1,12 +1,12 @@
-// What one voter has promised and accepted. All safety of the election rests on these rules
-// (docs/internals/protocols.md):
+// A Ballot records what one voter has promised and accepted in the election of the job's coordinator. The safety of the
+// election rests on these rules (docs/internals/protocols.md):
 //
-//   - It votes once in a term, and only for a candidate that knows of every round that it has accepted itself.
-//   - It accepts no round of an earlier term than it has promised.
-//   - It remembers every round that may have been opened since the last one that it knows was.
-//   - It belongs to one job. A round of another origin, from the coordinator that it follows, replaces all it knew.
+// - The voter votes once per term, and only for a candidate that knows every round that the voter has accepted.
+// - The voter accepts no round whose term is earlier than the term that it has promised.
+// - The voter remembers the last round that is known to have been opened, and all later ones that may have been.
+// - The voter belongs to one job. If its coordinator sends a round of another origin, that replaces all it knew.
 //
-// Owned by VoterElection. It lives in memory and belongs to one process: an agent that is started again is a new voter.
+// VoterElection owns the ballot. It is kept only in memory, so a restarted agent is a new voter.
 #pragma once
 
 #include <set>
@@ -24,7 +24,8 @@ public:
     [[nodiscard]] bool knows_more_than(const wire::VoteRequest& request) const;
     void vote(Term term, const std::string& candidate);
     [[nodiscard]] bool accept(const wire::Propose& proposal);
-    bool learn(const wire::RoundConfig& opened);  // false: nothing new
+    // Records that the round `opened` has been opened. Returns false if the round is already known or is outdated.
+    bool learn(const wire::RoundConfig& opened);
 
     [[nodiscard]] Term promised() const {
         return promised_;
@@ -32,7 +33,8 @@ public:
     [[nodiscard]] const std::string& voted_for() const {
         return voted_for_;
     }
-    // The last round known to be opened (generation {0, 0}: none), then those that may be.
+    // Returns the last round that is known to have been opened (generation {0, 0} if there is none), followed by the
+    // accepted proposals that may have been opened since.
     [[nodiscard]] const std::vector<wire::RoundConfig>& rounds() const {
         return rounds_;
     }
@@ -45,18 +47,19 @@ public:
 
 private:
     Term promised_ = 0;
-    std::string voted_for_;  // in the term promised
+    std::string voted_for_;  // the candidate that got this voter's vote in the term promised_, or empty
     std::vector<wire::RoundConfig> rounds_ = {wire::RoundConfig{}};
 };
 
-// The rounds of the ballot that a hello describes.
+// Returns the rounds in the ballot of the agent that sent `hello`, in the order of Ballot::rounds().
 [[nodiscard]] std::vector<wire::RoundConfig> rounds_of(const wire::Hello& hello);
-// Of all these rounds, each voter once.
+// Returns the voters of all the given rounds, without duplicates.
 [[nodiscard]] std::vector<wire::Contact> voters_of(const std::vector<wire::RoundConfig>& rounds);
-// Returns the voter that takes no part in the round, or null. It is listed after the round's nodes.
+// Returns the spare node that votes in `round` without running workers in it, or null if the round has no such voter.
+// That spare is listed after the round's own nodes.
 [[nodiscard]] const wire::Contact* voting_spare(const wire::RoundConfig& round);
 [[nodiscard]] int count_votes(const wire::RoundConfig& round, const std::set<std::string>& votes);
-// More than half of the voters of each round.
+// Whether `votes` contains more than half of the voters of every one of the rounds.
 [[nodiscard]] bool is_majority(const std::vector<wire::RoundConfig>& rounds, const std::set<std::string>& votes);
 
 }  // namespace ddl::core

@@ -1,5 +1,7 @@
-// A call is a connection that a node opens to another agent's port, beside its link to the coordinator: to ask who
-// coordinates, or for a vote. It is named by the incarnation of the agent that was called; an endpoint by its text.
+// Defines the effects and events with which an election talks to other agents. A "call" is a connection that a node
+// opens to another agent's port, in addition to its link to the coordinator, to ask who coordinates or to ask for a
+// vote. A call is identified by the incarnation (the unique id of the process) of the called agent. A call to a
+// rendezvous endpoint is identified by the endpoint's text instead.
 #pragma once
 
 #include <string>
@@ -8,11 +10,12 @@
 
 namespace ddl::core {
 
-struct Call {  // dial, again and again until HangUp; answered by CallUp
+// Asks the node to connect to `contact`, and to keep reconnecting until HangUp. Each success is reported by CallUp.
+struct Call {
     wire::Contact contact;
 };
 struct HangUp {
-    std::string incarnation;  // empty: all
+    std::string incarnation;  // identifies the call to close; if empty, all calls are closed
 };
 struct SayTo {
     std::string incarnation;
@@ -28,7 +31,8 @@ struct CallSaid {
 };
 struct CallDown {
     std::string incarnation;
-    bool refused = false;  // its host has answered that nobody listens there: the process has ended
+    // True if the host refused the connection. Nobody listens at the port then, so the called process has ended.
+    bool refused = false;
 };
 
 }  // namespace ddl::core

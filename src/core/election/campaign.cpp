@@ -7,9 +7,10 @@
 
 namespace ddl::core {
 
-// The round's own coordinator is its first voter, and stands last.
+// The first voter in the list is the coordinator of the last round. It is the last to become a candidate.
 std::optional<Duration> Campaign::turn(const Ballot& ballot) const {
-    constexpr auto kStep = std::chrono::milliseconds(150);  // longer than an election takes
+    // The delay between one candidate and the next is longer than an election takes.
+    constexpr auto kStep = std::chrono::milliseconds(150);
     const std::vector<wire::Contact> voters = voters_of(ballot.rounds());
     const auto own = std::find_if(voters.begin(), voters.end(),
                                   [this](const wire::Contact& voter) { return voter.incarnation == self_; });

@@ -1,8 +1,9 @@
-// One voter's tries to be elected: when it stands, in which term, and who has voted for it.
+// Tracks one voter's attempts to be elected coordinator: when it becomes a candidate, in which term, and who has voted
+// for it. VoterElection owns the campaign, and sends and receives its messages.
 //
-// Owned by VoterElection, which sends and receives for it. Voters stand one after the other, in the order of the last
-// round, so that campaigns seldom meet. A trial comes first and binds nobody: a node that has only lost its own link
-// disturbs no other.
+// Voters become candidates one after the other, in the order of the last round, so that two campaigns seldom collide.
+// Each attempt begins with a "trial" (a pre-vote, as in raft) that binds no voter. Thus a node that has only lost its
+// own link to the coordinator does not disturb the others.
 #pragma once
 
 #include <cstdint>
@@ -24,11 +25,12 @@ public:
     explicit Campaign(std::string self) : self_(std::move(self)) {
     }
 
-    // Ends any try, and plans the next one: at `earliest` for the first voter. Only voters stand.
+    // Ends the current attempt and schedules the next one. The first voter in line starts at `earliest`, and the others
+    // a little later. Nothing is scheduled if this node is not a voter.
     void plan(const Ballot& ballot, Instant earliest);
     void bring_forward(const Ballot& ballot, Instant earliest);
     void stop();
-    void withdraw();  // for good
+    void withdraw();  // this node will never be a candidate again
     [[nodiscard]] bool may_stand(const Ballot& ballot) const {
         return turn(ballot).has_value();
     }
@@ -37,7 +39,8 @@ public:
     }
 
     void begin_trial(const Ballot& ballot, Term term, Instant now);
-    // The coordinator that leaves has named this voter, and passed on its vote and its proxies.
+    // Handles the `retire` message of the departing coordinator `from`. If the message names this voter as successor,
+    // this starts an attempt that already has that coordinator's vote and the votes that it held for other voters.
     [[nodiscard]] Progress accept_handover(Ballot& ballot, const wire::Retire& retire, const std::string& from,
                                            Instant now);
     [[nodiscard]] Progress count(Ballot& ballot, const std::string& voter, const wire::Vote& vote);
@@ -53,7 +56,8 @@ public:
     }
 
 private:
-    [[nodiscard]] std::optional<Duration> turn(const Ballot& ballot) const;  // after the first voter's
+    // Returns how long this voter waits after the first candidate before it campaigns, or nullopt if it may not.
+    [[nodiscard]] std::optional<Duration> turn(const Ballot& ballot) const;
 
     std::string self_;
     bool withdrawn_ = false;
@@ -61,7 +65,8 @@ private:
     std::optional<Try> try_;
 };
 
-// The time that others leave to a candidate that has their vote, or that was named by its predecessor.
+// How long the other voters put off their own campaigns for a candidate that has their vote, or that the departing
+// coordinator named as its successor.
 inline constexpr Duration kHeadStart = std::chrono::seconds(1);
 
 }  // namespace ddl::core

@@ -1,5 +1,5 @@
-// A node's claim to coordinate, as agents pass it on, and which of two claims wins. Every node decides that in the same
-// way, so two coordinators that hear of each other end as one.
+// Defines a node's claim to be the coordinator, which agents pass on to each other, and decides which of two claims
+// wins. Every node decides in the same way, so if two coordinators hear of each other, exactly one of them remains.
 #pragma once
 
 #include <tuple>
@@ -11,12 +11,13 @@ namespace ddl::core {
 
 struct Claim {
     wire::Contact leader;
-    Term term = 0;        // 0: it was not elected; it listens at the endpoint
-    bool opened = false;  // it has opened a round
-    Generation awaits{};  // until then: the round whose nodes it waits for
+    Term term = 0;        // 0 if the leader was not elected, and leads because it listens at the rendezvous endpoint
+    bool opened = false;  // whether the leader has opened a round
+    Generation awaits{};  // until the leader has opened a round, this is the earlier round whose nodes it waits for
 };
 
-// The later term wins. Two coordinators share a term only if their jobs began apart.
+// Whether the claim `one` wins over `other`. The later term wins. Two coordinators can have the same term only if they
+// started the job independently of each other; the remaining fields then break the tie.
 [[nodiscard]] inline bool outranks(const Claim& one, const Claim& other) {
     if (one.term != other.term || one.leader.incarnation == other.leader.incarnation) {
         return one.term > other.term;

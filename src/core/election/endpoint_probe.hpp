@@ -1,7 +1,9 @@
-// Settles who hosts where addresses cannot: it calls the endpoint, and sees whose incarnation answers.
+// Decides which node hosts the rendezvous when comparing addresses cannot tell. The node connects to the endpoint, and
+// judge() looks at which agent process has answered.
 //
-// Owned by Node, before a job's first round. Two cases need it: a node was told to host, but the endpoint's name does
-// not seem to lead to it; or the endpoint's port on this machine is taken, perhaps by an agent of the same job.
+// Node owns the probe, and uses it before a job's first round in two cases: the node was told to host, but the
+// endpoint's name does not seem to resolve to it; or the endpoint's port on this machine is already in use, perhaps by
+// another agent of the same job.
 #pragma once
 
 #include <cstdint>
@@ -17,12 +19,12 @@ struct EndpointProbe {
     enum class Finding : std::uint8_t { kNothingYet, kThisNodeHosts, kAnotherHosts, kStranger };
 
     std::string call;
-    // Set where the port is taken: this node cannot host, and has only so long for an answer. An agent gives it at
-    // once.
+    // The deadline for an answer. It is set only if the endpoint's port on this machine is in use, so that this node
+    // cannot host. If an agent holds the port, it answers at once.
     std::optional<Instant> answer_by{};
 
-    // A coordinator whose job runs with all its nodes is left over from an earlier job, unless they are pods:
-    // then this one may be a replacement.
+    // Decides from the endpoint's `answer` who hosts. A coordinator whose job already runs with all its nodes is taken
+    // to be left over from an earlier job. The exception is a job of pods, where this node may replace a lost pod.
     [[nodiscard]] Finding judge(const wire::Redirect& answer, const wire::JobConfig& terms,
                                 const wire::Contact& self) const {
         const bool has_room =

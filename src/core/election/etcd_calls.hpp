@@ -1,7 +1,7 @@
-// The calls to etcd that are under way: at most one of each kind.
+// Tracks the calls to etcd that are in flight. There is at most one call of each kind at a time.
 //
-// Owned by EtcdElection, which looks up here what a reply belongs to. An id is never used twice, so the late reply to a
-// cancelled call belongs to nothing. It never decides what is sent.
+// EtcdElection owns this table and looks up in it which call a reply belongs to. An id is never reused, so a late reply
+// to a cancelled call matches no entry. This class never decides what is sent.
 #pragma once
 
 #include <cstdint>
@@ -19,19 +19,19 @@ struct EtcdCall {
     Kind kind{};
     CallId id{};
     Instant sent_at{};
-    std::uint64_t sign_in = 0;  // number of the one whose token it has
+    std::uint64_t sign_in = 0;  // the EtcdSignIn::number() of the authentication token that this call carries
 };
 
 class EtcdCalls {
 public:
-    // nullopt: one of this kind is under way.
+    // Records a new call and returns its id. Returns nullopt if a call of this kind is already in flight.
     [[nodiscard]] std::optional<CallId> begin(EtcdCall::Kind kind, std::uint64_t sign_in, Instant now) {
         if (under_way(kind)) {
             return std::nullopt;
         }
         return calls_.emplace(kind, EtcdCall{kind, CallId{++begun_}, now, sign_in}).first->second.id;
     }
-    // nullopt: none was under way.
+    // Forgets the call of this kind and returns its id. Returns nullopt if no such call was in flight.
     std::optional<CallId> end(EtcdCall::Kind kind) {
         const auto call = calls_.extract(kind);
         return call ? std::optional(call.mapped().id) : std::nullopt;

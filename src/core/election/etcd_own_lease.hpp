@@ -1,7 +1,8 @@
-// This agent's lease in etcd: when it is to be renewed, when it is over, and whether an outage ended the one before.
+// Tracks this agent's lease in etcd: when to renew it, when it expires, and whether the previous lease expired because
+// etcd was unreachable. EtcdElection owns this object.
 //
-// Owned by EtcdElection. A lease lasts the seconds that etcd granted, counted from the sending of the last call for it
-// that was answered, so it is never over later here than in etcd.
+// A lease lasts as many seconds as etcd granted, counted from when the last answered grant or renewal was sent. So this
+// agent never considers the lease valid for longer than etcd does.
 #pragma once
 
 #include <algorithm>
@@ -36,12 +37,13 @@ public:
     [[nodiscard]] Duration length() const {
         return length_;
     }
-    // The key of the leader before may have outlived the outage by its lease; 3 s later all have found etcd again.
+    // Whether etcd has only just come back from an outage in which this agent's lease expired. The period lasts one
+    // lease, because the former leader's key may survive that long, plus 3 s for all agents to reach etcd again.
     [[nodiscard]] bool after_outage(Instant now) const {
         return returned_at_ && now < *returned_at_ + length_ + std::chrono::seconds(3);
     }
 
-    // Granted, or renewed.
+    // Records that etcd has granted or renewed the lease, in reply to a request that was sent at `sent_at`.
     void on_reply(const wire::EtcdLease& lease, Instant sent_at, Instant now) {
         length_ = length_of(lease);
         held_ = Held{held_ ? held_->id : lease.id, sent_at + length_, sent_at + length_ / 3};
@@ -49,7 +51,7 @@ public:
             returned_at_ = now;
         }
     }
-    // Of a lease that is held; returns its id.
+    // Forgets the lease and returns its id. A lease must be held.
     [[nodiscard]] std::int64_t give_up() {
         return std::exchange(held_, std::nullopt)->id;
     }
@@ -63,8 +65,8 @@ public:
 private:
     std::optional<Held> held_;
     Duration length_;
-    bool lapsed_ = false;                 // the last lease, for want of answers
-    std::optional<Instant> returned_at_;  // the next one was granted
+    bool lapsed_ = false;                 // whether the last lease expired because etcd did not answer the renewals
+    std::optional<Instant> returned_at_;  // when etcd granted a new lease after such an expiry
 };
 
 }  // namespace ddl::core

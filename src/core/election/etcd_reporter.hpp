@@ -1,7 +1,9 @@
-// A follower's report that its connection to the leader has ended, and the count of all such reports.
+// Lets a follower report in etcd that its connection to the leader was closed, and counts the reports of all followers.
+// EtcdElection owns this object.
 //
-// Owned by EtcdElection. A report is a key, bound to its agent's lease. Whoever counts those of more than half of the
-// last round's members ends the leader's lease, so that nobody has to wait for it. Silence is never reported.
+// A report is an etcd key that is attached to the reporting agent's lease. An agent that counts reports from more than
+// half of the last round's members revokes the leader's lease, so that nobody has to wait for it to expire. A leader
+// that is only silent is never reported.
 #pragma once
 
 #include <cstdint>
@@ -30,11 +32,12 @@ public:
         reported_ = false;
     }
 
-    // A report is to be made, or taken back.
+    // Whether a request must be sent to etcd, either to make this agent's report or to withdraw it.
     [[nodiscard]] bool due() const {
         return (members_ > 0) != reported_;
     }
-    // One at a time. `all`: how the keys of all reports about this leader begin.
+    // Returns the etcd operations that make the report and count all reports, or that withdraw the report. Only one
+    // request may be in flight at a time. `all` is the key prefix of all reports about this leader.
     [[nodiscard]] std::vector<wire::EtcdOperation> request(const std::string& all, const std::string& incarnation,
                                                            std::int64_t own_lease) {
         reporting_ = members_ > 0;
@@ -43,7 +46,8 @@ public:
         }
         return {wire::EtcdDelete{all + incarnation}};
     }
-    // The lease to be ended, or 0. If the request did not succeed, the watch will tell who leads.
+    // Handles the reply to request(). Returns the id of the leader's lease if a majority has reported, so that the
+    // caller revokes it, and otherwise 0. If the transaction did not succeed, the watch on etcd will tell who leads.
     [[nodiscard]] Result<std::int64_t> on_reply(const wire::EtcdTxnReply& reply) {
         const bool counted = reply.succeeded && reporting_;
         if (counted && reply.results.size() != 2) {
@@ -55,9 +59,9 @@ public:
 
 private:
     std::int64_t leader_lease_ = 0;
-    int members_ = 0;         // of the last round; 0: nothing to report
-    bool reported_ = false;   // as far as etcd has answered
-    bool reporting_ = false;  // the last request made the report, and did not take it back
+    int members_ = 0;         // the number of nodes in the last round, or 0 if there is nothing to report
+    bool reported_ = false;   // whether this agent's report is in etcd, according to the last reply
+    bool reporting_ = false;  // true if the last request made the report, false if it withdrew the report
 };
 
 }  // namespace ddl::core

@@ -1,7 +1,7 @@
-// While calls to etcd fail: how long all calls pause, and when people are told.
+// Implements the backoff for failing calls to etcd: it decides how long all calls pause, and when the user is warned.
 //
-// Owned by EtcdElection. Pauses double from 50 ms to 1 s. A warning is due after 3 s of trouble, then once a minute.
-// It never gives up.
+// EtcdElection owns this object. The pause doubles from 50 ms up to 1 s. A warning is due after 3 s of failures, and
+// then once a minute. There is no limit on the number of retries.
 #pragma once
 
 #include <algorithm>
@@ -20,7 +20,7 @@ public:
     static constexpr Duration kLongestCall = std::chrono::seconds(2);
 
     struct Trouble {
-        EtcdCall::Kind kind{};  // of the last failure, as are the next two
+        EtcdCall::Kind kind{};  // `kind`, `why` and `at` describe the most recent failed call
         std::string why;
         Instant at{};
         int failures = 0;
@@ -40,9 +40,10 @@ public:
         trouble_ = Trouble{kind, why, now, before.failures + 1, before.warn_at, before.warned};
         pause_until_ = now + std::min(kFirstPause * (1 << std::min(before.failures, 5)), kLongestPause);
     }
-    // True: this ends a trouble that people were warned of.
+    // Records a successful call. Returns true if this ends a series of failures that the user was warned about.
     [[nodiscard]] bool on_success(EtcdCall::Kind kind, Instant now) {
-        // What failed may never be tried again; what is tried fails again within this time.
+        // The failures are over when a call of the failed kind succeeds. But that kind may never be sent again, so they
+        // also count as over when so much time has passed that a retry would have failed by now.
         const bool over =
             trouble_ && (trouble_->kind == kind || now - trouble_->at >= kLongestCall + 2 * kLongestPause);
         return over && std::exchange(trouble_, std::nullopt)->warned;

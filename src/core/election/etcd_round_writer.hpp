@@ -1,7 +1,8 @@
-// The leader's record of the last round: what is still to be written to etcd, and who waits for the answer.
+// Holds the leader's record of the last round, tracks whether it still has to be written to etcd, and whether the
+// coordinator waits to hear the outcome. EtcdElection owns this object, which is empty unless this node leads.
 //
-// Owned by EtcdElection, and empty unless that leads. The record has a long lease of its own, which each leader takes
-// over and renews. Every CommitRound is answered by one RoundWritten; those for the same generation share theirs.
+// The record has a long etcd lease of its own, which each new leader takes over and renews. Every CommitRound is
+// answered by a RoundWritten. Several CommitRounds for the same generation share one answer.
 #pragma once
 
 #include <cstdint>
@@ -30,7 +31,7 @@ public:
         return record_ && !written_;
     }
 
-    // What the leaders before have left; nullopt if it is unreadable.
+    // Adopts the record that earlier leaders left in etcd, with its lease. Returns it, or nullopt if it is unreadable.
     [[nodiscard]] std::optional<RoundRecord> take_over(const wire::EtcdKeyValue& pair, Instant now) {
         if (const Result<wire::StoredRound> stored = wire::decode_round(pair.value)) {
             record_ = RoundRecord{stored->generation, stored->restart_count, {}};
@@ -42,7 +43,8 @@ public:
         }
         return record_;
     }
-    // Both return the refusal of the round that was waiting, if there is one.
+    // commit() sets the next record to write, and give_up() drops all state. If this discards a round that was still
+    // waiting to be written, both return the negative answer for that round.
     [[nodiscard]] std::optional<RoundWritten> commit(const RoundRecord& record) {
         const auto refusal = record_ && record_->generation != record.generation ? answer(false) : std::nullopt;
         record_ = record;
@@ -59,9 +61,10 @@ public:
     }
     void on_lease_gone() {
         lease_.reset();
-        written_ = false;  // the record went with it
+        written_ = false;  // etcd deletes the record together with its lease
     }
-    // One at a time, when it is due and has a lease.
+    // Returns the etcd operation that writes the record. Call this only if due() is true and lease() is set, and with
+    // at most one request in flight.
     [[nodiscard]] wire::EtcdPut request(const std::string& key) {
         wire::StoredRound stored{record_->generation, record_->restart_count, {}};
         for (const FormerPlace& place : record_->places) {
@@ -83,7 +86,7 @@ private:
 
     std::optional<RoundRecord> record_;
     std::optional<Lease> lease_;
-    Generation writing_;  // by the last request
+    Generation writing_;  // the generation of the record that the last request() wrote
     bool written_ = false;
     bool answer_due_ = false;
 };

@@ -1,7 +1,8 @@
-// The token that calls to etcd carry, and when another is needed.
+// Holds the authentication token that calls to etcd carry, and decides when a new token is needed.
 //
-// Owned by EtcdElection, which signs in while there is none if the job names a user. Sign-ins are numbered: several
-// calls may be under way with a token that is refused, and their refusals must not discard the next one.
+// EtcdElection owns this object. If the job names an etcd user, EtcdElection signs in whenever there is no token.
+// Sign-ins are numbered, because several calls may be in flight with a token that etcd refuses, and their late refusals
+// must not discard the next token.
 #pragma once
 
 #include <cstdint>
@@ -13,7 +14,8 @@ namespace ddl::core {
 
 class EtcdSignIn {
 public:
-    // Empty: etcd has authentication turned off, until it refuses a call.
+    // Returns the token, or nullopt if a sign-in is needed. An empty token means that etcd has authentication turned
+    // off, which is assumed until etcd refuses a call.
     [[nodiscard]] const std::optional<std::string>& token() const {
         return token_;
     }
@@ -21,7 +23,7 @@ public:
         return number_;
     }
 
-    // nullopt: the reply was unreadable.
+    // Records the token from the reply to a sign-in. `token` is nullopt if the reply was unreadable.
     void on_reply(std::optional<std::string> token) {
         token_ = std::move(token);
         accepted_ = false;
@@ -39,7 +41,8 @@ public:
             token_.reset();
         }
     }
-    // Discards it. True: it has only become too old, so the next one may be asked for without a pause.
+    // Discards the token of sign-in number `sign_in`, which etcd has refused. Returns true if that token had merely
+    // expired or was already replaced, so that the caller may sign in again without a pause.
     [[nodiscard]] bool on_refused(std::uint64_t sign_in) {
         discard(sign_in);
         return sign_in != number_ || std::exchange(accepted_, false);

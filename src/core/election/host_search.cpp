@@ -11,7 +11,8 @@ namespace {
 constexpr auto kLookAgain = std::chrono::milliseconds(500);
 constexpr auto kWatchName = std::chrono::seconds(2);
 constexpr auto kSomebodyHosts = std::chrono::seconds(3);
-// Whoever refuses this agent at a port that jobs share may belong to another job; by then its own host is there, too.
+// Several jobs may share this port, so a server that refuses this agent there may belong to another job. This is
+// how long after its start the agent keeps trying, to give its own job's host time to come up.
 constexpr auto kHostComes = std::chrono::seconds(5);
 
 }  // namespace
@@ -35,7 +36,8 @@ HostSearch::Actions HostSearch::begin() {
         return own_.front() ? Actions{Host{}} : Actions{Join{}};
     }
     if (plan::is_pod_of_endpoint(plan_)) {
-        // Workers get its address where they can: on their nodes the name may lead to its predecessor for a while.
+        // Workers get this pod's address instead of the endpoint's name where possible, because on their nodes the name
+        // may still resolve to the pod that this one replaces.
         own_.front() = true;
         return {Host{plan::is_known_by_endpoint(plan_, plan::Leads::kElsewhere)}};
     }
@@ -51,8 +53,9 @@ HostSearch::Actions HostSearch::on_resolved(const Resolve& asked, const Result<R
                                                      : host_if_nobody_does(found.value_or(Resolved()), has_port, now);
 }
 
-// The owner of the first endpoint's address hosts, whatever the machine is called. A name may not be known yet: look
-// again until the agent's join deadline, unless this node hosts in any case.
+// Resolves the endpoints one by one, and then decides who hosts: the node that has the first endpoint's address,
+// whatever its host name is. If that endpoint does not resolve yet, the lookup is retried until the agent's join
+// deadline, unless this node was told to host in any case.
 HostSearch::Actions HostSearch::find_owner(std::size_t endpoint, const Result<Resolved>& found, Instant now) {
     if (found) {
         own_[endpoint] = found->leads_here;
@@ -73,13 +76,15 @@ HostSearch::Actions HostSearch::find_owner(std::size_t endpoint, const Result<Re
     const plan::Hosting hosting = plan::decide_hosting(plan_.rendezvous, leads());
     const Host host{plan::is_known_by_endpoint(plan_, leads())};
     if (hosting == plan::Hosting::kHostsUnlessAnswered) {
-        own_.front() = false;  // so that it is dialled once somebody has answered there
+        // The endpoint is marked as another node's, so that this node connects to it once the probe gets an answer.
+        own_.front() = false;
         return {host, Probe{}};
     }
     return hosting == plan::Hosting::kHosts ? Actions{host} : Actions{Join{}};
 }
 
-// Pods come and go, and DNS tells of it late. So until the first round, who hosts follows the name.
+// Handles a periodic lookup of the endpoint's name. Pods come and go, and DNS reflects that late. So until the first
+// round, the host is whichever node the name currently resolves to.
 HostSearch::Actions HostSearch::follow_name(const Resolved& found, bool has_port, Instant now) {
     if (is_formed_ || shares_machine_) {
         return {};
@@ -97,7 +102,8 @@ HostSearch::Actions HostSearch::follow_name(const Resolved& found, bool has_port
     return {Probe{}};
 }
 
-// Every node was told that another hosts, or the name has come to lead here.
+// Decides whether this node takes over after nobody has listened at the endpoint for a while. That happens if every
+// node was told that another node hosts, or if the endpoint's name has meanwhile come to resolve to this node.
 HostSearch::Actions HostSearch::host_if_nobody_does(const Resolved& found, bool has_port, Instant now) {
     own_.front() = found.leads_here;
     const plan::Hosting hosting = is_formed_ ? plan::Hosting::kJoins : plan::decide_hosting(plan_.rendezvous, leads());
@@ -122,7 +128,8 @@ HostSearch::Actions HostSearch::on_time(Instant now) {
     if (take_if_due(retry_at_, now)) {
         return begin();
     }
-    if (take_if_due(host_at_, now)) {  // the agent beside this one may have ended before the job began
+    // The search starts over if another agent on this machine was the host: it may have exited before the job began.
+    if (take_if_due(host_at_, now)) {
         return shares_machine_ ? begin() : Actions{Resolve{endpoints_.front().host, Resolve::Purpose::kNobodyHosts}};
     }
     if (take_if_due(watch_at_, now) && !is_formed_) {
@@ -136,7 +143,8 @@ void HostSearch::on_hosting() {
     host_at_.reset();
 }
 
-// Whoever has the port may be another agent of this job: then that one hosts, as where two nodes were told "localhost".
+// The process that holds the port may be another agent of this job, as when two agents on one machine were both given
+// "localhost". This node therefore assumes that the other process hosts.
 void HostSearch::on_port_taken() {
     own_.assign(own_.size(), false);
     shares_machine_ = true;

@@ -1,7 +1,8 @@
-// Finds out, before the first round, whether this node hosts the rendezvous, and where to look for the one that does.
+// Finds out, before the first round, whether this node hosts the rendezvous, and otherwise where to look for the host.
 //
-// It applies the rule of plan/rendezvous/hosting.hpp over time: names resolve late or change, and ports are taken.
-// Owned by run::Rendezvous, which performs the actions in their order. Not for etcd. Pure.
+// It applies the rule of plan/rendezvous/hosting.hpp repeatedly, because host names may resolve late or change, and
+// ports may be in use. This class does no I/O: its owner, run::Rendezvous, performs the returned actions in order. It
+// is not used with etcd.
 #pragma once
 
 #include <variant>
@@ -14,17 +15,19 @@ namespace ddl::core {
 
 class HostSearch {
 public:
-    struct Resolve {  // answered by on_resolved()
+    // Asks the owner to resolve the name `host`, and to pass the result to on_resolved().
+    struct Resolve {
         enum class Purpose : std::uint8_t { kFindOwner, kWatch, kNobodyHosts };
         std::string host;
         Purpose purpose = Purpose::kFindOwner;
         std::size_t endpoint = 0;
     };
-    struct Host {              // at the first endpoint; answered by on_hosting() or on_port_taken()
-        bool is_named = true;  // see OwnsEndpoint
+    // Asks the owner to listen at the first endpoint, and then to call on_hosting() or on_port_taken().
+    struct Host {
+        bool is_named = true;  // whether other nodes can reach this node under the endpoint's name
     };
     struct Join {};
-    struct Probe {};  // whether another agent answers at the first endpoint
+    struct Probe {};  // asks the owner to check whether another agent answers at the first endpoint
     struct Retry {
         std::string why;
     };
@@ -32,29 +35,33 @@ public:
 
     struct Resolved {
         bool leads_here = false;
-        std::string first_of_several{};  // of a name that this node shares with others
+        // If the name resolves to several nodes, this one among them, this is the first of their addresses.
+        std::string first_of_several{};
     };
 
     HostSearch(const plan::LaunchPlan& plan, Instant now);
 
     [[nodiscard]] Actions begin();
-    // `has_port`: this node listens on the first endpoint's.
+    // Handles the result of a Resolve action. `has_port` says whether this node listens on the first endpoint's port.
     [[nodiscard]] Actions on_resolved(const Resolve& asked, const Result<Resolved>& found, bool has_port, Instant now);
     [[nodiscard]] Actions on_time(Instant now);
     void on_hosting();
     void on_port_taken();
     void on_connected();
     void on_nobody_listens(Instant now);
-    void on_round() {  // from then on the job decides who hosts
+    // Records that a round has formed. From then on the job decides who hosts, and this search no longer does.
+    void on_round() {
         is_formed_ = true;
     }
-    // Whether a refused proof may come from a port that is not the job's. `other_job`: the refusal says so.
+    // Called when a server has refused this agent's authentication. Returns true if that server may not belong to this
+    // job, so that the refusal is not final. `other_job` is true if the refusal itself names another job.
     [[nodiscard]] bool doubts_refusal(bool other_job, Instant now);
 
     [[nodiscard]] const std::vector<plan::Endpoint>& endpoints() const {
         return endpoints_;
     }
-    [[nodiscard]] const std::vector<bool>& own() const {  // which of them are this node's
+    // Returns, for each entry of endpoints(), whether it is this node's own endpoint.
+    [[nodiscard]] const std::vector<bool>& own() const {
         return own_;
     }
     [[nodiscard]] std::optional<Instant> next_deadline() const {
@@ -71,12 +78,12 @@ private:
     Instant began_;
     std::vector<plan::Endpoint> endpoints_;
     std::vector<bool> own_;
-    bool shares_name_ = false;     // the endpoint's, with other nodes
-    bool shares_machine_ = false;  // with the agent that hosts
+    bool shares_name_ = false;     // whether the endpoint's name resolves to other nodes as well as to this one
+    bool shares_machine_ = false;  // whether this node runs on the same machine as the agent that hosts
     bool is_formed_ = false;
     std::optional<Instant> retry_at_;
-    std::optional<Instant> host_at_;   // if nobody listens at the endpoint until then
-    std::optional<Instant> watch_at_;  // of a pod: whether the endpoint's name has changed
+    std::optional<Instant> host_at_;   // when to consider hosting here, if nobody listens at the endpoint until then
+    std::optional<Instant> watch_at_;  // in a pod, when to check again where the endpoint's name resolves to
     std::optional<Instant> refused_since_;
 };
 

@@ -1,11 +1,10 @@
-// A coordinator's right to act: the half of an Election that the coordinator sees.
+// A Mandate is a coordinator's right to act. It is the part of an Election that the coordinator sees.
 //
-// Made by the election for one term of office, and owned by the coordinator. Each round goes through it in this order:
+// The election creates one mandate for each term of leadership, and the coordinator owns it. To open a round, the
+// coordinator calls is_backed(), win_election(), propose(), has_agreed() and on_opened(), in this order.
 //
-//   is_backed() -> win_election() -> propose() -> has_agreed() -> on_opened()
-//
-// This class itself is the mandate of a coordinator that nobody can replace (one node, or takeover=off): it never ends
-// and asks nobody. VoterMandate asks the last round's voters; ServiceMandate asks etcd.
+// The base class serves a coordinator that cannot be replaced (one node, or takeover=off): it never expires, and needs
+// nobody's agreement. VoterMandate asks the last round's voters, and ServiceMandate asks etcd.
 #pragma once
 
 #include <optional>
@@ -20,7 +19,7 @@ namespace ddl::core {
 
 struct Handover {
     PeerId to{};
-    wire::Retire word;  // for all agents
+    wire::Retire word;  // the message that announces the handover to all agents
 };
 
 class Mandate {
@@ -35,33 +34,34 @@ public:
     [[nodiscard]] virtual Term term() const {
         return 0;
     }
-    // The coordinator gathers nodes, but is not elected yet: its term may still rise.
+    // Whether the coordinator already gathers nodes but has not been elected yet. Its term may still rise then.
     [[nodiscard]] virtual bool is_interim() const {
         return false;
     }
 
-    // ---- may act until ----
+    // ---- how long the coordinator may act ----
     [[nodiscard]] virtual std::optional<Instant> until() const {
-        return std::nullopt;  // for ever
+        return std::nullopt;  // the mandate never expires
     }
-    // It is about to end by no node's fault: whoever leaves now is not lost.
+    // Whether the mandate is about to expire through no node's fault. A node that leaves then does not count as lost.
     [[nodiscard]] virtual bool is_lapsing(const Job& /*job*/) const {
         return false;
     }
-    // For people: why it does not hold at that time.
+    // Returns a text for the user that explains why the mandate does not hold at the given time.
     [[nodiscard]] virtual std::string lack_text(Instant /*at*/) const {
         return "";
     }
 
-    // ---- a round is agreed on ----
+    // ---- obtaining agreement on a round ----
     [[nodiscard]] virtual Turnout turnout(const Job& job, const RoundHistory& history) const {
         return succession_.turnout(job, history);
     }
-    // A round could be agreed on now.
+    // Whether the coordinator has enough support to get a round agreed on now.
     [[nodiscard]] virtual bool is_backed(const Job& /*job*/) const {
         return true;
     }
-    // An interim coordinator asks to be elected. False: not yet; it is asked again after each answer.
+    // Asks the voters to elect an interim coordinator, and returns true once it is elected. After false, the
+    // coordinator calls this function again whenever a voter has answered.
     [[nodiscard]] virtual bool win_election(Job& /*job*/) {
         return true;
     }
@@ -78,13 +78,13 @@ public:
     virtual void revise_voters(Job& /*job*/) {
     }
 
-    // Who could coordinate if this node left.
+    // Returns the node that could become the coordinator if this node left, or nullopt if there is none.
     [[nodiscard]] virtual std::optional<Handover> successor(const Job& /*job*/) const {
         return std::nullopt;
     }
 
-    // ---- what the coordinator passes on; any of it may end the term (effect TermLost) ----
-    // False: the agent follows a later coordinator.
+    // ---- events that the coordinator passes on; each of them may end the term by emitting TermLost ----
+    // Whether the agent that sent `hello` may join. Returns false if it follows a coordinator of a later term.
     [[nodiscard]] virtual bool admits(Job& /*job*/, const wire::Hello& /*hello*/) {
         return true;
     }
@@ -92,18 +92,19 @@ public:
         return std::holds_alternative<wire::Accepted>(message) || std::holds_alternative<wire::Vote>(message) ||
                std::holds_alternative<wire::Retire>(message);
     }
-    // Not empty: why that agent must be dropped.
+    // Handles an agent's election message. Returns the reason why the agent must be dropped, or "" if it may stay.
     [[nodiscard]] virtual std::string on_message(Job& /*job*/, PeerId /*id*/, const wire::Message& /*message*/) {
         return "";
     }
     virtual void on_lease_confirmed(const Peer& /*peer*/, Instant /*sent_at*/) {
     }
-    // Who is ready for a forming round may have changed.
+    // Called when the set of nodes that are ready for the next round may have changed.
     virtual void on_turnout(const Job& /*job*/) {
     }
     virtual void on_gone(const Peer& /*peer*/) {
     }
-    // Comes before on_gone(), unless the coordinator itself has dropped the peer, which may then live on.
+    // Called before on_gone() when the peer's end has closed the connection. It is not called if the coordinator itself
+    // has dropped the peer, whose process may then still be alive.
     virtual void on_hung_up(const Peer& /*peer*/, Instant /*now*/) {
     }
     virtual void on_news(Job& /*job*/, const CoordinatorEvent& /*of_the_election*/) {

@@ -1,5 +1,5 @@
-// What passes between an election and the coordinator that it has put in office, and what a service that elects (etcd)
-// says and is asked. Values only.
+// Defines the messages between an election and the coordinator that it has elected, and those between an election and
+// an external election service (etcd). They are plain values without behavior.
 #pragma once
 
 #include <optional>
@@ -13,24 +13,25 @@
 
 namespace ddl::core {
 
-// A round as a service keeps it.
+// The description of a round that the election service (etcd) stores for later coordinators.
 struct RoundRecord {
     Generation generation;
     int restart_count = 0;
-    std::vector<FormerPlace> places;  // by group rank
+    std::vector<FormerPlace> places;  // the round's nodes, indexed by group rank
 
     friend bool operator==(const RoundRecord&, const RoundRecord&) = default;
 };
 
-// ---- a service says: elected, follow, may act until, lost, round agreed on --------------------------------------
+// ---- events that the election service reports ----------------------------------------------------------------------
 
 struct WonElection {
     Term term = 0;
-    std::string address;              // under which others find this agent
-    std::optional<RoundRecord> last;  // of the coordinators before
+    std::string address;              // the address at which other agents reach this agent
+    std::optional<RoundRecord> last;  // the last round that an earlier coordinator recorded, if any
     Instant until{};
-    bool after_outage = false;  // the service was away for so long that nobody could keep a lease: all nodes return
-    bool leases_over = false;   // of the last round: nobody can still run it
+    // Whether the service was unreachable for so long that every lease expired. All nodes are then expected back.
+    bool after_outage = false;
+    bool leases_over = false;  // whether the leases of the last round have expired, so that no node can still run it
 
     friend bool operator==(const WonElection&, const WonElection&) = default;
 };
@@ -47,50 +48,58 @@ struct MayLeadUntil {
 };
 struct LeadLost {
     std::string why;
-    bool lapsed = false;  // for want of a renewal: nobody else is known to lead
+    bool lapsed = false;  // true if the lease merely could not be renewed; no other node is known to lead
 
     friend bool operator==(const LeadLost&, const LeadLost&) = default;
 };
 struct RoundWritten {
     Generation generation;
-    bool written = false;  // false: another agent leads, or may lead by now
+    bool written = false;  // false if the write was refused, because another agent leads or may lead by now
 
     friend bool operator==(const RoundWritten&, const RoundWritten&) = default;
 };
 
-// ---- a service is told ------------------------------------------------------------------------------------------
+// ---- requests to the election service ------------------------------------------------------------------------------
 
-struct CommitRound {  // answered by RoundWritten
+// Asks the service to store the record of a round. The service answers with RoundWritten.
+struct CommitRound {
     RoundRecord record;
 };
-struct LeaderGone {   // this agent has no session with it any more
-    int members = 0;  // of the last round that this agent was in; 0: the leader's end was not seen
+// Tells the service that this agent no longer has a session with the leader.
+struct LeaderGone {
+    // The number of nodes in this agent's last round, or 0 if the agent did not see the leader's connection close.
+    int members = 0;
 };
 struct StandDown {
-    bool leaving = false;   // for good: no candidate any more
-    bool job_over = false;  // forget the job's last round
+    bool leaving = false;   // true if this node leaves permanently, and is no longer a candidate
+    bool job_over = false;  // true if the job has ended, so that the service deletes the record of its last round
 };
 
 // ---- between election and coordinator ---------------------------------------------------------------------------
 
-struct VoterEnded {  // nobody listens at its port any more: its process has ended, and its workers with it
+// Nobody listens at this voter's port any more, so its agent process has ended, and its workers with it.
+struct VoterEnded {
     std::string incarnation;
 };
-struct LeadsIn {    // how far the coordinator in this process has come
-    Term term = 0;  // 0: it was not elected
+// Tells the election the term of the coordinator in this process, and whether that coordinator has opened a round.
+struct LeadsIn {
+    Term term = 0;  // 0 if the coordinator has not been elected
     bool opened = false;
 
     friend bool operator==(const LeadsIn&, const LeadsIn&) = default;
 };
-struct RoundInProgress {    // in the coordinator in this process
-    Generation generation;  // {0,0}: it gathers nodes
+// Tells the election which round the coordinator in this process is running.
+struct RoundInProgress {
+    Generation generation;  // {0, 0} while the coordinator is gathering nodes for a round
 
     friend bool operator==(const RoundInProgress&, const RoundInProgress&) = default;
 };
-struct TermLost {  // the coordinator in this process has heard of a later one, and must end
+// The coordinator in this process has heard of a later election term, and must end.
+struct TermLost {
     Term promised = 0;
-    std::optional<wire::RoundConfig> round{};  // that the later one has opened
+    std::optional<wire::RoundConfig> round{};  // a round that the coordinator of the later term has opened, if known
 };
-struct HandedOver {};  // it has left its office in order, and dropped every remote agent
+// The coordinator in this process has handed over its leadership in an orderly way, and has dropped every remote agent.
+struct HandedOver {};
 
 }  // namespace ddl::core

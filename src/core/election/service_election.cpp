@@ -7,7 +7,8 @@
 namespace ddl::core {
 namespace {
 
-// The agents here are told why: the service may not have told them yet, and this node is not lost.
+// Returns a StepDown that tells the connected agents the reason. They may not have heard from the service yet, and must
+// not conclude that this node has failed.
 StepDown step_down_aloud(std::string why) {
     return {std::move(why), false, std::nullopt, true};
 }
@@ -76,10 +77,13 @@ std::vector<ElectionEffect> ServiceElection::on_leader_lost(const LeaderLost& lo
 }
 
 std::vector<ElectionEffect> ServiceElection::on_elected(const WonElection& won) {
-    constexpr Duration kSurvivorsCome = std::chrono::milliseconds(200);  // they have all seen the same key go
+    // Surviving nodes arrive close together, because they all see the former leader's etcd key vanish at the same time.
+    constexpr Duration kSurvivorsCome = std::chrono::milliseconds(200);
     std::vector<ElectionEffect> effects;
     if (const std::optional<std::string> why = std::exchange(lapsed_, std::nullopt)) {
-        if (!won.last || won.last->generation == in_progress_) {  // the record expires in a long outage
+        // The round goes on if no other was recorded meanwhile. After a long outage the record may have expired in
+        // etcd.
+        if (!won.last || won.last->generation == in_progress_) {
             return {MayLeadUntil{won.until}};
         }
         effects.emplace_back(step_down_aloud(*why));
@@ -101,7 +105,8 @@ std::vector<ElectionEffect> ServiceElection::on_elected(const WonElection& won) 
     return effects;
 }
 
-// That coordinator may have welcomed this node before the service's word about it came: nothing changes then.
+// Handles the service's news that another node leads. If that coordinator has already welcomed this node, before the
+// news arrived, the session simply continues.
 std::vector<ElectionEffect> ServiceElection::on_other_elected(const FollowLeader& other) {
     leader_ = other.leader;
     if (session_term_ >= other.term || (tolerant_ && session_term_ && session_with_ == other.leader.incarnation)) {
@@ -148,12 +153,13 @@ void ServiceMandate::propose(Job& job, Proposal& round) {
     job.emit(CommitRound{{round.config.generation, round.restart_count, places_of(round.order)}});
 }
 
-// Nobody could run a round whose leases are used up already.
+// A round is agreed on once the service has stored it. But it must not open while the mandate is about to expire,
+// because the leases that its nodes would get would already be used up.
 bool ServiceMandate::has_agreed(const Job& job) const {
     return !unwritten_ && !is_lapsing(job);
 }
 
-// The service chooses; somebody must be left to be chosen.
+// The service elects the successor, so this only checks that some other node is present and could be elected.
 std::optional<Handover> ServiceMandate::successor(const Job& job) const {
     for (const PeerId id : job.roster.remote()) {
         if (job.roster.at(id).is_present()) {

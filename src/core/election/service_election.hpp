@@ -1,10 +1,10 @@
-// An election that a service decides. The service is etcd, whose side is core/election/etcd_election.hpp; any other
-// that can say the five things of core/election/office_events.hpp would need no change here.
+// An election that an external service decides. The service is etcd (core/election/etcd_election.hpp). Any other
+// service that can report the five service events of core/election/office_events.hpp would need no change here.
 //
-// No votes are held, so MIN nodes on the side that reaches the service are enough. A coordinator's office may lapse
-// while it and all its nodes are well, when the service is away. Where interruptions are tolerated it then keeps its
-// round, without granting leases, and carries on if it is elected again before anybody has opened another. Otherwise
-// the lapse costs a round, but no restart.
+// The nodes do not vote, so the job can go on if its minimum number of nodes can reach the service. While the service
+// is unreachable, the coordinator's leadership may expire although all nodes are healthy. If the job tolerates
+// interruptions, the coordinator then keeps its round without granting leases, and carries on if it is re-elected
+// before another round has been opened. Otherwise the expiry costs a new round, which does not count as a restart.
 #pragma once
 
 #include <map>
@@ -42,17 +42,20 @@ private:
     [[nodiscard]] std::vector<ElectionEffect> on_leader_lost(const LeaderLost& lost);
 
     bool tolerant_;
-    Generation in_progress_;             // in the coordinator here
-    std::optional<std::string> lapsed_;  // why its office has, while it keeps that round
-    std::string session_with_;           // the incarnation that has welcomed this node last
+    // The round that the coordinator in this process is running.
+    Generation in_progress_;
+    // Set while that coordinator keeps its round although its leadership has expired. Holds the reason for the expiry.
+    std::optional<std::string> lapsed_;
+    // The incarnation of the coordinator that last welcomed this node.
+    std::string session_with_;
     wire::Contact self_;
     Instant elected_until_{};
-    std::optional<wire::Contact> leader_;    // the last one that the service has named
-    bool leader_retired_ = false;            // by its own word
-    std::optional<Term> session_term_;       // of the remote coordinator that has welcomed this node
-    wire::RoundConfig round_;                // the last one that this node was in
-    int members_ = 0;                        // of that round
-    std::map<PeerId, wire::Hello> waiting_;  // they have found this port before the election was decided
+    std::optional<wire::Contact> leader_;    // the leader that the service named most recently
+    bool leader_retired_ = false;            // whether that leader has itself announced that it retires
+    std::optional<Term> session_term_;       // the term of the remote coordinator that has welcomed this node
+    wire::RoundConfig round_;                // the last round that this node took part in
+    int members_ = 0;                        // the number of nodes in round_
+    std::map<PeerId, wire::Hello> waiting_;  // the agents that connected to this node before the election was decided
 };
 
 class ServiceMandate : public Mandate {
@@ -79,7 +82,7 @@ public:
 private:
     Term term_;
     Instant until_;
-    std::optional<Generation> unwritten_;  // the round proposed, until the service has it
+    std::optional<Generation> unwritten_;  // the proposed round, until the service confirms that it has stored it
 };
 
 }  // namespace ddl::core

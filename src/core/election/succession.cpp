@@ -13,7 +13,7 @@ Succession::Succession(Predecessor predecessor) : former_(std::move(predecessor)
     }
 }
 
-// A round is known by its number and by who opened it.
+// A round is identified by its generation together with the coordinator that opened it.
 bool Succession::trusts(const Job& job, const wire::Hello& hello) const {
     const wire::RoundConfig& theirs = hello.config;
     return job.has_opened() || rounds().empty() ||
@@ -30,12 +30,13 @@ std::optional<wire::Death> Succession::on_welcome(const Job& job, PeerId id) {
     if (job.has_opened()) {
         return std::nullopt;
     }
-    if (rounds().empty()) {  // only the agents know of the last round
+    if (rounds().empty()) {  // the election knows of no round, so learn its size from the agent's Hello
         for (const wire::RoundConfig& round : rounds_of(*peer.hello)) {
             expected_ = std::max(expected_, round.nodes - 1);
         }
     }
-    // A node that is cut off goes on running a final round. The loss then ends the job, so no other round joins it.
+    // In a final round, a coordinator that is merely cut off keeps running its workers. So its loss counts as a failure
+    // unless it has handed over. That failure ends the job, and no second round runs at the same time.
     const bool is_free = peer.hello->config.is_final ? former_.handed_over : former_.may_be_alive || former_.excused;
     const bool was_evicted = job.settings.terms.nodes_are_replaced && peer.hello->handed_over;
     if (peer.survivor_of < 0 || is_free || was_evicted || std::exchange(loss_counted_, true)) {
@@ -74,7 +75,9 @@ void Succession::repeat_loss(Job& job, PeerId id) {
     }
 }
 
-// `told`: the last round as a survivor knows it. Without voters only a host that was started again takes over.
+// Returns the failure that stands for the loss of the previous coordinator's node. `told` is the last round as a
+// surviving node reports it. If that round has no voters, only a restarted host can have taken over, so the lost node
+// had this node's name.
 wire::Death Succession::loss(const Job& job, const wire::RoundConfig& told) const {
     std::string node = told.voters.empty() ? job.settings.local_name : told.voters.front().name;
     if (!rounds().empty()) {
@@ -123,7 +126,7 @@ bool Succession::survivors_missing(const Job& job, const RoundHistory& history) 
         return false;
     }
     if (job.roster.awaits_local_hello()) {
-        return true;  // this node's own agent greets when its workers have ended
+        return true;  // this node's own agent sends its Hello only when its workers have ended
     }
     const int survivors = job.roster.counts().ready_survivors;
     if (job.has_opened() || rounds().empty()) {
@@ -138,8 +141,9 @@ bool Succession::survivors_missing(const Job& job, const RoundHistory& history) 
     });
 }
 
-// Voters are known by name, the other nodes by number. Any of the rounds may have been the last, until somebody comes
-// who was in a later one.
+// Whether a node that has not connected may still be running one of the previous coordinator's rounds. Voters are
+// checked individually, and the other nodes are only counted. Any of the rounds may have been the last one to open,
+// until a node connects that took part in a later one.
 bool Succession::may_run_elsewhere(const RoundHistory& history, std::size_t survivors,
                                    const std::function<Seen(const std::string& voter)>& seen) const {
     const std::size_t first = former_.is_expected ? 0 : 1;
@@ -169,7 +173,8 @@ bool Succession::survivors_on_their_way(const Job& job, const RoundHistory& hist
     if (rounds().empty()) {
         return expected_ == 0 || static_cast<int>(returned_survivors_.size()) < expected_;
     }
-    const std::string& self = job.settings.self.incarnation;  // it may hear the end without having said hello
+    // This node always counts as returned, because its agent may learn of the job's end without having sent a Hello.
+    const std::string& self = job.settings.self.incarnation;
     const std::size_t returned = returned_survivors_.size() + 1 - returned_survivors_.count(self);
     return may_run_elsewhere(history, returned, [this, &self](const std::string& voter) {
         return voter == self || returned_survivors_.contains(voter) ? Seen::kAsSurvivor : Seen::kNot;

@@ -1,8 +1,9 @@
-// What a new coordinator owes to the one before: waiting for the nodes that may still run its round, and counting its
-// loss as one failure.
+// Handles a new coordinator's duties after it has replaced another: it waits for the nodes that may still run the
+// previous coordinator's round, and counts the loss of that coordinator as one failure. Every Mandate has a Succession.
 //
-// Part of every Mandate. A survivor that does not come may run its workers until its lease is over, so the first round
-// waits for it that long. The former coordinator's own node is not waited for: its lease ended with its mandate.
+// A "survivor" is a node of the previous round. A survivor that does not connect may run its workers until its lease
+// expires, so the first new round waits that long for it. The new round does not wait for the previous coordinator's
+// own node, because that node's lease ended with its mandate.
 #pragma once
 
 #include <cstdint>
@@ -27,15 +28,17 @@ public:
     [[nodiscard]] const std::vector<wire::RoundConfig>& rounds() const {
         return former_.rounds;
     }
-    // Whether this agent's last round may be the job's last. A job that was begun beside this one uses the same
-    // numbers.
+    // Whether the last round that `hello` reports may really be this job's last round. The generation alone does not
+    // prove it, because a job that was started separately counts through the same generations.
     [[nodiscard]] bool trusts(const Job& job, const wire::Hello& hello) const;
 
-    // One of the two returns the loss of the former coordinator's node, once, if it counts as a failure.
+    // on_welcome() is called when an agent has joined, and on_complete() when the next round has its nodes. If the loss
+    // of the previous coordinator's node counts as a failure, one of these calls returns that failure, once.
     [[nodiscard]] std::optional<wire::Death> on_welcome(const Job& job, PeerId id);
     [[nodiscard]] std::optional<wire::Death> on_complete(const Job& job);
-    // The restart for that loss is announced before all nodes have found this coordinator: the others that know the
-    // round which it has `ended` hear of it when they come, once each. This node's own agent may be among them.
+    // announce_loss() tells all connected agents about the restart that the loss of the previous coordinator causes.
+    // `ended` is the round that the loss has ended. Some agents, perhaps this node's own, connect only later:
+    // repeat_loss() sends the notice once to each of them that knows that round.
     void announce_loss(Job& job, wire::Notice notice, Generation ended);
     void repeat_loss(Job& job, PeerId id);
 
@@ -46,10 +49,12 @@ public:
     }
     void on_opened();
 
-    // After a handover: a spare that comes a moment after the survivors still gets the hole.
+    // After a handover, delays the next round briefly, so that a spare that connects just after the surviving nodes can
+    // still take the place of the node that left.
     void hold_for_spares(const Job& job, Gathering& gathering) const;
     [[nodiscard]] Turnout turnout(const Job& job, const RoundHistory& history) const;
-    // The job has ended before this coordinator's first round, and not all survivors have heard it.
+    // Whether some nodes of the last round have yet to connect. If the job ends before this coordinator's first round,
+    // those nodes have not heard of the end yet.
     [[nodiscard]] bool survivors_on_their_way(const Job& job, const RoundHistory& history) const;
 
 private:
@@ -67,7 +72,7 @@ private:
     [[nodiscard]] wire::Death loss(const Job& job, const wire::RoundConfig& told = {}) const;
 
     Predecessor former_;
-    int expected_ = 0;  // survivors
+    int expected_ = 0;  // the number of nodes of the last round that are expected to connect
     Incarnations returned_survivors_;
     Incarnations ended_voters_;
     bool loss_counted_ = false;

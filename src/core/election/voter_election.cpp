@@ -10,7 +10,7 @@ namespace ddl::core {
 namespace {
 
 constexpr auto kAnnounceEvery = std::chrono::seconds(1);
-constexpr auto kEndIsNoticed = std::chrono::seconds(1);  // by everybody else
+constexpr auto kEndIsNoticed = std::chrono::seconds(1);  // the time in which all nodes notice that a leader has ended
 constexpr auto kWelcomeLimit = std::chrono::seconds(2);
 constexpr auto kHostLeadsAgain = std::chrono::seconds(3);
 constexpr const char* kReplaced = "another node is now the coordinator";
@@ -92,7 +92,7 @@ void VoterElection::on_time() {
             }
         }
     }
-    if (take_if_due(state->welcome_by, now_)) {  // whoever pointed it out may have been wrong
+    if (take_if_due(state->welcome_by, now_)) {  // no Welcome has come, so the redirect may have been wrong
         look_elsewhere();
     }
     if (take_if_due(state->host_at, now_) && is_host_) {
@@ -131,7 +131,7 @@ void VoterElection::on_welcome(const wire::Welcome& welcome) {
     if (is<Leading>()) {
         return;
     }
-    if (welcome.term < ballot_.promised()) {  // it has voted since it said hello
+    if (welcome.term < ballot_.promised()) {  // this node has voted in a later term since it sent its Hello
         emit(Abandon{"a later coordinator may have been elected"});
         return;
     }
@@ -167,7 +167,8 @@ void VoterElection::on_leader_said(const wire::Message& message) {
         promise_until_ = accepted ? now_ + terms_.lease : promise_until_;
         emit(ToLeader{
             wire::Accepted{proposal->config.generation, accepted, ballot_.promised(), proposal->config.revision}});
-    } else if (const auto* request = std::get_if<wire::VoteRequest>(&message)) {  // of an interim coordinator
+    } else if (const auto* request = std::get_if<wire::VoteRequest>(&message)) {
+        // Only an interim coordinator, which is not elected yet, asks for votes over the session.
         emit(ToLeader{vote_on(*request)});
     } else if (const auto* retire = std::get_if<wire::Retire>(&message); retire != nullptr && following != nullptr) {
         on_retire(*retire);
@@ -187,15 +188,16 @@ void VoterElection::on_round(const wire::RoundConfig& round) {
     }
 }
 
-// The retiring coordinator's vote comes with its word, so that even of two voters one can go on.
+// Handles the coordinator's announcement that it leaves. The message carries the coordinator's vote for its successor,
+// so that the job can go on even if it has only two voters.
 void VoterElection::on_retire(const wire::Retire& retire) {
     const std::string from = leader_->leader.incarnation;
     if (!retire.rounds.empty()) {
-        ballot_.learn(retire.rounds.front());  // this node may have missed it
+        ballot_.learn(retire.rounds.front());  // this node may have missed the opening of that round
     }
     if (!retire.successor.incarnation.empty()) {
         note_other({retire.successor, retire.term});
-        leader_round_voters_.push_back(retire.successor);  // a newcomer knows no other voter
+        leader_round_voters_.push_back(retire.successor);  // a node that has just joined knows no other voter to ask
     }
     promise_until_ = now_;
     ended_ = {*leader_, now_ + kEndIsNoticed};
@@ -220,7 +222,8 @@ void VoterElection::on_leader_lost(bool ended) {
     }
 }
 
-// The session stays: the leader may come back with the round intact.
+// Asks the voters whether another leader has been elected. The session with the current leader is kept, because that
+// leader may come back with its round intact.
 void VoterElection::ask_who_leads() {
     if (auto* following = std::get_if<Following>(&state_)) {
         following->asks = true;
@@ -245,7 +248,7 @@ VoterElection::Searching& VoterElection::searching() {
 }
 
 void VoterElection::search(Duration head_start) {
-    stop_asking();  // the voters' answers were ignored, so they are asked anew
+    stop_asking();  // answers were ignored while this node was following, so the voters must be asked again
     searching().stuck_at = now_ + terms_.lease;
     leader_.reset();
     call_voters();
@@ -284,10 +287,10 @@ void VoterElection::follow(const Claim& claim) {
     note_other(claim);
     searching().welcome_by = now_ + kWelcomeLimit;
     campaign_.plan(ballot_, now_ + kWelcomeLimit);
-    if (claim.term > 0 || ballot_.latest().counter > 0) {  // else this is how the job begins
+    if (claim.term > 0 || ballot_.latest().counter > 0) {  // the job's very first coordinator is not worth a message
         emit(Say{Severity::kInfo, {"node " + claim.leader.name + " (" + claim.leader.address + ") coordinates now"}});
     }
-    // Nobody waits for the node that had the coordinator of the last round: it counts as lost.
+    // The new leader does not wait for the node that coordinated the last round, because that node counts as lost.
     const bool awaited = !ballot_.rounds().front().was_opened_by(self_);
     emit(Follow{claim.leader, awaited ? claim.awaits : Generation{}, claim.opened || claim.awaits.counter > 0});
 }
@@ -335,7 +338,8 @@ void VoterElection::proceed(Campaign::Progress progress) {
         lead({won.term, won.predecessor, own_contact().address}, {own_contact(), won.term, false, ballot_.latest()});
         report_ended_voters();
         announce_leader();
-        for (const wire::Contact& endpoint : endpoints_) {  // a host that is started again must not begin a second job
+        // Announce this leader at the endpoints, so that a restarted host there does not begin a second job.
+        for (const wire::Contact& endpoint : endpoints_) {
             call(endpoint);
         }
     }
@@ -360,7 +364,9 @@ void VoterElection::on_caller(PeerId caller, const wire::Message& message) {
     }
 }
 
-// A dead candidate's request may be read after the end of the call to it. The end of its own connection comes later.
+// If the candidate that has this node's vote disconnects, this node campaigns without waiting for it any longer.
+// on_call_down() alone is not enough: a dead candidate's request may be read after this node's call to it has ended,
+// whereas the candidate's own connection always ends after its request.
 void VoterElection::on_caller_gone(PeerId caller) {
     seekers_.erase(caller);
     const auto* state = std::get_if<Searching>(&state_);
@@ -370,7 +376,8 @@ void VoterElection::on_caller_gone(PeerId caller) {
 }
 
 void VoterElection::on_vote_request(PeerId caller, const wire::VoteRequest& request) {
-    highest_term_seen_ = std::max(highest_term_seen_ + 1, request.term) - 1;  // a trial uses up no term
+    // Count only the term before the requested one as seen, because a trial (pre-vote) does not use up its term.
+    highest_term_seen_ = std::max(highest_term_seen_ + 1, request.term) - 1;
     if (const std::optional<std::string> reason = reason_to_leave_leader(request)) {
         emit(Abandon{*reason + ", and node " + request.candidate.name + " campaigns"});
         search(kHeadStart);
@@ -395,7 +402,8 @@ void VoterElection::on_vote_request(PeerId caller, const wire::VoteRequest& requ
 
 std::optional<std::string> VoterElection::reason_to_leave_leader(const wire::VoteRequest& request) const {
     const auto* following = std::get_if<Following>(&state_);
-    // A new leader has no quorum until its first round is agreed on, and a request of its rival may come late.
+    // Only a candidate of a later term is a reason to leave. A new leader has no quorum until its first round is agreed
+    // on, and a late request from the rival that it has defeated must not unseat it.
     if (following == nullptr || request.term <= std::max(leader_->term, ballot_.promised())) {
         return std::nullopt;
     }
@@ -407,13 +415,15 @@ std::optional<std::string> VoterElection::reason_to_leave_leader(const wire::Vot
     if (!following->leader_has_quorum) {
         return "it has no quorum";
     }
-    // A candidate that knows this round has ended its workers: there is no intact round to wait for.
+    // A candidate that knows the current round has already stopped its workers. The round is then broken anyway, so
+    // there is no point in waiting for a silent leader.
     const bool silent = following->asks && promise_until_ <= now_;
     return silent && ballot_.would_vote_for(request) ? std::optional<std::string>("it is silent") : std::nullopt;
 }
 
 wire::Vote VoterElection::vote_on(const wire::VoteRequest& request) {
-    // An id that nobody typed may have changed with a coordinator that not all have heard of.
+    // Job ids are compared only if the user gave one. A generated id may have changed under a coordinator that not all
+    // nodes have heard of.
     const bool same_job = request.job_id == terms_.job_id || !terms_.job_id_typed;
     const bool granted = same_job && request.voter == self_.incarnation && ballot_.would_vote_for(request);
     const wire::Vote vote{request.term, request.trial, granted, ballot_.promised()};
@@ -425,7 +435,8 @@ wire::Vote VoterElection::vote_on(const wire::VoteRequest& request) {
 
 // ---- leading ----------------------------------------------------------------------------------------------------
 
-// Nodes that came before this one found nobody but each other, and wait at the other endpoints.
+// Starts to lead, as the host of the first endpoint, and announces that at the other endpoints. Nodes that started
+// before this one found no host, and are waiting there.
 void VoterElection::on_host() {
     is_host_ = true;
     lead({}, {self_});
@@ -443,7 +454,8 @@ void VoterElection::lead(Lead office, const Claim& claim) {
     emit(std::move(office));
 }
 
-// Once its first round is open it keeps calling only those who may not know: its predecessor, and the endpoints.
+// Handles a progress report of the coordinator in this process. Once its first round is open, this node keeps only the
+// calls to those that may not know of the new leader yet: the previous coordinator and the endpoints.
 void VoterElection::on_standing(const LeadsIn& standing) {
     if (!is<Leading>()) {
         return;
@@ -493,8 +505,9 @@ void VoterElection::step_down(StepDown how) {
     hang_up();
 }
 
-// The wait for survivors is also the time in which a new coordinator hears of a job that the endpoint's host may have
-// begun meanwhile. So it is cut short only where no other host can exist.
+// Tells the new coordinator which voters refuse connections, so that it need not wait for them. This is done only if no
+// other process can be hosting the endpoint. Otherwise the full wait is needed, because during it the coordinator would
+// hear of a second job that a restarted host has begun.
 void VoterElection::report_ended_voters() {
     const auto endpoint = endpoints_.empty() ? calls_.end() : calls_.find(endpoints_.front().incarnation);
     const bool no_other_host = is_host_ || (endpoint != calls_.end() && endpoint->second == Line::kRefused);
@@ -527,7 +540,8 @@ void VoterElection::on_call_said(const CallSaid& said) {
     }
 }
 
-// Whoever was elected, or is about to be, may die before it has led anybody: the next one need not wait for it.
+// Handles the end of a call. If the call went to the node that was elected or that has this node's vote, that node may
+// have died before it led anybody. This node then campaigns without waiting for it.
 void VoterElection::on_call_down(const CallDown& down) {
     if (const auto known = calls_.find(down.incarnation); known != calls_.end()) {
         known->second = down.refused ? Line::kRefused : Line::kDown;

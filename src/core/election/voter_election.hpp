@@ -1,7 +1,8 @@
-// The election among a job's own nodes, as one node takes part in it: finding the coordinator, voting, standing.
+// Implements one node's part in the election among a job's own nodes: it finds the coordinator, votes and campaigns.
 //
-// The rules of a vote are Ballot's, the candidacy is Campaign's, and an elected node's rights are VoterMandate's. This
-// class connects them to other agents. With takeover=off rounds have no voters, so only the endpoint's host ever leads.
+// Ballot holds the voting rules, Campaign the candidacy, and VoterMandate the rights of an elected node. This class
+// connects them to other agents. With takeover=off rounds have no voters, so only the endpoint's host ever leads. The
+// table shows what the node does for each event (row) in each state (column).
 //
 //                | following a leader         | searching                           | leading
 //  --------------+----------------------------+-------------------------------------+-------------------------
@@ -17,8 +18,9 @@
 //  redirect      | follow if it outranks      | follow                              | step down if it outranks
 //  time          | -                          | stand; the host leads as an interim | tell the endpoints
 //
-// Each word of its leader makes a voter promise to vote for nobody else for one lease timeout. The end of the leader's
-// connection ends that promise at once: a leader that lives keeps its connections until its workers are gone.
+// With each lease or round that a voter receives from its leader, it promises to vote for nobody else for one lease
+// timeout. If the leader's connection closes, the promise ends at once. That is safe because a leader that is alive
+// keeps its connections open until its workers are gone.
 #pragma once
 
 #include <map>
@@ -37,7 +39,7 @@ namespace ddl::core {
 
 class VoterElection : public Election {
 public:
-    // `endpoints`: where newcomers look.
+    // `endpoints` are the job's rendezvous endpoints, at which new nodes look for the coordinator.
     VoterElection(wire::JobConfig terms, wire::Contact self, std::vector<wire::Contact> endpoints);
 
     [[nodiscard]] std::vector<ElectionEffect> step(const ElectionEvent& event, Instant now) override;
@@ -49,15 +51,21 @@ public:
 private:
     struct Following {
         bool leader_has_quorum = true;
-        std::optional<Instant> ask_at{};  // if the leader is silent until then, another may have been elected
+        // If the leader stays silent until this time, the node asks the voters whether another has been elected.
+        std::optional<Instant> ask_at{};
         bool asks = false;
     };
     struct Searching {
-        std::optional<Instant> welcome_by{};             // of a leader that was pointed out
-        std::optional<Instant> stuck_at{};               // by then every voter that is left has noticed the loss
-        std::optional<Instant> host_at{};                // the endpoint's host has found nobody, and leads again
-        std::map<PeerId, wire::VoteRequest> requests{};  // that wait for the end of the promise
-        std::optional<PeerId> candidate{};               // the caller that has this node's vote
+        // The deadline for the Welcome of a leader to which this node was redirected.
+        std::optional<Instant> welcome_by{};
+        // When to warn that too few voters are left. By then every remaining voter has noticed the leader's loss.
+        std::optional<Instant> stuck_at{};
+        // When this node, as the endpoint's host, leads again if it has found no leader.
+        std::optional<Instant> host_at{};
+        // The vote requests that are put off until this node's promise to its former leader has expired.
+        std::map<PeerId, wire::VoteRequest> requests{};
+        // The connection of the candidate that this node has voted for.
+        std::optional<PeerId> candidate{};
     };
     struct Leading {
         std::optional<Instant> announce_at{};
@@ -81,7 +89,7 @@ private:
     void on_term_lost(const TermLost& lost);
     void on_time();
 
-    Searching& searching();  // enters that state
+    Searching& searching();  // enters the Searching state if necessary, and returns it
     void search(Duration head_start);
     void ask_who_leads();
     void stop_asking();
@@ -109,7 +117,8 @@ private:
         return std::holds_alternative<State>(state_);
     }
     [[nodiscard]] wire::Redirect redirect() const;
-    [[nodiscard]] wire::Contact own_contact() const;  // as the others know it
+    // Returns this node's contact as the rounds list it for the other nodes, or self_ if no round lists it.
+    [[nodiscard]] wire::Contact own_contact() const;
     [[nodiscard]] Term next_term() const;
 
     wire::JobConfig terms_;
@@ -121,13 +130,17 @@ private:
     Ballot ballot_;
     Instant promise_until_{};
     Campaign campaign_;
-    std::optional<Claim> leader_;     // this node, the one that it follows, or one that was pointed out
-    std::optional<Claim> elsewhere_;  // the highest claim of another node since this one last opened a round
-    std::optional<std::pair<Claim, Instant>> ended_;  // a leader that has just ended: others may still point to it
+    // The current leader: this node, the node that it follows, or a node to which it was redirected.
+    std::optional<Claim> leader_;
+    // The highest claim to lead that another node has made since this node last opened a round.
+    std::optional<Claim> elsewhere_;
+    // A leader that has just ended, and until when redirects to it are ignored. Other nodes may not have noticed yet.
+    std::optional<std::pair<Claim, Instant>> ended_;
     Term highest_term_seen_ = 0;
-    std::vector<wire::Contact> leader_round_voters_;  // they will know of the next leader
+    // The voters of the leader's last round. This node asks them who leads when the leader is lost.
+    std::vector<wire::Contact> leader_round_voters_;
     std::map<std::string, Line> calls_;
-    std::set<PeerId> seekers_;  // callers that want to hear of every new leader
+    std::set<PeerId> seekers_;  // the connected agents that want to be told of every new leader
     std::vector<ElectionEffect> effects_;
 };
 

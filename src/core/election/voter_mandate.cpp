@@ -9,7 +9,8 @@
 namespace ddl::core {
 namespace {
 
-// A host is known by its node's name. Its address may have changed: that counts only where voters share a name.
+// Whether an agent from the host of `voter` is connected. A host is recognized by its node name, since its address may
+// have changed. The address is compared only if several voters have the same name.
 bool has_new_agent(const Job& job, const wire::Contact& voter, const wire::RoundConfig& round) {
     const auto namesakes = std::count_if(round.voters.begin(), round.voters.end(),
                                          [&voter](const wire::Contact& other) { return other.name == voter.name; });
@@ -31,8 +32,9 @@ std::vector<PeerId> remote_voters(const Job& job, const Quorum& quorum) {
     return ids;
 }
 
-// Two nodes cannot replace their coordinator, so a spare gets a third vote. The coordinator then depends on one of the
-// other two, so the vote lasts only while both are here. A final round has no use for another coordinator.
+// Returns the voters for `round`, with a spare node as third voter if the round has two nodes: two voters alone cannot
+// replace their coordinator. With three voters the coordinator needs one of the other two for a majority, so the spare
+// votes only while both are connected. A final round gets no spare, because it never needs another coordinator.
 std::vector<wire::Contact> voters_with_spare(const Job& job, const Quorum& quorum, const wire::RoundConfig& round) {
     if (round.nodes != 2 || round.voters.size() < 2 || round.is_final) {
         return round.voters;
@@ -70,11 +72,12 @@ VoterMandate::VoterMandate(Duration lease, const std::string& self, Term term, c
     }
 }
 
-// ---- a round is agreed on ---------------------------------------------------------------------------------------
+// ---- obtaining agreement on a round --------------------------------------------------------------------------------
 
-// Below MAX an interim coordinator first listens whether the job goes on elsewhere. If it knows that it does, and
-// nobody here was part of that, it waits for all nodes, until its time limit: else it would begin a second job.
-// A new pod listens until the job's coordinator can have learned its address.
+// Adds an interim coordinator's conditions for opening a round. With fewer than the maximum number of nodes, it first
+// waits a while to hear whether the job is running under another coordinator. If it knows of such a coordinator, and no
+// node here took part in that run, it waits for all nodes until its time limit, so as not to begin a second job. A new
+// pod waits long enough for the job's coordinator to learn the pod's address.
 Turnout VoterMandate::turnout(const Job& job, const RoundHistory& history) const {
     constexpr Duration kListen = std::chrono::seconds(3);
     Turnout turnout = Mandate::turnout(job, history);
@@ -93,7 +96,8 @@ Turnout VoterMandate::turnout(const Job& job, const RoundHistory& history) const
 }
 
 bool VoterMandate::is_backed(const Job& job) const {
-    // A sitting coordinator counts on promises; a new one on the voters that are here to be asked.
+    // A coordinator that has opened a round relies on the voters' unexpired promises. A new coordinator needs a
+    // majority of the voters to be connected, so that it can ask them.
     if (job.has_opened()) {
         return until().value_or(Instant::max()) > job.now;
     }
@@ -109,7 +113,7 @@ bool VoterMandate::win_election(Job& job) {
         return true;
     }
     if (job.roster.awaits_local_hello()) {
-        return false;  // it tells what this node's own vote is bound by
+        return false;  // the Hello of this node's own agent says what this node has already promised as a voter
     }
     if (std::exchange(interim_->asked_in, term_) != term_) {
         interim_->asked.clear();
@@ -131,7 +135,8 @@ bool VoterMandate::win_election(Job& job) {
 void VoterMandate::propose(Job& job, Proposal& round) {
     std::vector<wire::Contact>& voters = round.config.voters;
     voters = {job.settings.self};
-    for (const bool at_an_endpoint : {true, false}) {  // newcomers find these without being told
+    // Nodes at a rendezvous endpoint are preferred as voters, because new nodes find them without a redirect.
+    for (const bool at_an_endpoint : {true, false}) {
         for (const Candidate& node : round.order) {
             const bool able = node.peer != PeerId::kLocal && node.facts.hub_port != 0 && node.reachable;
             if (able && node.facts.candidate == at_an_endpoint && voters.size() < wire::kMaxVoters) {
@@ -167,12 +172,14 @@ void VoterMandate::on_opened(const Proposal& round) {
     elsewhere_.reset();
 }
 
-// A revision adds or removes one voter. It needs the same votes as a new round, but stops no worker.
+// Adds the spare to the current round's voters, or removes it. Such a revision needs the same votes as a new round, but
+// stops no worker.
 void VoterMandate::revise_voters(Job& job) {
     if (!job.has_opened() || proposed_.first > quorum_.latest()) {
         return;  // a voter that has accepted the next round refuses changes to this one
     }
-    // A coordinator that no longer hears the others must leave them their majority.
+    // A coordinator that no longer hears from the voters must not change the set of voters, because the others may need
+    // that set to form a majority without it.
     const Duration lease = job.settings.terms.lease;
     const bool hears_voters = until().value_or(Instant::max()) > job.now + lease / 2;
     if (hears_voters && (!revision_ || revision_->repeat_at <= job.now)) {
@@ -194,8 +201,10 @@ void VoterMandate::revise_voters(Job& job) {
     }
 }
 
-// All nodes that the job may have are here, and every voter's host is among them: nobody is left who could go on
-// elsewhere. A spare that was elected later is no voter of the rounds that are known here, and must be back, too.
+// Returns the voters whose agent process has been replaced or has ended, so that the coordinator may vote for them.
+// That is safe only if the job's maximum number of nodes is here, including every voter's host: then no node is left
+// that could continue the job elsewhere. A spare that was elected coordinator later (`elsewhere_`) is not a voter of
+// the rounds that are known here, so it must be back, too.
 std::set<std::string> VoterMandate::replaced_voters(const Job& job) const {
     if (job.roster.counts().ready < job.settings.terms.max_nodes ||
         (elsewhere_ && !job.roster.is_present(elsewhere_->leader.name))) {
@@ -258,7 +267,8 @@ void VoterMandate::learn_from(const Job& job, const wire::Hello& hello) {
             }
         }
     }
-    if (others > quorum_.latest().term) {  // those votes may have been cast already
+    // If there has been a later election, the voters that have ended may have voted in it, so drop their proxy votes.
+    if (others > quorum_.latest().term) {
         quorum_.challenge(quorum_.rounds());
     }
 }
@@ -271,7 +281,7 @@ std::string VoterMandate::on_message(Job& job, PeerId id, const wire::Message& m
         quorum_.add_proxy(peer.node().incarnation);
     } else if (vote != nullptr && interim_ && vote->term == interim_->asked_in) {
         if (!vote->granted) {
-            return "it has voted for another coordinator";  // its next hello says in which term
+            return "it has voted for another coordinator";  // the agent reconnects, and its Hello gives that term
         }
         votes_.insert(peer.node().incarnation);
     } else if (accepted != nullptr && accepted->promised > term_) {

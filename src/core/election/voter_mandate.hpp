@@ -1,10 +1,11 @@
-// The mandate that a job's own nodes give: each round names its voters, and these agree to the next round.
+// The mandate (right to coordinate) that a job's own nodes grant. Each round names its voters, and a majority of those
+// voters must agree to the next round.
 //
-// A coordinator that won a campaign starts with its term and the last rounds. The endpoint's host starts as an interim
-// coordinator, with neither: it learns them from the hellos, and has the voters elect it before it proposes a round.
-// If no hello knows of a round, there are no voters, and the job begins.
+// A coordinator that won a campaign starts with its term and the last rounds. The endpoint's host knows neither, and
+// starts as an interim coordinator: it learns both from the agents' Hello messages, and has the voters elect it before
+// it proposes a round. If no Hello reports a round, there are no voters, and the job begins.
 //
-// The coordinator also casts the vote of a voter whose process is known to have ended (a proxy):
+// The coordinator also votes as a proxy for a voter whose process is known to have ended. That is known in three cases:
 //   - the voter left in order, and said so;
 //   - it listened where this process listens now, and nobody here has heard of an election since;
 //   - MAX nodes are here, and so is every voter or a new agent on its host. A spare that has ended may be missing.
@@ -22,7 +23,7 @@ namespace ddl::core {
 
 class VoterMandate : public Mandate {
 public:
-    // `elsewhere`: another coordinator that this process has heard of, and cannot reach.
+    // `elsewhere` is the claim of another coordinator that this process has heard of but cannot reach, if there is one.
     VoterMandate(Duration lease, const std::string& self, Term term, const Predecessor& predecessor,
                  std::optional<Claim> elsewhere);
 
@@ -76,10 +77,14 @@ private:
     std::optional<Interim> interim_;
     Quorum quorum_;
     std::optional<Claim> elsewhere_;
-    wire::RoundVersion proposed_;       // the last proposal since a round opened
-    std::optional<Revision> revision_;  // is set until the voters have agreed
-    std::string ended_spare_;           // the voting spare's incarnation, if it hung up before its promise expired
-    std::set<std::string> votes_;       // for the election while interim, afterwards for the round proposed
+    // The version of the latest proposal since the last round opened.
+    wire::RoundVersion proposed_;
+    // A proposed change to the current round's voters. It is set until the voters have agreed to it.
+    std::optional<Revision> revision_;
+    // The incarnation of the voting spare, if that spare closed its connection before its promise expired.
+    std::string ended_spare_;
+    // The voters that have said yes: to the election while the coordinator is interim, and afterwards to the proposal.
+    std::set<std::string> votes_;
 };
 
 }  // namespace ddl::core
