@@ -10,10 +10,12 @@
 namespace ddl::state {
 namespace {
 
-// A cancellation, a borrower and the program's own copies from the device each wait for one batch at most.
+// The thread copies in batches of this size. A cancellation, a rank that asks for its slice, and the program's own
+// copies from the device therefore wait for one batch at most.
 constexpr std::uint64_t kCopyBatchBytes = std::uint64_t{16} << 20U;
 constexpr std::chrono::milliseconds kLookAtLoans(100);
-// A borrower holds up its program for a late lender only as long as its slice would take at this speed.
+// If the node's first rank is late in lending a slice of its buffer, this rank blocks its program for it only as long
+// as copying the slice would take at this speed.
 constexpr std::uint64_t kSliceBytesPerMillisecond = 10'000'000;
 
 std::vector<ExpectedSum> read_samples(const CopyPlan& plan) {
@@ -127,8 +129,8 @@ BackgroundCopy::Samples BackgroundCopy::samples_in(const SnapshotDraft& draft) {
     return {read_samples(draft.parts[0].plan), read_samples(draft.parts[1].plan)};
 }
 
-// The socket name depends on the replicated state's sizes and samples, so a rank whose state differs in them cannot
-// connect to the lender.
+// Returns the name of the sockets on which the node's first rank lends slices of its buffer. The name depends on the
+// sizes and samples of the replicated state, so a rank whose state differs in those cannot connect to the lender.
 std::string BackgroundCopy::name_of_offers() const {
     std::string state = wire::encode_words({draft_->step});
     for (const PlannedCopy& piece : draft_->parts[1].plan) {
@@ -151,7 +153,9 @@ void BackgroundCopy::run() {
             is_copying_ = false;
             changed_.notify_all();
         } else {
-            if (failed_.empty()) {  // confirm() may still repeat a failed batch into borrowed pages
+            // The loans are kept while a batch has failed, because confirm() may still repeat that batch into borrowed
+            // pages.
+            if (failed_.empty()) {
                 borrower_.drop_ended_loans();
             }
             changed_.wait_for(lock, borrower_.has_loans() ? kLookAtLoans : std::chrono::hours(1));

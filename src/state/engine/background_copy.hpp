@@ -1,9 +1,10 @@
-// The thread that copies the program's memory into a draft while the training goes on.
+// BackgroundCopy runs a thread that copies the program's memory into a draft (an unfinished snapshot) while the
+// training goes on.
 //
-// The training thread owns it, and calls start() and then either confirm() or cancel(). In between it leaves the draft
-// alone. confirm() repeats the copies that the driver has refused. Whatever else goes wrong becomes the draft's
-// failure. Between two drafts the thread gives back the pages that it has borrowed from the node's first rank, as soon
-// as that rank releases them.
+// The training thread owns the object. It calls start() and then either confirm() or cancel(), and must not touch the
+// draft in between. confirm() repeats the copies that the CUDA driver has refused. Any other error is stored in the
+// draft's `failure`. The ranks of a node help its first rank by copying into pages of that rank's buffer. Between two
+// drafts, the thread unmaps those borrowed pages as soon as the first rank ends the loan.
 #pragma once
 
 #include <array>
@@ -21,23 +22,28 @@ namespace ddl::state {
 
 class BackgroundCopy {
 public:
-    // `node_key` is equal on the ranks of one node and round, and on no others.
+    // `node_key` must be the same on all ranks of this node in this round, and differ from that of any other node or
+    // round.
     BackgroundCopy(std::string node_key, int local_rank, int local_world_size);
     BackgroundCopy(const BackgroundCopy&) = delete;
     BackgroundCopy& operator=(const BackgroundCopy&) = delete;
-    ~BackgroundCopy();  // cancels
+    // Cancels a copy that is still running, and joins the thread.
+    ~BackgroundCopy();
 
-    void start(SnapshotDraft& draft);  // throws CheckpointError if it has not started
+    // Hands the draft's planned copies to the thread. If this throws CheckpointError, no copy has started.
+    void start(SnapshotDraft& draft);
     // Waits for the copy, repeats the failed batches in one of `ways`, and checks that samples of the program's memory
     // have not changed since start().
     void confirm(DeviceMemory::Ways ways = DeviceMemory::Ways::kOnlyFast);
-    void cancel();  // returns when the memory is no longer read
+    // Cancels the copy, and blocks until the thread no longer reads the program's memory.
+    void cancel();
     [[nodiscard]] bool is_unconfirmed() const {
         return draft_ != nullptr;
     }
 
 private:
-    using Samples = std::array<std::vector<ExpectedSum>, 2>;  // by part
+    // Holds the sums of some samples of the program's memory, for the own part (index 0) and the replicated part (1).
+    using Samples = std::array<std::vector<ExpectedSum>, 2>;
     struct FailedBatch {
         CopyPlan plan;
         PinnableMapping* to;
@@ -62,13 +68,16 @@ private:
     std::atomic<bool> is_awaited_ = false;
     std::atomic<bool> is_cancelled_ = false;
 
-    std::mutex mutex_;  // for what follows
+    // The mutex guards the members below.
+    std::mutex mutex_;
     std::condition_variable changed_;
     bool is_closing_ = false;
-    bool is_copying_ = false;  // meanwhile the draft and the next three members belong to the thread
+    // While this flag is set, only the copying thread may use the draft, `failed_`, `borrower_` and `growth_time_`.
+    bool is_copying_ = false;
     std::vector<FailedBatch> failed_;
     SliceBorrower borrower_;
-    std::chrono::nanoseconds growth_time_{};  // the thread's time for this draft's fresh pages and pins
+    // The time that the thread has spent on allocating and pinning pages for the current draft.
+    std::chrono::nanoseconds growth_time_{};
     std::thread thread_;
 };
 

@@ -5,7 +5,7 @@
 
 namespace ddl::state {
 
-// The agent has those of this launch, and the disk those of an earlier one.
+// The agent holds the notes that were taken in this launch. Those of an earlier launch are in a file on disk.
 std::string notes_on_this_node(const AgentParts& agent, const wire::PartName& part) {
     const std::string path = concat({agent.directory(), "/", wire::observations_name(part)});
     return agent.observed(part) + read_start_of_file(path, wire::kMaxObservedBytes).value_or("");
@@ -22,7 +22,8 @@ std::string fetch_missing_notes(const SnapshotSession& session, const ResumeTask
     }
     const wire::PartName own{task.chosen, static_cast<std::uint64_t>(world.rank)};
     Exchange exchange(keys, world.rank, world.world_size);
-    Exchange::Values requests(kMaxServedRanks);  // each is a rank plus 1, or 0
+    // A rank that lacks its notes puts its rank plus 1 into one of these slots. An unused slot holds 0.
+    Exchange::Values requests(kMaxServedRanks);
     requests[own.index % kMaxServedRanks] = notes_on_this_node(session.agent, own).empty() ? own.index + 1 : 0;
     requests = exchange.greatest(requests);
     std::erase(requests, 0U);
@@ -34,7 +35,8 @@ std::string fetch_missing_notes(const SnapshotSession& session, const ResumeTask
             keys->set(std::to_string(request - 1), notes);
         }
     }
-    static_cast<void>(exchange.greatest({0}));  // all nodes have answered
+    // This barrier waits until all nodes have put the requested notes into the store.
+    static_cast<void>(exchange.greatest({0}));
     const std::optional<std::string> notes = keys->try_get(std::to_string(own.index));
     if (notes) {
         keys->delete_key(std::to_string(own.index));

@@ -1,6 +1,7 @@
-// Finds the notes against which a rank checks its resume. They lie on the node that ran this rank before.
+// While a rank trains, it records notes about the steps after a snapshot. After a resume, it compares the repeated
+// steps with those notes. These functions find the notes, which are stored on the node that ran the rank before.
 //
-// For the resume and the engine, which never read the notes. The calls block.
+// resume_snapshot() and SnapshotEngine call them, and pass the notes on without parsing them. The calls block.
 #pragma once
 
 #include <optional>
@@ -13,8 +14,8 @@ namespace ddl::state {
 
 [[nodiscard]] std::string notes_on_this_node(const AgentParts& agent, const wire::PartName& part);
 
-// All ranks call it. Returns this rank's notes on the chosen snapshot if only another node has them. They pass through
-// the store, so at most 64 ranks are served.
+// Returns this rank's notes on the chosen snapshot if only another node has them, and otherwise "". All ranks must call
+// this function. The notes pass through the store, so at most 64 ranks get theirs.
 [[nodiscard]] std::string fetch_missing_notes(const SnapshotSession& session, const ResumeTask& task,
                                               const std::optional<ddlaunch::Store>& store);
 

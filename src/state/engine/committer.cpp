@@ -11,7 +11,7 @@ namespace {
 
 using wire::SnapshotId;
 
-// A holder that cannot be reached would slow down every snapshot.
+// After a failed copy, no copy is tried for this long, because an unreachable holder would slow down every snapshot.
 constexpr std::chrono::seconds kCopyRetry(60);
 
 // A vote returns only maxima, so each rank also sends its number's complement, whose maximum yields the minimum. A rank
@@ -92,7 +92,8 @@ Committer::Committer(Place place, ResumeTask task)
       older_on_disk_(task_.older) {
 }
 
-// The parts of a snapshot of another world size stay where they are.
+// Starts copying this rank's part of the resumed snapshot to its second holder. If the snapshot was taken at another
+// world size, nothing is copied.
 Committer::Action Committer::adopt_resumed() {
     if (!newest_ || newest_.world_size != task_.next.world_size) {
         return Idle{};
@@ -182,7 +183,8 @@ Committer::Action Committer::copy_own_part() {
     return next_copy();
 }
 
-// The first candidate is the part's usual other holder, which may have it already.
+// Queues `part` for copying, with the list of ranks to try. The list starts with the part's usual other holder, which
+// may have the part already.
 void Committer::add_delivery(const wire::PartName& part) {
     const std::uint64_t usual = part.index == place_.rank ? task_.holder.rank : part.index;
     Delivery delivery{part, {}};
@@ -211,8 +213,8 @@ Committer::Action Committer::next_copy() {
         HeldVote{.has_failed = !draft_.failure.empty(), .is_less_safe = had_copy_ && !copy_error_.empty()});
 }
 
-// A rank tries further candidates only if its own node is leaving. Otherwise it asks only its usual holder; if that
-// holder is leaving, the next round assigns a new one.
+// After a failed or refused copy, a rank tries the next candidate only if its own node is leaving. Otherwise it asks
+// only its usual holder. If that holder is leaving, the next round assigns a new one.
 Committer::Action Committer::on_copied(CopyOutcome outcome, const std::string& error, Instant now) {
     if (outcome == CopyOutcome::kFailed) {
         copy_error_ = error;
@@ -243,7 +245,8 @@ Committer::Action Committer::on_held_vote(const Values& greatest) {
     had_copy_ = copy_error_.empty();
     if (had_copy_) {
         warned_.erase("copy");
-    } else {  // all ranks have voted, so this is no side effect of a fault
+    } else {
+        // All ranks have just voted, so the copy did not fail merely because a rank has died. That deserves a warning.
         warn_once("copy",
                   concat({"the part of rank ", std::to_string(place_.rank), " would not outlive its node: rank ",
                           std::to_string(task_.holder.rank), " has no copy: ", copy_error_}));
@@ -252,7 +255,8 @@ Committer::Action Committer::on_held_vote(const Values& greatest) {
     return is_first_on_node() ? Action(AskDisk{}) : vote_with(DiskVote{});
 }
 
-// A write of an earlier round proves nothing, since a node that has gone may have been writing a part.
+// A snapshot that was written in an earlier round is ignored here. It may be incomplete on disk, because a node that
+// has left since then may not have finished writing its part.
 Committer::Action Committer::on_disk_state(const DiskState& state) {
     const SnapshotId written = state.written.run == task_.next.run ? state.written : SnapshotId();
     return vote_with(DiskVote{state.is_due, state.is_busy, VotedRange::of(written.nonce), written.step, written.layout,
@@ -283,7 +287,8 @@ Committer::Action Committer::on_disk_vote(const Values& greatest) {
 
 void Committer::on_complete_on_disk(const SnapshotId& id, bool is_stopping) {
     if (on_disk_ && id != on_disk_) {
-        // A run's first periodic write may come at once, to measure the disk.
+        // The first periodic write of a run may start at once, to measure the disk's speed. So a write is treated as
+        // periodic only if the previous snapshot on disk belongs to the same run.
         const bool is_periodic = id == last_periodic_ && id.run == on_disk_.run;
         const Thinning usual = is_periodic ? Thinning::kPeriodic : Thinning::kIrregular;
         older_on_disk_.insert(older_on_disk_.begin(), on_disk_);
@@ -303,8 +308,9 @@ Committer::Action Committer::fail() {
     return Idle{};
 }
 
-// Skips the replicated part, which every node has, and the parts that this node's other ranks hand over themselves. If
-// the snapshot is of another world size, those ranks own no parts, so no part is left to them.
+// The handover skips the replicated part, which every node has. It also skips the parts of this node's other ranks,
+// which hand those over themselves. If the snapshot was taken at another world size, those ranks do not own the parts
+// with their numbers, so this rank hands those parts over too.
 Committer::Action Committer::hand_over(const std::vector<wire::PartName>& held) {
     if (!is_leaving_ || std::exchange(handed_over_, newest_) == newest_) {
         return Idle{};
@@ -326,7 +332,9 @@ Committer::Action Committer::hand_over(const std::vector<wire::PartName>& held) 
 }
 
 bool Committer::is_unwanted(const wire::PartName& name) const {
-    if (name.snapshot != newest_) {  // what earlier rounds have left stays until something replaces it
+    // Parts from earlier rounds are kept until this round has committed a snapshot, or until the resumed snapshot has
+    // reached its new holders.
+    if (name.snapshot != newest_) {
         const bool is_replaced = newest_.run == task_.next.run || is_adopted_;
         return name.snapshot <= last_decided_ && (name.snapshot.run == task_.next.run || is_replaced);
     }

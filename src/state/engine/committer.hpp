@@ -1,7 +1,8 @@
-// What a rank does to make a snapshot count, and which of its parts it may drop afterwards.
+// Committer is the state machine with which a rank commits a snapshot together with the other ranks. A committed
+// snapshot is said to "count". The class also decides which of the rank's parts may be dropped afterwards.
 //
-// Pure. Each call returns one action. The Copier carries it out and reports the result, until the action is Idle.
-// In a vote all ranks give some numbers, and get the greatest of each.
+// It does no I/O. Each call returns one action. The Copier carries the action out and reports the result, until the
+// action is Idle. In a vote, every rank contributes a list of numbers and receives the maximum of each over all ranks.
 //
 //   phase        action   then
 //   kDraftVote   Vote     kSealing; kIdle if a draft has failed or the steps differ
@@ -11,8 +12,8 @@
 //   kDiskVote    AskDisk, Vote, Commit; then kIdle
 //   kHandingOver Copy     kIdle, once each part was offered to the nodes that stay
 //
-// The disks have a vote of their own, since the ranks may wait long for each other's copies.
-// A resumed snapshot enters at kCopying, because it may have lost its second holder.
+// The state of the disks has a separate vote, because it could go stale while the ranks wait for each other's copies. A
+// resumed snapshot starts at kCopying, because its parts may no longer have a copy on a second node.
 #pragma once
 
 #include <cstdint>
@@ -29,7 +30,7 @@
 
 namespace ddl::state {
 
-// What has become of a part that was sent to another rank. A rank whose node is leaving takes none.
+// The result of sending a part to another rank. kLeaving means that the receiver refused because its node is leaving.
 enum class CopyOutcome : std::uint8_t { kHeld, kLeaving, kFailed };
 
 class Committer {
@@ -38,7 +39,8 @@ public:
 
     struct Place {
         std::uint64_t rank = 0;
-        std::uint64_t first_on_node = 0;  // that rank speaks to the agent for the node
+        // The first rank of this node. It talks to the agent on behalf of the whole node.
+        std::uint64_t first_on_node = 0;
         std::uint64_t ranks_on_node = 1;
         bool any_world_size = false;
         bool uses_pieces = false;
@@ -51,15 +53,20 @@ public:
         bool is_before_stop = false;
         std::uint64_t replicated_checksum = 0;
         Duration stall{};
-        Duration stalled_at{};  // the Unix time at which the stall began
+        // The Unix time at which this snapshot began to block the training.
+        Duration stalled_at{};
         std::string failure{};
-        bool has_fixed_size = false;       // the same on all ranks; it overrules Place::any_world_size
-        std::uint64_t replica_digest = 0;  // of this rank's sample of the replicated state
+        // Whether the snapshot loads only at the current world size, even if Place::any_world_size is set. All ranks
+        // must pass the same value.
+        bool has_fixed_size = false;
+        // A digest of this rank's sample of the replicated state. The ranks compare their digests in the vote.
+        std::uint64_t replica_digest = 0;
     };
     struct DiskState {
         bool is_due = false;
         bool is_busy = false;
-        wire::SnapshotId written{};  // the newest snapshot of which this node has written all that it held
+        // The newest snapshot for which this node has written all the parts that it held to disk.
+        wire::SnapshotId written{};
         wire::StopOutlook outlook{};
     };
 
@@ -67,16 +74,19 @@ public:
     struct Vote {
         Values values;
     };
-    struct Seal {  // seal these parts of the draft, and hand them to the agent
+    // This action seals the listed parts of the draft, and hands them to the agent.
+    struct Seal {
         std::vector<wire::PartName> parts;
-        std::uint64_t taken_at = 0;  // is the same on all ranks, so that the replicated parts are equal byte for byte
+        // The snapshot's timestamp. It is the same on all ranks, so that the replicated parts are equal byte for byte.
+        std::uint64_t taken_at = 0;
     };
     struct Copy {
         wire::PartName part;
         Peer to;
     };
     struct AskDisk {};
-    struct Commit {  // each rank tells its agent, before it drops any part
+    // This action tells the agent that the snapshot is committed. Each rank does so before it drops any older part.
+    struct Commit {
         wire::SnapshotId id;
         wire::CommitTerms terms;
     };
@@ -84,42 +94,48 @@ public:
 
     Committer(Place place, ResumeTask task);
 
-    // These begin in the idle phase.
+    // adopt_resumed(), on_draft() and hand_over() each start a sequence of actions. Call them only in the idle phase.
     [[nodiscard]] Action adopt_resumed();
     [[nodiscard]] Action on_draft(Draft draft, Instant now);
-    // Gives the newest snapshot's parts to nodes that stay, if this node leaves. `held` is what this rank has handed
-    // to its agent.
+    // If this node is leaving the job, starts copying the newest snapshot's parts to nodes that stay. `held` lists the
+    // parts that this rank has handed to its agent.
     [[nodiscard]] Action hand_over(const std::vector<wire::PartName>& held);
 
-    // The results of the actions. An error is empty on success.
+    // The Copier reports the result of each action through one of these four methods. `error` is empty on success.
     [[nodiscard]] Action on_voted(const Values& greatest);
     [[nodiscard]] Action on_sealed(std::string error);
     [[nodiscard]] Action on_copied(CopyOutcome outcome, const std::string& error, Instant now);
     [[nodiscard]] Action on_disk_state(const DiskState& state);
 
-    void on_leaving() {  // in any phase
+    // Records that this node is leaving the job. It may be called in any phase.
+    void on_leaving() {
         is_leaving_ = true;
     }
 
     [[nodiscard]] bool is_unwanted(const wire::PartName& name) const;
-    [[nodiscard]] bool counts() const {  // of the last draft
+    // Returns whether the last draft was committed as a snapshot.
+    [[nodiscard]] bool counts() const {
         return newest_ == last_decided_;
     }
-    [[nodiscard]] bool have_replicas_differed() const {  // all ranks get the same answer
+    // Returns whether the ranks' replicated state has differed in any draft so far. All ranks get the same answer.
+    [[nodiscard]] bool have_replicas_differed() const {
         return have_replicas_differed_;
     }
     [[nodiscard]] std::uint64_t drafts() const {
         return drafts_;
     }
-    [[nodiscard]] Duration longest_stall() const {  // of all ranks, in the last draft
+    // Returns the longest time for which the last draft blocked the training on any rank.
+    [[nodiscard]] Duration longest_stall() const {
         return draft_.stall;
     }
-    // The time from the last rank's arrival at that draft to the last rank's return, so the wait for a late rank is
-    // left out. However wrong the hosts' clocks are, it lies between the shortest and the longest stall.
+    // Returns how long the last draft blocked the job as a whole: from the moment when the last rank began it until the
+    // last rank returned from it. Time spent waiting for a late rank is thus left out. Even if the hosts' clocks
+    // disagree, the result lies between the shortest and the longest stall of a single rank.
     [[nodiscard]] Duration job_stall() const {
         return job_stall_;
     }
-    [[nodiscard]] const wire::SnapshotId& on_disk() const {  // the newest snapshot that is complete on disk
+    // Returns the newest snapshot that is complete on disk.
+    [[nodiscard]] const wire::SnapshotId& on_disk() const {
         return on_disk_;
     }
     [[nodiscard]] const std::vector<wire::SnapshotId>& older_on_disk() const {
@@ -135,7 +151,8 @@ private:
     // A part that needs a holder on another node.
     struct Delivery {
         wire::PartName part;
-        std::deque<Peer> candidates;  // these ranks have not been asked yet
+        // The ranks that have not yet been asked to hold the part, in the order in which they are tried.
+        std::deque<Peer> candidates;
     };
 
     [[nodiscard]] bool is_first_on_node() const {
@@ -155,23 +172,30 @@ private:
     Phase phase_ = Phase::kIdle;
     bool is_leaving_ = false;
 
-    // The snapshot under way.
+    // These members describe the snapshot that is being committed.
     std::uint64_t drafts_ = 0;
     Draft draft_;
     Duration job_stall_{};
     wire::SnapshotId candidate_;
-    bool is_less_safe_ = false;  // on any rank
+    // Whether some rank had a second copy of its previous part, but has failed to copy its part of this snapshot.
+    bool is_less_safe_ = false;
     std::deque<Delivery> deliveries_;
-    std::string copy_error_;  // no copy is tried while it is set
+    // The error of the last copy to another node. While it is not empty, this rank's new parts are not copied.
+    std::string copy_error_;
     Instant next_copy_at_;
 
-    // What is decided.
-    wire::SnapshotId newest_;        // the newest snapshot that counts
-    wire::SnapshotId last_decided_;  // parts of other snapshots up to this one are unwanted
-    bool had_copy_ = true;           // false: the copy of this rank's part of `newest_` has failed
+    // The newest snapshot that was committed.
+    wire::SnapshotId newest_;
+    // The last snapshot that was committed or has failed. Parts of snapshots up to it may be dropped, except those of
+    // `newest_`.
+    wire::SnapshotId last_decided_;
+    // This is false if copying this rank's part of `newest_` to another node has failed.
+    bool had_copy_ = true;
     wire::SnapshotId handed_over_;
-    bool is_adopted_ = false;         // each part of the resumed snapshot has the two holders that the task names
-    wire::SnapshotId last_periodic_;  // the last snapshot whose order was kPeriodicWrite
+    // Whether each part of the resumed snapshot has reached the two holders that `task_` assigns to it.
+    bool is_adopted_ = false;
+    // The last snapshot that was committed with DiskOrder::kPeriodicWrite.
+    wire::SnapshotId last_periodic_;
     wire::SnapshotId on_disk_;
     std::vector<wire::SnapshotId> older_on_disk_;
     bool have_replicas_differed_ = false;

@@ -18,7 +18,8 @@ using wire::PartAction;
 
 constexpr std::chrono::milliseconds kLookAtPins(20);
 constexpr std::chrono::milliseconds kLookForStop(100);
-constexpr std::chrono::seconds kRoundEndsWithin(10);  // after a store is lost; a warning would only be noise
+// When the store is lost, the round usually ends within this time. The user is warned only if it does not.
+constexpr std::chrono::seconds kRoundEndsWithin(10);
 
 Committer::Place place_of(const SnapshotSession& session) {
     const ddlaunch::World& world = session.world;
@@ -149,7 +150,8 @@ void Copier::process(SnapshotDraft& draft, Progress& progress) {
     progress.failures = progress.counts ? 0 : progress.failures + 1;
 }
 
-// A vote holds only a few numbers, so the ranks find the first name that differs by bisection.
+// Warns of the first replicated value that differs between the ranks. A vote carries only a few numbers, so the ranks
+// find that value by bisection over the digests.
 void Copier::warn_of_differing(const ReplicaDigests& replicas) {
     std::uint64_t equal = 0;
     for (std::uint64_t unequal = exchange_.greatest({replicas.size()}).front(); equal + 1 < unequal;) {
@@ -166,7 +168,8 @@ void Copier::warn_of_differing(const ReplicaDigests& replicas) {
     }
 }
 
-// Only the actions that follow from a draft use `draft`.
+// Performs `action` and all that follow, until the Committer returns Idle. Only the actions Seal and Commit use
+// `draft`, which may otherwise be null.
 void Copier::carry_out(Committer::Action action, SnapshotDraft* draft) {
     const Cases perform{
         [this](const Committer::Vote& vote) { return committer_.on_voted(exchange_.greatest(vote.values)); },
@@ -188,7 +191,7 @@ void Copier::carry_out(Committer::Action action, SnapshotDraft* draft) {
     }
 }
 
-// Returns why this rank's parts are not held; empty: they are.
+// Seals this rank's parts and hands them to the agent. Returns the error message, or an empty string on success.
 std::string Copier::seal(const Committer::Seal& order, SnapshotDraft& draft) try {
     for (const wire::PartName& name : order.parts) {
         SnapshotDraft::Part& part = draft.parts.at(name.index == name.snapshot.replicated_index() ? 1 : 0);
@@ -210,7 +213,8 @@ std::string Copier::seal(const Committer::Seal& order, SnapshotDraft& draft) try
     return error.what();
 }
 
-// The part is read through the agent, since the pool may move it to disk at any time.
+// Sends a part to another rank. It reads the part through a descriptor from the agent, and not from the pool's buffer,
+// because the pool may move the part to disk at any time.
 Committer::Action Copier::copy(const Committer::Copy& order) {
     const CopyResult result = copy_to(session_, order.to, order.part, session_.agent.get(order.part).get());
     if (worker::is_node_leaving()) {

@@ -1,8 +1,9 @@
-// The thread that makes snapshots count. It carries out what its Committer decides: it seals this rank's parts, copies
-// them, votes through the store, and speaks to the agent. In between it drops the parts that are no longer wanted.
+// Copier runs the thread that commits a rank's snapshots. The thread carries out the actions that its Committer
+// returns: it seals this rank's parts, copies them to another node, votes through the store, and talks to the agent.
+// Between two snapshots it drops the parts that are no longer needed.
 //
-// It works on one draft at a time. All ranks submit the same drafts in the same order. What fails costs that snapshot
-// and a warning.
+// It works on one draft (an unfinished snapshot) at a time. All ranks must submit the same drafts in the same order.
+// After an error, only that snapshot is lost, and the user gets a warning.
 #pragma once
 
 #include <atomic>
@@ -25,25 +26,34 @@ class Copier {
 public:
     struct Progress {
         bool is_busy = true;
-        bool is_over = false;              // the store or the agent is lost, so no further draft is taken
-        bool counts = false;               // the last draft has become a snapshot
-        int failures = 0;                  // how many drafts have failed since one counted
-        std::chrono::nanoseconds stall{};  // the next interval has to make up for this time
-        std::uint64_t folder_bytes = 0;    // the size of the last draft's files
-        bool is_pinned = false;            // the agent still needs the memory that the next snapshot would reuse
+        // Whether the thread has ended because the store or the agent is lost. It then accepts no further draft.
+        bool is_over = false;
+        // Whether the last draft was committed as a snapshot.
+        bool counts = false;
+        // The number of drafts that have failed since the last one that was committed.
+        int failures = 0;
+        // The time for which a snapshot blocks the training. The Pacer derives the next interval from it.
+        std::chrono::nanoseconds stall{};
+        // The total size of the files in the last draft's staging folders.
+        std::uint64_t folder_bytes = 0;
+        // Whether the agent is still writing an old part to disk, so that the next snapshot cannot reuse its buffer.
+        bool is_pinned = false;
     };
 
-    // Begins by giving the resumed snapshot its second holder.
+    // Starts the thread, which first copies this rank's part of the resumed snapshot to its second holder.
     Copier(SnapshotSession& session, const ResumeTask& task, Exchange exchange);
     Copier(const Copier&) = delete;
     Copier& operator=(const Copier&) = delete;
     ~Copier();
 
-    void submit(SnapshotDraft draft);         // when it is not busy
-    void give_up(const std::string& reason);  // for the pacer, whose store is lost
-    // After it has ceased to be busy, or after `limit`.
+    // Hands a draft to the thread. Call it only when await() has reported that the copier is not busy.
+    void submit(SnapshotDraft draft);
+    // Ends the thread with this reason. The Pacer calls it when it has lost its connection to the store.
+    void give_up(const std::string& reason);
+    // Waits until the copier is no longer busy, but at most for `limit`, and returns the current progress.
     Progress await(std::chrono::milliseconds limit = {});
-    void protect_resumed(bool is_on) {  // while it is on, later snapshots do not displace the resumed one
+    // While protection is on, the parts of the resumed snapshot stay in memory even if later snapshots are committed.
+    void protect_resumed(bool is_on) {
         protects_resumed_ = is_on;
     }
     [[nodiscard]] bool protects_resumed() const {
@@ -65,12 +75,13 @@ private:
     Exchange exchange_;
     const wire::SnapshotId resumed_;
     std::atomic<bool> protects_resumed_ = false;
-    // Only the thread uses these.
+    // Only the copier's thread uses these three members.
     Committer committer_;
     RecurringCost recurring_cost_;
     StallAccount stall_account_;
 
-    std::mutex mutex_;  // for what follows
+    // The mutex guards the members below.
+    std::mutex mutex_;
     std::condition_variable changed_;
     std::optional<SnapshotDraft> draft_;
     Progress progress_;

@@ -22,7 +22,9 @@ constexpr std::array kDeferredSignals{SIGTERM, SIGUSR1, SIGUSR2};
 constexpr std::chrono::milliseconds kWatchInterval(50);
 constexpr std::chrono::seconds kWaitForAgentsSignal(1);
 
-std::atomic<pid_t> deferring_process = 0;  // a forked child inherits the handlers, but not the thread
+// The process that installed the handlers. A forked child inherits the handlers but not the watching thread, and
+// compares its pid with this value to find that out.
+std::atomic<pid_t> deferring_process = 0;
 std::atomic<bool> is_sigterm_pending = false;
 std::atomic<std::uint32_t> caught_signals = 0;
 
@@ -40,7 +42,8 @@ void set_action(int signal, void (*handler)(int)) {
     ::sigaction(signal, &action, nullptr);
 }
 
-// A program that blocks a signal may be waiting for it with sigwait() or a signalfd.
+// Returns whether this thread blocks the signal. The library leaves such a signal alone, because the program may be
+// waiting for it with sigwait() or a signalfd.
 bool is_blocked(int signal) {
     sigset_t mask;
     return ::pthread_sigmask(SIG_SETMASK, nullptr, &mask) == 0 && ::sigismember(&mask, signal) == 1;
@@ -51,8 +54,8 @@ void end_process_by(int signal) {
     ::kill(::getpid(), signal);
 }
 
-// A program's own handler may call the one that it has replaced, which then must do nothing. A forked child, such as a
-// data loader, survives SIGUSR1 and SIGUSR2 with its parent.
+// This is the library's signal handler. If the program has installed its own handler, which chains to this one, it does
+// nothing. A forked child, such as a data loader, ignores SIGUSR1 and SIGUSR2 as its parent does, but ends on SIGTERM.
 void on_deferred_signal(int signal) {
     const int saved_errno = errno;
     const bool is_child = ::getpid() != deferring_process;
@@ -94,7 +97,8 @@ std::uint32_t DeferredSignals::count() noexcept {
 }
 
 DeferredSignals::DeferredSignals() {
-    publish_deferred_signals();  // this opens the page, which a signal handler could not do
+    // This first call also opens the progress page, which the signal handler reads but could not safely open itself.
+    publish_deferred_signals();
     deferring_process = ::getpid();
     is_sigterm_pending = false;
     thread_ = worker::start_quiet_thread([this] { watch(); });
@@ -106,7 +110,8 @@ DeferredSignals::DeferredSignals() {
     publish_deferred_signals();
 }
 
-// An agent that awaits a snapshot sends its own SIGTERM afterwards, so until then the program may finish its work.
+// A deferred SIGTERM ends the process here, unless the agent is waiting for a snapshot. In that case the agent will
+// send its own SIGTERM later, and the program may finish its work until then.
 DeferredSignals::~DeferredSignals() {
     {
         const std::lock_guard<std::mutex> lock(mutex_);

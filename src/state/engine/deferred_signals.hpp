@@ -7,8 +7,8 @@
 //    had no signal of its own.
 //  - SIGUSR1 and SIGUSR2 do nothing here. The agent answers them with a snapshot.
 //
-// Under an agent that knows nothing of this, these signals end the process at once. That of release 0.4.0 takes
-// no snapshot at SIGUSR2.
+// Under an older agent that does not support deferred signals, these signals end the process at once. An agent of
+// release 0.4.0 takes no snapshot on SIGUSR2.
 #pragma once
 
 #include <condition_variable>
@@ -21,10 +21,12 @@ namespace ddl::state {
 
 class DeferredSignals {
 public:
-    // All engines of a process share one. The signals get their default action back with its last owner.
+    // Returns the instance that all engines of this process share. When its last owner releases it, the signals get
+    // their default action back.
     [[nodiscard]] static std::shared_ptr<DeferredSignals> share();
 
-    // How many signals the library has caught. A change explains why a system call was interrupted.
+    // Returns how many signals the library has caught. If a system call was interrupted and this count has changed, the
+    // cause was a deferred signal.
     [[nodiscard]] static std::uint32_t count() noexcept;
 
     DeferredSignals();

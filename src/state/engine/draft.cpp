@@ -12,7 +12,8 @@ namespace {
 // that the program may change at any time.
 constexpr std::size_t kMinPlannedHostBytes = std::size_t{64} << 10U;
 
-// A buffer into which another rank may still write is never used again.
+// Waits until the node's other ranks have copied their slices into the part's buffer. If a rank does not confirm its
+// slice, the draft fails and the buffer is released, because that rank may still write into it.
 void collect_slices(SnapshotDraft& draft, SnapshotDraft::Part& part) {
     if (part.lender->await_borrowers(*draft.is_closing)) {
         part.buffer->mapping()->keep_loans(std::move(part.lender));
@@ -30,7 +31,7 @@ bool has_expected_sums(SnapshotDraft::Part& part) {
     return std::ranges::all_of(part.expected, [bytes](const ExpectedSum& sum) { return sum.holds_for(bytes); });
 }
 
-// Appends the sections of format 2, and checksums the whole buffer.
+// Appends the table of pieces and the block checksums, which a part has in format 2, and checksums the whole buffer.
 void append_index(SnapshotDraft::Part& part) {
     const Result<std::string> table = part.table->encode(part.bytes);
     if (!table) {

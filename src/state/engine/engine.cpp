@@ -26,7 +26,8 @@ constexpr std::chrono::seconds kLongestClose(2);
 constexpr std::chrono::seconds kLongestStop(2);
 constexpr int kBuffersPerPart = 2;
 
-// With several, none knows whether it is the last to be taken before a stop.
+// The number of running engines in this process. await_stop() lets a planned stop proceed only if there is exactly one,
+// because an engine cannot know whether another still has to take its snapshot.
 std::atomic<int> running_snapshots = 0;
 
 }  // namespace
@@ -95,7 +96,7 @@ std::unique_ptr<LoadedSnapshot> SnapshotEngine::start(Resumed resumed, const std
         to_preserve_ = resumed.task.preserved ? resumed.task.preserved : chosen;
     }
     loading_.emplace(session_, resumed.task, for_load, limit);
-    // The parts of another world size get no new second holders.
+    // A snapshot from another world size is not copied to new second holders, so a fresh snapshot is taken at once.
     is_due_at_once_ = session_.uses_pieces && chosen.world_size != next_.world_size;
     auto snapshot = std::make_unique<LoadedSnapshot>(session_, resumed, for_load, limit);
     for (const SnapshotPart part : {SnapshotPart::kOwn, SnapshotPart::kReplicated}) {
@@ -156,9 +157,12 @@ bool SnapshotEngine::due(std::uint64_t step) noexcept {
     return true;
 }
 
-// No further snapshot is due in this round, because the resume must repeat these steps. Step numbers may have gaps.
+// Counts the steps after the snapshot for `ddlaunch restart`, and lets the stop proceed after kCheckedSteps of them. No
+// further snapshot is due in this round, because the resume must repeat these steps to compare them. The function
+// counts calls with a higher step, since step numbers may have gaps.
 void SnapshotEngine::rehearse(std::uint64_t step) noexcept {
-    static_cast<void>(worker::planned_stop_at(step));  // tells the agent the step
+    // This call reports the step to the agent.
+    static_cast<void>(worker::planned_stop_at(step));
     if (stop_hold_ && std::exchange(stop_step_, step) < step && ++*rehearsed_steps_ == kCheckedSteps) {
         stop_hold_.reset();
         if (worker::pass_planned_stop()) {
@@ -193,7 +197,8 @@ void SnapshotEngine::begin(std::uint64_t step, const std::function<void()>& prep
     stalled_since_ = SnapshotClock::now() - (called - (was_due ? stalled_since_ : called));
     if (is_stop_put_off) {
         stop_step_ = step;
-        static_cast<void>(worker::planned_stop_at(step));  // tells the agent the step
+        // This call reports the step to the agent.
+        static_cast<void>(worker::planned_stop_at(step));
     }
     next_.step = step;
     is_due_at_once_ = false;
@@ -214,7 +219,8 @@ void SnapshotEngine::write(SnapshotPart part, const std::vector<std::string_view
     }
 }
 
-// The replicated part is planned also before a stop, so that the node's ranks share the work.
+// Before a stop, the own part is copied synchronously, since no step follows that a copy could overlap. The replicated
+// part still goes to the background thread then, so that the node's ranks share the work of copying it.
 void SnapshotEngine::write_async(SnapshotPart part, const std::vector<std::string_view>& buffers) {
     const bool is_own = part == SnapshotPart::kOwn;
     open_part(part);
@@ -226,7 +232,8 @@ void SnapshotEngine::write_async(SnapshotPart part, const std::vector<std::strin
     }
 }
 
-// The files take the place of the buffer's pages until they are moved into it.
+// Returns the staging folder for the part's files. An empty buffer first releases its pages, so that the files can use
+// that memory until they are moved into the buffer.
 std::string SnapshotEngine::folder(SnapshotPart part) {
     SnapshotDraft::Part* const open = open_part(part);
     std::unique_ptr<StagingFolder>& folder = open != nullptr ? open->folder : ignored_folders_.emplace_back();
@@ -348,7 +355,8 @@ void SnapshotEngine::set_pieces(SnapshotPart part, unsigned section, std::span<c
     }
 }
 
-// Once the load is closed, the call is no longer collective: a rank with a misfit ends the job by itself.
+// While the load is open, all ranks agree on the result. Afterwards the call is no longer collective, and a rank whose
+// state does not fit ends the job by itself.
 void SnapshotEngine::agree_on_fit(const std::string& misfit) {
     if (loading_) {
         loading_->agree_on_fit(misfit);
@@ -362,11 +370,12 @@ bool SnapshotEngine::is_round_broken() const {
     return round_ && ddlaunch::detail::RoundAccess::is_broken(*round_);
 }
 
-bool SnapshotEngine::is_running() const {  // a forked child has none of the threads
+// Returns false in a forked child, which has none of the engine's threads.
+bool SnapshotEngine::is_running() const {
     return copier_ && owner_ == ::getpid();
 }
 
-// A connection of its own.
+// Opens a new connection to the store. A job with a single rank needs none.
 std::optional<Store> SnapshotEngine::connect(Store::Timeout timeout) const {
     return session_.world.world_size == 1 ? std::nullopt : std::optional(session_.world.connect_store({timeout}));
 }
@@ -413,7 +422,8 @@ std::uint64_t SnapshotEngine::index_of(SnapshotPart part) const {
     return static_cast<std::uint64_t>(part == SnapshotPart::kOwn ? session_.world.rank : session_.world.world_size);
 }
 
-// Null: nothing is kept of what is written.
+// Returns the draft's part, and gives it a buffer if it has none. Returns null if writes to the part are discarded:
+// snapshots are disabled, the draft has failed, or another rank of this node writes the replicated part.
 SnapshotDraft::Part* SnapshotEngine::open_part(SnapshotPart which) {
     const bool is_own = which == SnapshotPart::kOwn;
     SnapshotDraft::Part& part = open_draft().parts[is_own ? 0 : 1];
@@ -426,7 +436,8 @@ SnapshotDraft::Part* SnapshotEngine::open_part(SnapshotPart which) {
     return &part;
 }
 
-// A part whose shards are all empty has a table, but no bytes.
+// Adds the tables of named pieces to the draft. A part with a table gets a buffer even if nothing was written to it,
+// which happens when all its shards are empty.
 void SnapshotEngine::attach_tables() {
     for (const SnapshotPart part : {SnapshotPart::kOwn, SnapshotPart::kReplicated}) {
         const auto index = static_cast<std::size_t>(part);
@@ -437,7 +448,8 @@ void SnapshotEngine::attach_tables() {
     }
 }
 
-// A lack of room and a refused copy only cost the snapshot.
+// Runs `add`, which copies state into the draft. A lack of space or a copy that the driver refuses only fails this
+// snapshot. Any other exception also reaches the program.
 void SnapshotEngine::add_to_draft(const std::function<void(DeviceMemory&)>& add) try {
     DeviceMemory memory;
     add(memory);
@@ -466,7 +478,8 @@ void SnapshotEngine::start_planned_copies() try {
     draft_->is_closing = &session_.is_closing;
     draft_->is_overlap_unsafe = &is_overlap_unsafe_;
     background_->start(*draft_);
-    if (draft_->is_before_stop) {  // no step follows with which the copy could overlap
+    // Before a stop, no step follows that the copy could overlap, so wait for the copy right away.
+    if (draft_->is_before_stop) {
         background_->confirm(DeviceMemory::Ways::kFastOrPlain);
     }
 } catch (const CopyFailed& error) {
@@ -497,7 +510,8 @@ void SnapshotEngine::fail_draft(const std::string& reason) {
     }
 }
 
-// The first use of each buffer pays for fresh pages and for pinning, which says nothing about later ones.
+// Hands the draft and its measured stall to the copier. For the first use of each buffer, the time for allocating and
+// pinning pages is subtracted from the stall, because later snapshots will not have that cost.
 void SnapshotEngine::submit() {
     SnapshotDraft whole = std::move(open_draft());
     whole.fixed_size_cause = fixed_size_cause_;
@@ -518,7 +532,7 @@ void SnapshotEngine::submit() {
     pacer_->on_done();
 }
 
-// Steps after this one would be lost.
+// Holds the program after the snapshot for a planned stop, because any further steps would be lost.
 void SnapshotEngine::await_stop() {
     if (stop_step_ != next_.step) {
         return;
@@ -529,7 +543,7 @@ void SnapshotEngine::await_stop() {
     }
 }
 
-// A signal that the program handles ends the wait.
+// Waits up to kLongestStop for the agent to end this process. A signal that the program handles ends the wait early.
 void SnapshotEngine::await_end() const noexcept {
     const worker::Deadline end(kLongestStop);
     while (!end.passed() && !is_round_broken()) {

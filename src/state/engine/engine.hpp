@@ -1,7 +1,9 @@
-// Takes and loads one rank's snapshots in one round, and owns the threads that do so (README.md in this folder).
+// SnapshotEngine takes and loads one rank's snapshots during one round, and owns the threads that do this work.
+// README.md in this folder explains the design.
 //
-// Owned by OpenTraining, and called from the training thread. It is told which training it serves, and never decides
-// that. Public calls are documented in ddlaunch/snapshots.hpp, detail/pieces.h and detail/training.h.
+// OpenTraining owns the engine, and calls it from the training thread. The owner also decides which training the
+// snapshots belong to. The methods that have a public counterpart are documented in ddlaunch/snapshots.hpp,
+// detail/pieces.h and detail/training.h.
 #pragma once
 
 #include <unistd.h>
@@ -23,11 +25,12 @@
 
 namespace ddl::state {
 
-inline constexpr int kCheckedSteps = 2;  // the check of a resume compares this many steps after a snapshot
+// To verify a resume, this many steps after the snapshot are compared with the same steps of the original run.
+inline constexpr int kCheckedSteps = 2;
 
 class SnapshotEngine {
 public:
-    // `round` is set under run_elastic.
+    // `round` is set only if the program runs under run_elastic.
     SnapshotEngine(const ddlaunch::World& world, std::optional<ddlaunch::Round> round, const std::string& directory,
                    const ddlaunch::SnapshotOptions& options);
     SnapshotEngine(const SnapshotEngine&) = delete;
@@ -47,30 +50,35 @@ public:
         return owner_ != ::getpid();
     }
 
-    // The resume, in the order of the calls.
+    // The following methods perform the resume. They are listed in the order in which they are called.
     void use_pieces();
     void explain_fixed_size(std::string cause);
-    void start_without_agent();  // without an agent, this replaces fetch() and start()
+    // If no agent serves snapshots, call this method instead of fetch() and start().
+    void start_without_agent();
     [[nodiscard]] WaitLimit limit_of(ddlaunch::Store::Timeout timeout) const;
     [[nodiscard]] std::optional<ddlaunch::Store> store_for_resume(const WaitLimit& limit);
     [[nodiscard]] Resumed fetch(wire::SeriesId series, ResumeRules rules, const std::optional<ddlaunch::Store>& store,
                                 const WaitLimit& limit);
-    // Starts the threads, which take `store` over. Returns null if no snapshot was fetched.
+    // Starts the background threads, and returns the loaded snapshot, or null if none was fetched. The caller must not
+    // use `store` afterwards.
     [[nodiscard]] std::unique_ptr<LoadedSnapshot> start(Resumed resumed, const std::optional<ddlaunch::Store>& store,
                                                         const WaitLimit& limit);
-    void agree_on_fit(const std::string& misfit);  // empty: this rank's state fits
+    // Throws Misfit on all ranks if the snapshot does not fit the state of some rank. `misfit` describes this rank's
+    // mismatch, and is empty if its state fits.
+    void agree_on_fit(const std::string& misfit);
     void mark_loaded() noexcept;
-    // While this is on, only a planned stop makes a snapshot due, and none displaces the loaded one from memory. All
-    // ranks switch it at the same step.
+    // While protection is on, only a planned stop makes a snapshot due, and the loaded snapshot stays in memory even if
+    // a newer one is committed. All ranks must switch it at the same step.
     void protect_loaded(bool is_on) noexcept;
-    // All ranks call it if the resume differs. The loaded snapshot then stays on disk until the user discards it,
-    // unless the training has such a snapshot already. Returns the remedy for the verdict, which is empty if none
-    // stays.
+    // Keeps the loaded snapshot on disk until the user discards it, unless the training already has a preserved
+    // snapshot. All ranks call this method if the steps after the resume differ from the original ones. Returns the
+    // remedy for the verdict, or "" if no snapshot is preserved.
     [[nodiscard]] std::string preserve_loaded();
 
-    // One snapshot.
+    // The following methods take one snapshot.
     [[nodiscard]] bool due(std::uint64_t step) noexcept;
-    // `prepare` runs if a snapshot will really be taken. Its time does not count as a cost of snapshots.
+    // Begins a snapshot. It calls `prepare` if snapshots are enabled, and does not count that time as a cost of the
+    // snapshot.
     void begin(std::uint64_t step, const std::function<void()>& prepare);
     [[nodiscard]] bool writes(ddlaunch::SnapshotPart part) const noexcept;
     void write(ddlaunch::SnapshotPart part, const std::vector<std::string_view>& buffers);
@@ -78,20 +86,25 @@ public:
     [[nodiscard]] std::string folder(ddlaunch::SnapshotPart part);
     void set_pieces(ddlaunch::SnapshotPart part, unsigned section, std::span<const Piece> pieces);
     void expect_sum(ddlaunch::SnapshotPart part, const ExpectedSum& sum);
-    void compare_replicas(ReplicaDigests digests);  // the copier warns if they differ between the ranks
-    [[nodiscard]] bool done();                      // true: this snapshot is the last before a planned stop
+    // Attaches digests of the replicated state to the draft. The copier warns if they differ between the ranks.
+    void compare_replicas(ReplicaDigests digests);
+    // Ends the writing of the snapshot. Returns true if it is the last snapshot before a planned stop.
+    [[nodiscard]] bool done();
     void wait_copied();
     void abandon(const std::string& reason);
     bool wait();
 
     void observe(const std::string& note);
-    // These correct the cost that sets the pace. The check of resumes adds to it. A wait for the device's queue between
-    // due() and done() does not, since the program would have waited for that work later.
+    // These two methods correct the measured cost of a snapshot, which determines the interval between snapshots.
+    // add_check_time() adds time that was spent on the check of resumes. exclude_wait() subtracts a wait for the GPU's
+    // queued work between due() and done(), because the program would have waited for that work later anyway.
     void add_check_time(std::chrono::nanoseconds time) noexcept;
     void exclude_wait(std::chrono::nanoseconds time) noexcept;
     [[nodiscard]] std::string observed() const;
 
-    void await_stop();  // returns at once if the program has gone on to a later step
+    // If the last snapshot was taken for a planned stop, waits until it is committed and then briefly for the stop.
+    // Returns at once if the program has gone on to a later step.
+    void await_stop();
     void finish();
 
 private:
@@ -114,39 +127,52 @@ private:
     void rehearse(std::uint64_t step) noexcept;
     void await_end() const noexcept;
 
-    std::shared_ptr<DeferredSignals> deferred_signals_;  // this is destroyed last, after the threads
+    // This member is declared first so that it is destroyed last, after the threads have ended.
+    std::shared_ptr<DeferredSignals> deferred_signals_;
     SnapshotSession session_;
     const bool is_enabled_;
     const pid_t owner_ = ::getpid();
     std::optional<ddlaunch::Round> round_;
-    std::atomic<bool> is_overlap_unsafe_ = false;  // the copier may set it too
+    // Whether background copies have proved unsafe for this program. It is atomic because the copier may set it too.
+    std::atomic<bool> is_overlap_unsafe_ = false;
     std::optional<PartServer> server_;
     std::optional<Copier> copier_;
     std::optional<Pacer> pacer_;
     std::optional<PartEviction> eviction_;
 
-    std::array<TableSections, 2> tables_;  // by SnapshotPart
+    // The tables of named pieces, indexed by SnapshotPart.
+    std::array<TableSections, 2> tables_;
     std::string fixed_size_cause_;
 
     bool has_resumed_ = false;
-    bool is_due_at_once_ = false;         // a snapshot is due as soon as the loaded one is not protected
-    wire::SnapshotId next_;               // with the last step
-    std::optional<OpenLoad> loading_;     // until the program has gone on from it
-    wire::SnapshotId observed_snapshot_;  // the last snapshot that was loaded or begun
-    std::string fetched_notes_;           // on that snapshot, from another node
-    wire::SnapshotId to_preserve_;        // if the resume differs
-    std::uint64_t planned_stop_ = 0;      // the last that was due
+    // Whether a snapshot is due as soon as the loaded snapshot is no longer protected.
+    bool is_due_at_once_ = false;
+    // The template for the ids of this round's snapshots. Its step is that of the last call of begin().
+    wire::SnapshotId next_;
+    // This member is set from the resume until the program has finished loading the snapshot.
+    std::optional<OpenLoad> loading_;
+    // The last snapshot that was loaded or begun. Notes for the check of resumes are filed under it.
+    wire::SnapshotId observed_snapshot_;
+    // This rank's notes on `observed_snapshot_`, if they had to be fetched from another node.
+    std::string fetched_notes_;
+    // The snapshot that preserve_loaded() asks the agent to keep.
+    wire::SnapshotId to_preserve_;
+    // The number of the last planned stop that was due, so that each stop triggers only one snapshot.
+    std::uint64_t planned_stop_ = 0;
     std::optional<std::uint64_t> stop_step_;
     std::optional<std::uint64_t> due_step_;
-    std::optional<int> rehearsed_steps_;  // since the snapshot for `ddlaunch restart`; unset: there was none
+    // The number of steps since the snapshot for `ddlaunch restart`. It is unset if no such snapshot was due.
+    std::optional<int> rehearsed_steps_;
     std::optional<worker::StopHold> stop_hold_;
     worker::Deadline::Clock::time_point stalled_since_;
     std::chrono::nanoseconds stall_before_overlap_{};
-    std::chrono::nanoseconds check_time_{};  // since the last snapshot, and outside its stall
+    // The time spent on the check of resumes since the last snapshot, excluding what that snapshot's stall includes.
+    std::chrono::nanoseconds check_time_{};
     std::optional<SnapshotDraft> draft_;
     std::optional<BackgroundCopy> background_;
     std::vector<std::unique_ptr<StagingFolder>> ignored_folders_;
-    std::optional<std::uint64_t> folder_bytes_;  // of the last snapshot that had files
+    // The total size of the files in the last snapshot that had any.
+    std::optional<std::uint64_t> folder_bytes_;
     int taken_ = 0;
     bool is_abandoned_ = false;
 };

@@ -19,22 +19,25 @@ namespace ddl::state {
 namespace {
 
 constexpr std::chrono::milliseconds kLookAtFiles(250);
-// A writer touches one of its unfinished files twice a second. Between two of its jobs there is none for a moment.
+// A live writer touches one of its unfinished files twice a second, so a file that stays unchanged for the first of
+// these times has no writer. Between two write jobs no unfinished file exists, for up to the second of these times.
 constexpr std::chrono::milliseconds kWriterIsDeadAfter(5000);
 constexpr std::chrono::milliseconds kLongestGapBetweenJobs(700);
 constexpr std::chrono::milliseconds kLookAtNotes(10);
 constexpr std::chrono::milliseconds kSpareTimeout(10000);
 constexpr std::size_t kMaxSparesWithRecords = 32;
-// A coordinator of 0.4.0 never counts its spares, and must not hold up each launch for long.
+// A routine call waits only this long for the coordinator to report the number of spares. A coordinator of release
+// 0.4.0 never reports it, and must not delay every launch for long.
 constexpr std::chrono::milliseconds kRoutineCountTimeout(2000);
 
-// The size and the time of the last change, by name.
+// Maps the name of each partially written file to its size and its modification time (seconds and nanoseconds).
 using UnfinishedFiles = std::map<std::string, std::tuple<std::int64_t, std::int64_t, std::int64_t>>;
 
-// Each file is opened, since NFS answers a plain stat() from its cache.
+// Lists the training's partially written files. Each file is opened, since NFS answers a plain stat() from its cache.
 UnfinishedFiles list_unfinished(const AgentParts& agent) {
     UnfinishedFiles found;
-    std::error_code ignored;  // the resume has named a directory that it cannot read
+    // Errors are ignored here, because the resume has already warned if the directory cannot be read.
+    std::error_code ignored;
     for (std::filesystem::directory_iterator entry(agent.directory(), ignored); entry != decltype(entry)();
          entry.increment(ignored)) {
         const std::string name = entry->path().filename();
@@ -56,15 +59,17 @@ std::vector<wire::JobNote> notes_of_round(const ddlaunch::World& world, std::str
     return notes;
 }
 
-// Returns when the spares have answered. A routine call is one that nothing suggests to be needed, and a round makes
-// only one, however many trainings it opens.
+// Asks the job's spares, through a job note, to publish their addresses, and blocks until they have answered.
+// `is_routine` means that no part is known to be missing. A round makes only one routine call, however many trainings
+// it opens.
 void call_spares(const ddlaunch::World& world, bool is_routine, const WaitLimit& limit) {
     if (is_routine && !notes_of_round(world, wire::kSpareCallKey).empty()) {
         return;
     }
     worker::put_note(world.generation, std::string(wire::kSpareCallKey),
                      wire::encode_fields(wire::SpareCall{world.master_addr, world.master_port}));
-    if (notes_of_round(world, wire::kSpareCallKey).empty()) {  // the agent keeps no notes
+    // If the note cannot be read back, the agent does not support job notes, and no spare can answer.
+    if (notes_of_round(world, wire::kSpareCallKey).empty()) {
         return;
     }
     const worker::Deadline routine_count(kRoutineCountTimeout);
@@ -89,7 +94,8 @@ void call_spares(const ddlaunch::World& world, bool is_routine, const WaitLimit&
 
 }  // namespace
 
-// A node that joins the job later finds the call among the job's notes, and answers it then.
+// The spares are called only once. A node that joins the job later finds the call among the job's notes, and answers
+// then.
 std::vector<ResumeOffer> SpareSearch::more_offers(SpareNeed need) {
     if (!deadline_) {
         deadline_.emplace(limit_.timeout / 2);
@@ -113,7 +119,8 @@ std::vector<ResumeOffer> SpareSearch::more_offers(SpareNeed need) {
     return offers;
 }
 
-// The note of a spare that cannot be asked is emptied, so that the round's further trainings do not wait for it again.
+// Fetches the offer of each spare that has answered the call and has not been asked yet. If a spare cannot be asked,
+// its note is emptied, so that other trainings in this round do not wait for it again.
 std::vector<ResumeOffer> SpareSearch::fetch_new_offers(const worker::Deadline& deadline) {
     std::vector<ResumeOffer> offers;
     for (const wire::JobNote& answer : notes_of_round(session_.world, wire::kSpareContactPrefix)) {
@@ -136,7 +143,8 @@ std::vector<ResumeOffer> SpareSearch::fetch_new_offers(const worker::Deadline& d
 
 std::vector<std::string> ask_spares_for_records(const SnapshotSession& session,
                                                 const std::function<std::string()>& request, const WaitLimit& limit) {
-    const worker::Deadline deadline(limit.timeout / 2);  // the other ranks wait meanwhile
+    // Only half of the timeout is used, because the other ranks are waiting for this one with the full timeout.
+    const worker::Deadline deadline(limit.timeout / 2);
     call_spares(session.world, true, limit);
     std::string text;
     std::vector<std::string> answers;

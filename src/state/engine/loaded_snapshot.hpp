@@ -1,6 +1,6 @@
-// The parts that this rank has resumed from.
+// LoadedSnapshot gives the program access to the parts of the snapshot that this rank has resumed from.
 //
-// Made by SnapshotEngine, which it may outlive. ddlaunch::Snapshot describes the calls.
+// SnapshotEngine creates the object, which may outlive the engine. The methods are documented in ddlaunch::Snapshot.
 #pragma once
 
 #include <array>
@@ -29,7 +29,8 @@ public:
     [[nodiscard]] bool from_memory() const {
         return is_from_memory_;
     }
-    [[nodiscard]] PieceReader* pieces() {  // null unless both the snapshot and the program use pieces
+    // Returns the reader for named pieces, or null unless both the snapshot and the program use pieces.
+    [[nodiscard]] PieceReader* pieces() {
         return pieces_ ? &*pieces_ : nullptr;
     }
     [[nodiscard]] std::string_view bytes(ddlaunch::SnapshotPart part) const;
@@ -46,12 +47,15 @@ private:
 
     AgentParts agent_;
     wire::SnapshotId id_;
-    wire::SnapshotId of_round_;  // names the folders
+    // An id with the current round and the loaded step. The staging folders are named after it.
+    wire::SnapshotId of_round_;
     int local_world_size_;
     bool is_from_memory_;
-    std::array<Part, 2> parts_;  // by SnapshotPart
+    // The rank's own part and the replicated part, indexed by SnapshotPart.
+    std::array<Part, 2> parts_;
     std::optional<PieceReader> pieces_;
-    std::mutex mutex_;  // for the folders
+    // The mutex guards the creation of the parts' folders.
+    std::mutex mutex_;
 };
 
 }  // namespace ddl::state

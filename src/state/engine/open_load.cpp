@@ -18,7 +18,7 @@ OpenLoad::OpenLoad(const SnapshotSession& session, const ResumeTask& task, const
 }
 
 void OpenLoad::agree_on_fit(const std::string& misfit) try {
-    // The lowest rank with a misfit has the greatest vote, and its text counts.
+    // Among the ranks with a misfit, the lowest has the greatest vote. All ranks report that rank's description.
     const auto vote = static_cast<std::uint64_t>(misfit.empty() ? 0 : session_.world.world_size - session_.world.rank);
     const std::uint64_t greatest = exchange_.greatest({vote}).front();
     if (greatest == 0) {
@@ -32,7 +32,8 @@ void OpenLoad::agree_on_fit(const std::string& misfit) try {
          " does not fit: ", store_ ? store_->get("misfit") : misfit,
          "; undo the change, or start anew with --resume=never (if you have only added state, pass --resume=latest)"});
     session_.agent.ask(wire::PartAction::kLoaded, wire::to_text(std::exchange(id_, {})), -1, wire::kFetchFailed);
-    static_cast<void>(exchange_.greatest({0}));  // no rank may fail while another one's load is open
+    // This barrier keeps any rank from failing before all have closed their loads, which would count as a failed load.
+    static_cast<void>(exchange_.greatest({0}));
     ddlaunch::do_not_retry(error);
     throw Misfit(error);
 } catch (const ddlaunch::StoreError&) {

@@ -15,19 +15,22 @@ namespace ddl::state {
 
 class OpenLoad {
 public:
-    // No other thread uses `store`. It is needed only if the program uses pieces, and has several ranks.
+    // No other thread may use `store`. The store is needed only if the program uses named pieces and has several ranks.
     OpenLoad(const SnapshotSession& session, const ResumeTask& task, const std::optional<ddlaunch::Store>& store,
              WaitLimit limit);
 
-    // All ranks call it. If one of them passes a text, it ends the job and throws Misfit on all.
+    // All ranks must call this method. A rank passes a description if the snapshot does not fit its state, and
+    // otherwise "". If any rank passes a description, the method throws Misfit on all ranks, and the job is not
+    // restarted.
     void agree_on_fit(const std::string& misfit);
-    // Tells the agent that the load has succeeded. Where other nodes may still read from this one, it then waits until
-    // all ranks have called it.
+    // Tells the agent that the load has succeeded. If ranks on other nodes may still read pieces from this node, the
+    // method then waits until all ranks have called it.
     void close() noexcept;
 
 private:
     const SnapshotSession& session_;
-    wire::SnapshotId id_;  // none after a misfit
+    // The snapshot that is being loaded. It is cleared after a misfit, so that close() reports no success.
+    wire::SnapshotId id_;
     std::optional<ddlaunch::Store> store_;
     Exchange exchange_;
     WaitLimit limit_;

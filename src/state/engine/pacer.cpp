@@ -13,12 +13,14 @@ namespace {
 
 constexpr std::chrono::milliseconds kLookAtTime(20);
 constexpr std::chrono::microseconds kLookAtVotes(50);
-// A vote that takes longer is held again on a later step, since the training may be waiting for it.
+// A vote that takes longer than this is abandoned and repeated for a later step, because the training thread may be
+// blocked until the vote ends.
 constexpr std::chrono::milliseconds kVoteTimeout(2000);
 constexpr int kVotesPerMillisecond = 10;
 constexpr std::uint64_t kMaxDistance = std::uint64_t{1} << 30U;
 
-// An agent of 0.3.0 does not know the request. The job then counts as no older than this round.
+// Asks the agent for the job's age and its number of faults. An agent of release 0.3.0 cannot answer. The age is then
+// taken as 0, and the restart count as the number of faults.
 wire::FaultHistory ask_for_fault_history(const ddlaunch::World& world) {
     const auto notes = worker::notes_with_prefix(wire::kFaultHistoryKey);
     const std::string text = notes && !notes->empty() ? notes->front().text : "";
@@ -54,7 +56,8 @@ bool Pacer::is_due(std::uint64_t step) noexcept {
         std::this_thread::sleep_for(kLookAtVotes);
     }
     if (word == wire::StepWord::kStop) {
-        on_done();  // the program may not take it
+        // Restart the interval now, because the program may never take the snapshot that is due.
+        on_done();
         wire::withdraw_step(words_);
     }
     return word == wire::StepWord::kStop;
@@ -74,11 +77,12 @@ void Pacer::on_done() noexcept {
     idle_since_ = worker::Deadline::Clock::now();
 }
 
-// The copier says what has become of a store that is lost.
+// This is the pacer's thread. If it loses the store, it passes the error to the copier, which warns the user.
 void Pacer::run() try {
     while (!session_.is_closing) {
         if (is_time()) {
-            session_.pool.prepare(session_.is_closing);  // only now has the training taken the memory that it needs
+            // The buffers are allocated only now, after the training has taken the memory that it needs.
+            session_.pool.prepare(session_.is_closing);
             agree();
         } else {
             std::this_thread::sleep_for(kLookAtTime);
@@ -115,7 +119,8 @@ ContentionMeter::Sample Pacer::sample() const {
     return {worker::Deadline::Clock::now() - began_ - stalled, session_.link.time, session_.link.is_copying};
 }
 
-// The first exchange also waits until it is time for every rank.
+// Agrees with the other ranks on a step, and doubles the distance to that step after each failed proposal. The first
+// exchange is also a barrier, which waits until the interval has passed on every rank.
 void Pacer::agree() {
     const auto limit = kVoteTimeout + std::chrono::milliseconds(session_.world.world_size / kVotesPerMillisecond);
     for (distance_ = std::max<std::uint64_t>(distance_ / 2, 1);; distance_ = std::min(2 * distance_, kMaxDistance)) {

@@ -1,8 +1,8 @@
-// The thread that agrees with the other ranks on the step of the next snapshot.
+// Pacer runs the thread that agrees with the other ranks on the step of the next snapshot.
 //
-// A program's save may contain collectives, so all ranks must find the same step due. They agree in the two phases of
-// core/rounds/step_agreement.hpp, but through the store. The training thread waits only if it reaches a proposed step
-// before the votes are in, and 2 s at most.
+// A program's code for saving may contain collectives, so all ranks must take the snapshot at the same step. The ranks
+// use the two-phase protocol of core/rounds/step_agreement.hpp, but run it through the store. The training thread waits
+// only if it reaches a proposed step before all ranks have voted, and then for about 2 s at most.
 #pragma once
 
 #include <atomic>
@@ -24,7 +24,7 @@ public:
     Pacer& operator=(const Pacer&) = delete;
     ~Pacer();
 
-    // These are for the training thread.
+    // The training thread calls these three methods.
     [[nodiscard]] bool is_due(std::uint64_t step) noexcept;
     void on_begin() noexcept;
     void on_done() noexcept;
@@ -40,14 +40,18 @@ private:
     Copier& copier_;
     Exchange exchange_;
     wire::StepWords words_{};
-    std::atomic<worker::Deadline::Clock::time_point> idle_since_;  // the greatest time while a snapshot is being taken
-    std::uint64_t distance_ = 1;                                   // from the furthest rank to the proposed step
+    // The time at which the last snapshot ended. It is time_point::max() while a snapshot is being taken.
+    std::atomic<worker::Deadline::Clock::time_point> idle_since_;
+    // The number of steps by which the proposed step lies ahead of the furthest rank.
+    std::uint64_t distance_ = 1;
     const wire::FaultHistory history_;
     const worker::Deadline::Clock::time_point began_ = worker::Deadline::Clock::now();
-    ContentionMeter meter_;  // only the training thread uses it
-    // The meter's estimate. It is 0 before the first snapshot, so that the copy at a resume is not charged.
+    // Only the training thread uses the meter.
+    ContentionMeter meter_;
+    // The latest estimate of `meter_`, for the pacer's thread. It is 0 before the first snapshot, so that the copy made
+    // during a resume does not count as a cost.
     std::atomic<double> contention_ = 0;
-    // The session's time on the link when the last snapshot began.
+    // The value that `session_.link.time`, the total time spent sending copies, had when the last snapshot began.
     std::atomic<std::chrono::nanoseconds> earlier_link_time_{};
     std::thread thread_;
 };

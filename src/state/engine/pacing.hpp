@@ -1,7 +1,7 @@
-// How long after a snapshot the next is due. Pure.
+// Computes the interval from one snapshot to the next. This code does no I/O.
 //
-// Pacer measures what a snapshot costs the training, and asks here. tests/bench/projection.py repeats the rule, and
-// tests/data/snapshot_intervals.txt holds both to the same results.
+// Pacer measures what a snapshot costs the training, and calls snapshot_interval(). tests/bench/projection.py
+// implements the same rule, and both implementations are tested against tests/data/snapshot_intervals.txt.
 #pragma once
 
 #include <algorithm>
@@ -12,11 +12,12 @@
 
 namespace ddl::state {
 
-// The default pace counts only what two of the last three snapshots have cost. So an import or a first checksum puts
-// off no snapshot, but a cost in every other one does, as when one of the two buffers lies on disk.
+// Estimates the recurring cost of a snapshot when the user has set no stall budget. The estimate is the median of the
+// last three costs. A one-time cost, such as an import, thus does not lengthen the interval. A cost in every other
+// snapshot does, as when one of the two buffers is on disk.
 class RecurringCost {
 public:
-    // Returns the median of `cost` and the two before it. A round begins with two zeros.
+    // Returns the median of `cost` and the two previous costs, which are both zero at the start of a round.
     std::chrono::nanoseconds add(std::chrono::nanoseconds cost) {
         const auto [least, most] = std::minmax({last_, second_last_});
         second_last_ = std::exchange(last_, cost);
@@ -28,12 +29,13 @@ private:
     std::chrono::nanoseconds second_last_{};
 };
 
-// A typed budget is an upper limit, so it also pays for a stall that does not recur. What a snapshot took beyond the
-// one before is charged to the next intervals, a quarter of the rest each time. Beyond ten times, the process is taken
-// to have been suspended.
+// Accounts for stalls when the user has set a stall budget. The budget is an upper limit, so one-time stalls count too.
+// The amount by which a stall exceeds the previous one becomes a debt, and each interval pays a quarter of the
+// remaining debt. A stall is capped at ten times the previous one or at 1 s, whichever is more, because a longer stall
+// probably means that the process was suspended.
 class StallAccount {
 public:
-    // Returns what the next interval has to make up for.
+    // Records a snapshot's stall, and returns the cost from which the next interval is computed.
     std::chrono::nanoseconds add(std::chrono::nanoseconds stall) {
         constexpr int kMaxGrowth = 10;
         constexpr std::chrono::nanoseconds kAlwaysPlausible = std::chrono::seconds(1);
@@ -54,10 +56,13 @@ private:
 struct PaceFacts {
     using Seconds = std::chrono::duration<double>;
 
-    Seconds cost{};     // what a snapshot takes from the training: its stall, its copy and its check
-    double budget = 0;  // the share of the time that the user allows; 0: the pace follows the faults
+    // The training time that one snapshot costs: its stall, the slowdown from its copy, and the check of resumes.
+    Seconds cost{};
+    // The fraction of the time that the user allows for snapshots. If it is 0, the rate of faults sets the interval.
+    double budget = 0;
     Seconds job_age{};
-    std::uint64_t faults = 0;  // how many the job has met
+    // The number of faults that the job has had so far.
+    std::uint64_t faults = 0;
     int world_size = 1;
     int failures = 0;  // how many snapshots have failed in a row
 };

@@ -28,7 +28,8 @@ MemoryWatch::Outcome PartEviction::react(wire::MemoryPressure pressure) {
     if (parts.empty()) {
         return MemoryWatch::Outcome::kHoldsNothing;
     }
-    // The most valuable come first: own parts before copies, and older ones, since a newer snapshot may not be whole.
+    // Sort the most valuable parts to the front: this rank's own parts before its copies of other ranks' parts. Within
+    // each group older parts come first, because a newer snapshot may not be complete yet.
     std::stable_partition(parts.begin(), parts.end(), [this](const wire::PartName& name) {
         return std::cmp_equal(name.index, session_.world.rank) || name.index == name.snapshot.replicated_index();
     });

@@ -1,7 +1,8 @@
-// Gives the memory of a rank's snapshots back when the program needs it.
+// PartEviction frees the memory that a rank's snapshots occupy when the program needs that memory.
 //
-// Free buffers go first. Then held parts move to the disk, one at a time, in a second thread, since a disk may hang.
-// Parts are given up only if the program is about to be killed. Owned by the engine, from the end of resume().
+// It first releases unused buffers. Then it moves held parts to disk, one at a time, in a second thread because a disk
+// may hang. It discards parts only if the program is about to be killed for lack of memory. SnapshotEngine creates the
+// object at the end of resume(), and owns it.
 #pragma once
 
 #include <atomic>
@@ -36,7 +37,8 @@ private:
     std::atomic<bool> is_loaded_ = false;
     std::atomic<bool> is_stopped_ = false;
     wire::SnapshotId last_given_up_;
-    std::atomic<bool> is_moving_ = false;  // while it is set, the next two belong to `mover_`
+    // While this flag is set, only the thread `mover_` may use `next_move_at_` and `last_line_`.
+    std::atomic<bool> is_moving_ = false;
     worker::Deadline::Clock::time_point next_move_at_;
     std::string last_line_;
     std::thread mover_;

@@ -15,7 +15,7 @@
 namespace ddl::state {
 namespace {
 
-// The agent's writer holds a read lock on its parts.
+// Returns whether the agent is writing this buffer to disk. The agent's writer holds a read lock on the file meanwhile.
 bool is_being_written(const StateBuffer& buffer) {
     struct flock lock {};
     lock.l_type = F_WRLCK;
@@ -42,7 +42,8 @@ StateBuffer PartPool::take(std::uint64_t index) {
     return buffer;
 }
 
-// The training may have grown into the memory that was left for it.
+// Keeps the buffer for reuse only if memory is still available, because the training's own use of memory may have grown
+// since the buffer was allocated. Otherwise the buffer is released.
 void PartPool::give_back(std::uint64_t index, StateBuffer buffer) {
     if (buffer.fd() >= 0 && !buffer.is_on_disk() && agent_.memory_advice().room > 0) {
         const std::lock_guard lock(mutex_);
@@ -74,7 +75,8 @@ void PartPool::prepare(const std::atomic<bool>& is_cancelled) try {
             buffer.append(std::string_view(zeros).substr(0, size - buffer.size()));
         }
         if (!buffer.is_on_disk()) {
-            buffer.reset();  // which maps it
+            // reset() also maps the buffer's pages, which saves the next snapshot that work.
+            buffer.reset();
             give_back(index, std::move(buffer));
         }
     }
@@ -163,7 +165,8 @@ bool PartPool::is_held(const wire::PartName& name) {
     return held_.contains(name);
 }
 
-// Another rank may have moved or dropped a part of an earlier round.
+// Returns the part's file if the agent still holds it in memory, and otherwise records that it has left memory. The
+// agent must be asked, because another rank may have moved or dropped a part from an earlier round.
 os::Fd PartPool::get_if_in_memory(const wire::PartName& name) {
     if (os::Fd file = agent_.get(name); is_memory_file(file.get())) {
         return file;
@@ -196,11 +199,13 @@ Result<bool> PartPool::move_to_disk(const wire::PartName& name, const std::atomi
         return !is_cancelled && is_held(name);
     };
     int error = os::copy_uncached(from.get(), to->get(), {0, static_cast<std::uint64_t>(facts.st_size)}, is_wanted);
-    if (error == 0 && ::fdatasync(to->get()) != 0) {  // a file server may report a full disk only now
+    // A file server may report a full disk only when the data is synced.
+    if (error == 0 && ::fdatasync(to->get()) != 0) {
         error = errno;
     }
     const std::lock_guard changing(changing_);
-    if (!is_wanted(0) || !get_if_in_memory(name)) {  // the buffer of a dropped part may have been written again
+    // If the part was dropped during the copy, its buffer may have been overwritten, so the copy must not be used.
+    if (!is_wanted(0) || !get_if_in_memory(name)) {
         return false;
     }
     if (error != 0) {

@@ -19,11 +19,14 @@
 namespace ddl::state {
 namespace {
 
-// A request is one of these and the part's name. The last answer to a copy is kHasIt, kIsLeaving or the
-// reason why the part is not held. Before that, kSendIt asks for the bytes, and the last answer may interrupt them.
-// A call for ranges goes on as byte_ranges.hpp says. kOffer names a training, and gets a size and a ResumeOffer.
-// The caller then sends its directory, and gets a second offer with the files there. A spare of 0.5.0 hangs up instead.
-// kRecords is followed by a counted request, and gets a counted answer. A spare of 0.5.0 hangs up on that too.
+// The kinds of request. A request is one of these characters, usually followed by the part's name. A "counted" message
+// is preceded by its size.
+// - For a copy, the server may first answer kSendIt to ask for the bytes. Its final answer, which may interrupt the
+//   bytes, is kHasIt, kIsLeaving, or the reason why it does not hold the part.
+// - A request for ranges continues as byte_ranges.hpp describes.
+// - kOffer is followed by a training's key, and the answer is a counted ResumeOffer. The client then sends the path of
+//   its directory, and gets a second offer with the files there. A spare of release 0.5.0 hangs up instead.
+// - kRecords is followed by a counted request, and gets a counted answer. A spare of release 0.5.0 hangs up instead.
 enum class PartCall : char {
     kCopy = 'c',
     kSurplusCopy = 's',
@@ -41,7 +44,8 @@ constexpr std::string_view kHasIt = "=";
 constexpr std::string_view kIsLeaving = "<";
 constexpr std::string_view kSendIt = ">";
 constexpr std::chrono::milliseconds kServerPause(10);
-// No caller waits for a copy, but the next snapshot does. The copier tries again later.
+// The timeout for connecting to the receiver of a copy. It is short because the next snapshot has to wait for the copy.
+// After a failure, the copier tries again later.
 constexpr std::chrono::seconds kCopyDialTimeout(10);
 constexpr int kFetchRetries = 3;
 constexpr std::chrono::milliseconds kFetchPause(250);
@@ -63,7 +67,7 @@ void send_counted(ByteStream& to, const std::string& bytes, const WaitLimit& lim
     to.send(wire::encode_words({bytes.size()}) + bytes, limit);
 }
 
-// Returns nothing if the other side has hung up.
+// Receives a message that is preceded by its size. Returns nullopt if the peer has closed the connection.
 std::optional<std::string> receive_counted(ByteStream& from, const WaitLimit& limit) {
     std::string bytes(wire::kWordBytes, '\0');
     if (!from.fill(bytes, limit)) {
@@ -73,7 +77,8 @@ std::optional<std::string> receive_counted(ByteStream& from, const WaitLimit& li
     return from.fill(bytes, limit) ? std::optional(bytes) : std::nullopt;
 }
 
-// A round of one node has not read the key for TLS, because it needs none until it calls a spare.
+// Connects to the rank or spare node that holds a part. A round with only one node has not read the TLS key in advance,
+// because it needs the key only to reach a spare, so the key is read here in that case.
 ByteStream call_holder(const ddlaunch::World& world, const std::string& tls_key, const Contact& contact,
                        std::uint64_t rank, const WaitLimit& limit, OnRefusal on_refusal) {
     const bool lacks_key = rank >= kFirstSpare && world.local_world_size == world.world_size;
@@ -81,7 +86,8 @@ ByteStream call_holder(const ddlaunch::World& world, const std::string& tls_key,
                      on_refusal);
 }
 
-// A fetch outwaits a rank that has gone, because the round then ends and nothing is wrong with the part.
+// Connects to a part server and sends the request. A fetch from a rank keeps retrying if the connection is refused.
+// That rank has died, so the round will end soon, and failing earlier would wrongly mark the part as unusable.
 ByteStream call_server(const SnapshotSession& session, const Contact& contact, std::uint64_t rank, PartCall call,
                        const wire::PartName& name, const WaitLimit& limit) {
     const bool is_fetch = call == PartCall::kFromMemory || call == PartCall::kFromDisk;
@@ -91,7 +97,8 @@ ByteStream call_server(const SnapshotSession& session, const Contact& contact, s
     return server;
 }
 
-// Stops when the receiver answers. Throws if the file cannot be read, or is emptied because memory is short.
+// Sends the whole file, but stops early if the receiver answers. Throws if the file cannot be read, or if it has been
+// truncated to free memory.
 void send_file(ByteStream& to, int file, const WaitLimit& limit, PacedCopy* pace = nullptr) {
     std::string piece(kChunkBytes, '\0');
     for (off_t offset = 0; !to.has_input();) {
@@ -110,7 +117,8 @@ void send_file(ByteStream& to, int file, const WaitLimit& limit, PacedCopy* pace
     }
 }
 
-// The caller learns of any failure by the end of the connection.
+// Reads a request for byte ranges, and sends those ranges of `file`. After any failure it just returns, and the client
+// notices that the connection ends early.
 void serve_ranges(ByteStream& caller, int file, const WaitLimit& limit) {
     std::string count(wire::kWordBytes, '\0');
     if (!caller.fill(count, limit)) {
@@ -125,7 +133,7 @@ void serve_ranges(ByteStream& caller, int file, const WaitLimit& limit) {
     }
 }
 
-// Returns false if the call is not a read.
+// Serves a request to read a whole part or ranges of it. Returns false, and does nothing, for any other request.
 bool serve_read(ByteStream& caller, PartCall call, const wire::PartName& name, const OpenPart& open,
                 const WaitLimit& limit) {
     if (call == PartCall::kFromMemory || call == PartCall::kFromDisk) {
@@ -139,7 +147,7 @@ bool serve_read(ByteStream& caller, PartCall call, const wire::PartName& name, c
     return false;
 }
 
-// Serves one caller in a thread. The destructor waits for it.
+// Serves one connection in a separate thread. The destructor joins that thread.
 class ServedCall {
 public:
     ServedCall(ByteStream caller, const std::function<void(ByteStream&)>& serve)
@@ -166,7 +174,7 @@ private:
     std::thread thread_;
 };
 
-// Turns the exceptions of a connection into an error that is_missing.
+// Runs `use`, and converts the exceptions of a failed connection into an Error with `is_missing` set.
 Result<void> try_connection(const std::function<void()>& use) try {
     use();
     return {};
@@ -180,7 +188,7 @@ std::string path_of_part(const AgentParts& agent, const wire::PartName& name) {
     return concat({agent.directory(), "/", wire::to_text(name)});
 }
 
-// Call it right after open_part() has failed.
+// Returns why open_part() has failed. Call it right after the failure, because it reads errno.
 std::string why_not_open(const PartSource& source) {
     return source.is_on_disk ? std::generic_category().message(errno) : "the agent has dropped it";
 }
@@ -196,7 +204,8 @@ Result<Image> checked_image(os::Fd file) try {
     return fail("its header is damaged");
 }
 
-// Without room for a copy, the file itself is mapped.
+// Opens and verifies a part on this node. A part on disk is copied into memory. If there is not enough memory for that,
+// the file on disk is mapped directly.
 Result<Image> read_part(SnapshotSession& session, const PartSource& source, const WaitLimit& limit) {
     os::Fd file = open_part(session.agent, source.part, source.is_on_disk);
     if (!file) {
@@ -213,7 +222,8 @@ Result<Image> read_part(SnapshotSession& session, const PartSource& source, cons
     return checked_image(std::move(file));
 }
 
-// An error is_missing unless the bytes that came were wrong.
+// Makes one attempt to fetch a part. An error has `is_missing` set if the transfer failed, and not if the bytes arrived
+// but were wrong.
 Result<Image> fetch_once(SnapshotSession& session, const ResumeTask::Fetch& fetch, bool is_local,
                          const WaitLimit& limit) try {
     const PartSource& source = fetch.source;
@@ -229,7 +239,8 @@ Result<Image> fetch_once(SnapshotSession& session, const ResumeTask::Fetch& fetc
     return unexpected(Error{error.what(), true});
 }
 
-// A spare of 0.5.0 does not know such a question and hangs up, which is no fault. The answer is empty then.
+// Sends a spare node a question about its disk, and returns the answer. A spare of release 0.5.0 does not support such
+// questions and closes the connection. The result is then empty, and no warning is printed.
 std::string ask_about_disk(ByteStream& spare, const std::string& question, const WaitLimit& limit) {
     send_counted(spare, question, limit);
     std::string answer;
@@ -249,7 +260,7 @@ os::Fd open_part(const AgentParts& agent, const wire::PartName& name, bool is_on
                       : agent.get(name);
 }
 
-// A caller that is not served says so itself.
+// Errors in accepting a connection are not reported here, because the client reports its own failure.
 void serve_callers(RankListener& listener, const std::atomic<bool>& is_closing,
                    const std::function<void(ByteStream&)>& serve) {
     const WaitLimit limit{.is_cancelled = &is_closing};
@@ -341,14 +352,16 @@ void PartServer::serve(ByteStream& caller) {
         return;
     }
     const std::string answer = take_copy(caller, *name, call == PartCall::kSurplusCopy);
-    // A rank that has begun to leave meanwhile may not know of this part, and would not hand it on.
+    // If this node began to leave during the copy, its handover of parts to other nodes may have missed this part. So
+    // the sender is told that the node is leaving, even if the part has arrived.
     send_text(caller, worker::is_node_leaving() ? std::string(kIsLeaving) : answer, limit);
     // Closing with unread bytes would reset the connection, and the answer could be lost.
     for (std::string rest(kChunkBytes, '\0'); caller.fill(rest, limit);) {
     }
 }
 
-// Returns the last answer.
+// Receives a copy of another rank's part, and hands it to the agent. Returns the final answer for the sender: kHasIt,
+// or the reason why the part is not held.
 std::string PartServer::take_copy(ByteStream& caller, const wire::PartName& name, bool is_surplus) try {
     WaitLimit limit = session_.in_background();
     limit.should_stop = worker::is_node_leaving;
@@ -369,7 +382,9 @@ std::string PartServer::take_copy(ByteStream& caller, const wire::PartName& name
     return error.what();
 }
 
-// A buffer that has no memory goes to its overflow file. If there can be none, a copy in memory is better than no copy.
+// Returns a buffer on disk for a surplus copy, which is one beyond the single copy that each rank holds in memory. A
+// buffer that is told that no memory is free moves to disk at its first write. If the disk cannot be used, a buffer in
+// memory is returned, because that is better than no copy.
 StateBuffer PartServer::surplus_buffer(std::uint64_t index) {
     const auto tell_once = [this](LogLevel level, std::string_view where) {
         if (!has_told_of_surplus_.exchange(true)) {
@@ -418,7 +433,8 @@ Result<Image> fetch_part(SnapshotSession& session, const ResumeTask::Fetch& fetc
     const bool is_local = source.rank == first_on_node;
     const worker::Deadline deadline(limit.timeout);
     Result<Image> image = fetch_once(session, fetch, is_local, limit);
-    // A copy that is given up may have been the only one, and the snapshot's other parts are dropped with it.
+    // Retry a failed transfer a few times. This copy may be the only one, and giving it up would make the resume drop
+    // the snapshot's other parts too.
     for (int pause = 1; !image && image.error().is_missing && !is_local && pause <= kFetchRetries && !deadline.passed();
          ++pause) {
         std::this_thread::sleep_for(pause * kFetchPause);
@@ -452,7 +468,7 @@ Result<void> read_local_ranges(const AgentParts& agent, const PartSource& source
     return read_file_ranges(file.get(), ranges, consume);
 }
 
-// Each request has a connection of its own, since an idle one would occupy a thread of the server.
+// Each request opens a new connection, because an idle connection would occupy one of the server's threads.
 Result<void> fetch_ranges(const ddlaunch::World& world, const std::string& key, const ResumeTask::Fetch& fetch,
                           std::span<const ByteRange> ranges, const RangeConsumer& consume, const WaitLimit& limit) {
     std::optional<ByteStream> server;

@@ -1,7 +1,8 @@
-// Moves parts between nodes: copies to their second holder, and what a rank needs when it resumes.
+// This code moves snapshot parts between nodes. It sends the copy of each part to its second holder, and fetches the
+// parts that a rank needs when it resumes.
 //
-// Each rank of a job with several nodes has a PartServer. It serves each caller in a thread, which never waits for
-// another server. Whoever receives a part checks it, and hands it to its own agent.
+// In a job with several nodes, each rank runs a PartServer. The server handles each connection in a separate thread,
+// which never waits for another server. A rank that receives a part verifies it, and hands it to its own agent.
 #pragma once
 
 #include <atomic>
@@ -20,21 +21,24 @@ using OpenPart = std::function<os::Fd(const wire::PartName&, bool is_on_disk)>;
 
 [[nodiscard]] os::Fd open_part(const AgentParts& agent, const wire::PartName& name, bool is_on_disk);
 
-// Runs `serve` in a thread for each caller, until `is_closing`. If it throws, the caller sees the connection end.
+// Accepts connections until `is_closing` is set, and runs `serve` for each in a new thread. If `serve` throws, that
+// connection is closed.
 void serve_callers(RankListener& listener, const std::atomic<bool>& is_closing,
                    const std::function<void(ByteStream&)>& serve);
 
 using ListParts = std::function<ResumeOffer(wire::TrainingKey)>;
-// Makes a spare serve the training's files in this directory. Returns them, unless the spare has served them before.
+// A callback that adds a directory to those from which a spare node serves the training's files. It returns the parts
+// in that directory, or nothing if the spare was serving the directory already.
 using AddDirectory = std::function<std::vector<PartRange>(wire::TrainingKey, const std::string&)>;
 
-// Answers the request of fetch_records(). Only the folder `training` knows what the two texts mean.
+// A callback that answers the request of fetch_records(). Both texts are opaque here; src/state/training defines them.
 using OfferRecords = std::function<std::string(const std::string&)>;
 
-// A spare serves reads as a PartServer does, and also tells which parts of a training it has.
+// Handles one request on a spare node. A spare serves reads as a PartServer does, and also lists its parts of a
+// training.
 void answer_as_spare(ByteStream& caller, const OpenPart& open, const ListParts& list, const AddDirectory& add_directory,
                      const OfferRecords& offer_records);
-// Returns the spare's answer, or "" if it gives none.
+// Sends `request`, a query for training records, to a spare node. Returns the answer, or "" if the spare gives none.
 [[nodiscard]] std::string fetch_records(const SnapshotSession& session, const Contact& spare,
                                         const std::string& request, const WaitLimit& limit);
 [[nodiscard]] Result<ResumeOffer> fetch_offer(const SnapshotSession& session, const Contact& spare,
@@ -45,7 +49,8 @@ public:
     explicit PartServer(SnapshotSession& session);
     PartServer(const PartServer&) = delete;
     PartServer& operator=(const PartServer&) = delete;
-    ~PartServer();  // once the session is closing
+    // Marks the whole session as closing, and waits for the server's threads.
+    ~PartServer();
 
     [[nodiscard]] const Contact& contact() const {
         return listener_.contact();
@@ -64,22 +69,26 @@ private:
 
 struct CopyResult {
     CopyOutcome outcome = CopyOutcome::kHeld;
-    std::string error{};  // why the peer has no copy; empty with kHeld
+    // The reason why the peer has no copy. It is empty if the outcome is kHeld.
+    std::string error{};
 };
 
-// `file` is the sealed part. kHeld means that the peer's agent had the part before the peer began to leave.
-// Fails at once if the peer's process has gone, and after 10 s if its host does not answer the call.
+// Sends the sealed part in `file` to `peer`. The outcome kHeld means that the peer's agent held the part before the
+// peer's node began to leave. The call fails at once if the peer's process has ended, and after 10 s if its host does
+// not answer.
 [[nodiscard]] CopyResult copy_to(SnapshotSession& session, const Peer& peer, const wire::PartName& name, int file);
 
-// From this node or another. Error: why that copy is of no use.
+// Fetches a whole part from this node or another, and verifies it. An error says why that copy cannot be used.
 [[nodiscard]] Result<Image> fetch_part(SnapshotSession& session, const ResumeTask::Fetch& fetch,
                                        const WaitLimit& limit);
 
-[[nodiscard]] std::string place_of_copy(const AgentParts& agent, const PartSource& source);  // for messages
+// Describes where a copy of a part is stored, for use in messages.
+[[nodiscard]] std::string place_of_copy(const AgentParts& agent, const PartSource& source);
 [[nodiscard]] Result<void> verify_local_copy(const AgentParts& agent, const PartSource& source);
 
-// These two read ranges of a copy on this node and on another one, and do not verify them. An error is_missing if the
-// copy has left the memory, or if its holder does not deliver.
+// Both functions read byte ranges of a part without verifying them: read_local_ranges() from a copy on this node, and
+// fetch_ranges() from a copy on another node. An error has `is_missing` set if the copy is no longer in memory, or if
+// the other node does not send the bytes.
 [[nodiscard]] Result<void> read_local_ranges(const AgentParts& agent, const PartSource& source,
                                              std::span<const ByteRange> ranges, const RangeConsumer& consume);
 [[nodiscard]] Result<void> fetch_ranges(const ddlaunch::World& world, const std::string& key,

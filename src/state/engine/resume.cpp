@@ -29,11 +29,13 @@ using wire::PartAction;
 
 using FailedLoads = std::map<wire::SnapshotId, std::uint64_t>;
 
-// A directory that is there and cannot be read is not taken for an empty one.
+// Adds what the snapshot directory contains to `offer`, and the recorded numbers of failed loads to `failed`. A
+// directory that exists but cannot be read sets `offer.disk_error`, so that it is not mistaken for an empty one.
 void list_disk(const AgentParts& agent, ResumeOffer& offer, FailedLoads& failed) {
     wire::StoredParts parts;
     std::set<wire::TrainingKey> other_keys;
-    std::set<wire::TrainingKey> recorded_keys;  // keys that have a record, which choose_training() has judged
+    // The keys of the trainings that have a record file here. choose_training() has already dealt with those.
+    std::set<wire::TrainingKey> recorded_keys;
     std::set<wire::SnapshotId> unfinished;
     std::error_code error;
     for (std::filesystem::directory_iterator file(agent.directory(), error); file != decltype(file)();
@@ -99,7 +101,8 @@ FailedLoads list_node(SnapshotSession& session, ResumeOffer& offer, const WaitLi
     return failed;
 }
 
-// Needs no listing, since a snapshot that has failed more often is not chosen.
+// Returns how often loading the chosen snapshot has failed, without listing the directory. It only has to look for the
+// marker file of one failure, because a snapshot that has failed twice is never chosen.
 std::uint64_t failed_loads_of(const wire::SnapshotId& chosen, const AgentParts& agent) {
     static_assert(wire::kMaxFailedLoads == 2);
     return ::access(concat({agent.directory(), "/", wire::failed_loads_name(chosen, 1)}).c_str(), F_OK) == 0 ? 1 : 0;
@@ -108,7 +111,8 @@ std::uint64_t failed_loads_of(const wire::SnapshotId& chosen, const AgentParts& 
 constexpr TaskCodec<ResumeOffer, ResumeTask> kResumeCodec{encode_resume_offer, decode_resume_offer, encode_resume_task,
                                                           decode_resume_task};
 
-// False: the offer says what was wrong.
+// Fetches the parts that the task assigns to this rank, and hands them to the agent. If a copy is unusable, the
+// function records the copy and the reason in `offer`, and returns false.
 bool fetch_parts(SnapshotSession& session, Resumed& resumed, ResumeOffer& offer, const WaitLimit& limit) {
     for (const ResumeTask::Fetch& fetch : resumed.task.fetches) {
         const wire::PartName& name = fetch.source.part;
@@ -136,7 +140,8 @@ Result<void> verify_copy(SnapshotSession& session, const ResumeRules& rules, con
     return image ? Result<void>() : unexpected(image.error());
 }
 
-// False: the offer says what was wrong.
+// Verifies the copies that the task lists under `checks`. If a copy is unusable, the function records the copy and the
+// reason in `offer`, and returns false.
 bool check_parts(SnapshotSession& session, const ResumeRules& rules, Resumed& resumed, ResumeOffer& offer,
                  const WaitLimit& limit) {
     for (const PartSource& source : resumed.task.checks) {
@@ -151,8 +156,9 @@ bool check_parts(SnapshotSession& session, const ResumeRules& rules, Resumed& re
     return true;
 }
 
-// The coordinator ends this round if the job can take that size, and otherwise the job. The ranks wait for that, since
-// their errors would count as a failure if they came first.
+// Asks the coordinator for the world size that the snapshot needs. The coordinator restarts the round if the job can
+// take that size, and otherwise ends the job. The ranks wait up to 10 s for that, because their errors would count as a
+// failure of the job if they came first.
 void ask_for_needed_size(SnapshotSession& session, const ResumeTask& task, const WaitLimit& limit) {
     constexpr int kLookAtRoundMs = 20;
     if (session.world.rank == 0) {
@@ -160,7 +166,8 @@ void ask_for_needed_size(SnapshotSession& session, const ResumeTask& task, const
         ddlaunch::do_not_retry("snapshots: " + task.error);
     }
     const worker::Deadline end(std::chrono::seconds(10));
-    while (!end.passed() && ::poll(nullptr, 0, kLookAtRoundMs) == 0) {  // a signal that the program handles ends it
+    // A signal that the program handles interrupts poll(), and ends the wait.
+    while (!end.passed() && ::poll(nullptr, 0, kLookAtRoundMs) == 0) {
         limit.check_round();
     }
 }
@@ -200,7 +207,9 @@ void conclude(SnapshotSession& session, Resumed& resumed) {
     if (task.chosen) {
         session.agent.commit(task.chosen, {});
     }
-    if (task.preserved) {  // this node may be new, or its ranks may have been stopped before they heard the verdict
+    // Mark the preserved snapshot again. This node may be new, or its ranks may have been stopped before they learned
+    // that the snapshot must be preserved.
+    if (task.preserved) {
         session.agent.preserve(task.preserved);
     }
 }
@@ -214,6 +223,8 @@ std::vector<PartRange> parts_on_disk(const AgentParts& agent) {
     return offer.on_disk;
 }
 
+// If parts are missing, the ranks first simply plan once more (`has_tried_again`). Release 0.5.0 makes this extra
+// attempt to call the spares, and in a job that mixes releases all ranks must make the same number of attempts.
 Resumed resume_snapshot(SnapshotSession& session, Contact contact, const std::optional<ddlaunch::Store>& store,
                         ResumeRules rules, const WaitLimit& limit) {
     const ddlaunch::World& world = session.world;
@@ -244,7 +255,6 @@ Resumed resume_snapshot(SnapshotSession& session, Contact contact, const std::op
             Exchange::remove_retired(*store);
         }
         Exchange exchange(prefixed(store, task.next, "resume"), world.rank, world.world_size);
-        // Release 0.5.0 calls the spares at this point, and the ranks of both releases must make the same attempts.
         if (task.misses_parts && !std::exchange(has_tried_again, true)) {
             static_cast<void>(exchange.greatest({0}));
             continue;
@@ -253,16 +263,17 @@ Resumed resume_snapshot(SnapshotSession& session, Contact contact, const std::op
             if (world.rank == 0) {
                 await_writes_of_leavers(session, limit);
             }
-            static_cast<void>(exchange.greatest({0}));  // the other ranks wait here
+            // The other ranks wait at this barrier for rank 0.
+            static_cast<void>(exchange.greatest({0}));
             if (is_first_on_node(world)) {
                 offer.shares_listing = false;
                 list_disk(session.agent, offer, failed);
             }
             continue;
         }
-        // That makes room for what is fetched.
+        // Drop the parts of incomplete snapshots, to make room for the parts that are about to be fetched.
         session.pool.drop([&task](const auto& part) { return std::ranges::count(task.incomplete, part.snapshot) > 0; });
-        // Each rank reports its load before the vote, so none finishes before another has begun.
+        // Each rank reports the start of its load before the vote below, so no load ends before all have started.
         const std::string chosen = wire::to_text(task.chosen);
         if (task.chosen) {
             const std::uint64_t failures =

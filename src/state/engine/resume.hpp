@@ -1,6 +1,8 @@
-// What all ranks do together in Snapshots::resume(): offer what their nodes have, and fetch what rank 0 chooses.
+// Implements the collective part of Snapshots::resume(). Each rank reports which snapshot parts its node has, rank 0
+// chooses a snapshot, and each rank fetches its parts of that snapshot.
 //
-// A copy that turns out to be damaged is left out of the next attempt. Blocks, and throws as the public call does.
+// If a copy turns out to be damaged, the ranks try again without it. resume_snapshot() blocks, and throws the same
+// exceptions as Snapshots::resume().
 #pragma once
 
 #include <cstdint>
@@ -18,12 +20,14 @@ struct Resumed {
     std::optional<Image> own{};
     std::optional<Image> replicated{};
     bool is_from_memory = true;
-    std::string fetched_notes{};  // the check's notes of this rank, if only another node had them
+    // This rank's notes for the check of the resume (check_notes.hpp), if they had to be fetched from another node.
+    std::string fetched_notes{};
 };
 
 [[nodiscard]] std::vector<PartRange> parts_on_disk(const AgentParts& agent);
 
-// `contact`: of this rank's PartServer, if it has one. A world of one needs no store. `rules.next` is set here.
+// Performs the resume together with all other ranks. `contact` is the address of this rank's PartServer, if it has one.
+// A job with a single rank needs no `store`. The function sets `rules.next` itself.
 [[nodiscard]] Resumed resume_snapshot(SnapshotSession& session, Contact contact,
                                       const std::optional<ddlaunch::Store>& store, ResumeRules rules,
                                       const WaitLimit& limit);

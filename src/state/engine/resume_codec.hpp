@@ -1,6 +1,6 @@
-// A ResumeOffer, a ResumeTask and a HolderMap as the store carries them. Pure.
+// These functions serialize a ResumeOffer, a ResumeTask and a HolderMap for the store. They do no I/O.
 //
-// Decoding ignores what follows the record.
+// The decoders ignore any bytes after the end of the record.
 #pragma once
 
 #include <optional>

@@ -18,13 +18,14 @@ namespace {
 using wire::PartName;
 using wire::SnapshotId;
 
-// A file that two nodes could not read is taken to be shared by all.
+// If a part's file is unusable on this many nodes, all nodes are assumed to see that same file in a shared directory.
 constexpr std::size_t kDamagedCopiesOfSharedFile = 2;
-// --resume=STEP raises the run's number by this much, so that it also abandons the runs on absent nodes' disks.
+// --resume=STEP raises the run number by this much. The new run then also supersedes runs that this round cannot see,
+// because their snapshots are only on the disks of absent nodes.
 constexpr std::uint64_t kUnseenRuns = 1000;
 
-// A round's horizon is the furthest step that it could have loaded. The upper half of its nonces holds the horizon
-// plus kHorizonBase. Releases up to 0.4.0 have a smaller number there.
+// A round's horizon is the highest step that the round could have loaded. The upper 32 bits of the nonce in a
+// snapshot's id hold that horizon plus kHorizonBase. Releases up to 0.4.0 wrote a number below kHorizonBase there.
 constexpr std::uint64_t kHorizonBase = 1U << 20U;
 constexpr std::uint64_t kMaxHorizon = UINT32_MAX - kHorizonBase;
 
@@ -32,12 +33,14 @@ std::uint64_t nonce_with_horizon(std::uint64_t nonce, std::uint64_t horizon) {
     return ((kHorizonBase + std::min(horizon, kMaxHorizon)) << 32U) + (nonce % (1U << 31U));
 }
 
-// A new lineage is random, so it can serve as the nonce. A name then shows whether it is of the very first snapshot.
+// Returns the nonce with which a new lineage starts. It is derived from the lineage's random id, so that a snapshot's
+// name shows whether it is the very first snapshot of its lineage.
 std::uint64_t first_nonce_of(wire::LineageId lineage) {
     return nonce_with_horizon(lineage >> 1U, 0);
 }
 
-// True if `newer` was taken at a lower step although its round could have loaded `older`.
+// Returns whether the training was deliberately rolled back from `older`. That is so if `newer` was taken later but at
+// a lower step, although its round could have loaded `older`.
 bool has_gone_back(const SnapshotId& newer, const SnapshotId& older) {
     const std::uint64_t field = newer.nonce >> 32U;
     const bool was_in_reach = field < kHorizonBase ? newer.lineage == older.lineage
@@ -45,17 +48,20 @@ bool has_gone_back(const SnapshotId& newer, const SnapshotId& older) {
     return newer > older && newer.step < older.step && was_in_reach;
 }
 
-// Who has which parts of one snapshot, in memory or on disk. Nodes with the same range share an entry.
+// Records which nodes have which parts of one snapshot. There is one object for memory and one for disk. Nodes that
+// have the same range of parts share an entry.
 class Holders {
 public:
-    void add(const PartRange& range, std::uint64_t rank) {  // in ascending order of ranks
+    // The calls must come in ascending order of `rank`, because find() uses a binary search.
+    void add(const PartRange& range, std::uint64_t rank) {
         if (range.first < range.end) {
             ranks_[{range.first, range.end}].push_back(rank);
             longest_ = std::max(longest_, range.end - range.first);
         }
     }
 
-    // `preferred` if it has the part, else one of the others, which `spread` chooses. Both are first ranks of nodes.
+    // Returns a node that has the part `index`, or nullopt if none has. It returns `preferred` if possible, and
+    // otherwise uses `spread` to pick among the holders. A node is identified by its first rank.
     [[nodiscard]] std::optional<std::uint64_t> find(std::uint64_t index, std::uint64_t preferred = 0,
                                                     std::uint64_t spread = 0) const {
         std::optional<std::uint64_t> found;
@@ -84,8 +90,10 @@ struct Copies {
     Holders in_memory;
     Holders on_disk;
 };
-using Catalogue = std::map<SnapshotId, Copies, std::greater<>>;  // the newest first
-using Unusable = std::map<PartName, std::set<std::uint64_t>>;    // with the ranks that have those copies
+// Lists all known snapshots with their copies, the newest first.
+using Catalogue = std::map<SnapshotId, Copies, std::greater<>>;
+// Maps each part to the nodes (given by their first ranks) whose copies of that part are unusable.
+using Unusable = std::map<PartName, std::set<std::uint64_t>>;
 
 void add_usable(Holders& holders, PartRange range, std::uint64_t rank, const Unusable& unusable, std::size_t shared) {
     const auto end = unusable.lower_bound({range.snapshot, std::max(range.first, range.end)});
@@ -179,7 +187,8 @@ public:
         return tasks;
     }
 
-    // A restart that lacks nothing calls no spare, since one that hangs would delay it. Call plan() first.
+    // Returns whether and why the round should ask the spare nodes for parts. A restart that lacks no part does not
+    // ask, because a spare that hangs would delay it. Call plan() first.
     [[nodiscard]] SpareNeed spare_need() const {
         const bool is_first_resume = job_.training == 0;
         const auto is_awaited = [this, is_first_resume](const SnapshotId& id) {
@@ -196,8 +205,9 @@ public:
         return awaits_parts || goes_back || lacks_its_result ? SpareNeed::kMissingParts : SpareNeed::kNone;
     }
 
-    // Leaves out what rank 0 sees in a shared directory. If the key may name several trainings, a spare must not make
-    // the round doubt which one is its own. Call plan() first.
+    // Returns a spare's offer without the parts that are of no use. Its files are left out if rank 0 lists the same
+    // ones in a shared directory. If several trainings may have this key, parts of other lineages are left out too, so
+    // that a spare cannot make the choice of the training ambiguous. Call plan() first.
     [[nodiscard]] ResumeOffer useful_parts_of(ResumeOffer spare) const {
         const auto is_foreign = [this](const PartRange& range) {
             const bool knows_lineage = job_.training != 0 || !catalogue_.empty();
@@ -231,7 +241,8 @@ private:
         }
     }
 
-    // A job without a lineage takes up the one that it finds.
+    // Chooses the lineage (the id that all snapshots of one training share) and the number of the next run. A job that
+    // has no lineage yet adopts the one of the snapshots that it finds.
     void choose_lineage() {
         wire::LineageId& lineage = common_.next.lineage;
         if (job_.training != 0) {
@@ -257,7 +268,9 @@ private:
         const auto is_own_and_loadable = [this, lineage](const auto& entry) {
             return entry.first.lineage == lineage && can_load(entry.first, entry.second);
         };
-        // A training that has ended keeps its result. If that is lost, another start is better than step 0.
+        // A finished training stays with its own lineage, so that it keeps its result. Only if no snapshot of that
+        // lineage can be loaded may it use one from another start of the training, which is better than starting at
+        // step 0.
         const bool keeps_result =
             job_.training != 0 && rules_.has_ended && std::ranges::any_of(catalogue_, is_own_and_loadable);
         const bool may_change_lineage = rules_.is_key_unique && !keeps_result;
@@ -288,12 +301,14 @@ private:
         return fits(id) && !rejected_.contains(id) && !missing_part(id, copies.in_memory, copies.on_disk);
     }
 
-    // False if the job has never committed this step. A new launch does not know, and assumes that it has.
+    // Returns false if this job has never committed a snapshot of so high a step. A new launch cannot know, and returns
+    // true.
     [[nodiscard]] bool may_be_committed(const SnapshotId& id) const {
         return job_.training == 0 || id.step <= job_.step;
     }
 
-    // Says why a snapshot cannot be loaded, unless a fault has merely cut it short.
+    // Records a snapshot that cannot be loaded, and warns the user with the reason. There is no warning for an
+    // incomplete snapshot that was never committed, because a fault has merely interrupted it.
     void pass_over(const SnapshotId& id, const Copies& copies) {
         if (const auto missing = missing_part(id, copies.in_memory, copies.on_disk)) {
             common_.incomplete.push_back(id);
@@ -309,7 +324,7 @@ private:
         }
     }
 
-    // The user has gone back to a step before this snapshot, now or earlier.
+    // Returns whether the user has discarded this snapshot with --resume=STEP, in this launch or an earlier one.
     [[nodiscard]] bool is_abandoned(const SnapshotId& id) const {
         if (rules_.exact_step) {
             return id < common_.chosen ? id.step > *rules_.exact_step : id.step != *rules_.exact_step;
@@ -317,7 +332,8 @@ private:
         return id.run <= rules_.abandoned_run && (id.step > rules_.went_back_to || id.run > rules_.went_back_run);
     }
 
-    // `ids` has the newest first. A training that has ended keeps its last snapshot.
+    // Returns the snapshot with the highest step among those that were not rolled back. `ids` must have the newest
+    // first. For a finished training, the result is simply the newest snapshot.
     [[nodiscard]] SnapshotId furthest_of(const std::vector<SnapshotId>& ids) const {
         SnapshotId best;
         for (const SnapshotId& id : ids) {
@@ -358,7 +374,8 @@ private:
         }
     }
 
-    // How far this job, or else an earlier launch, has trained without the chosen snapshot.
+    // Returns the step that another start of this training has reached independently of the chosen snapshot, or nullopt
+    // if there is no such start. That start is this job if it has resumed before, and otherwise an earlier launch.
     [[nodiscard]] std::optional<std::uint64_t> step_of_other_start(const std::vector<SnapshotId>& candidates) const {
         const SnapshotId& chosen = common_.chosen;
         if (job_.training != 0) {
@@ -392,7 +409,8 @@ private:
         for (const ResumeOffer& offer : offers_) {
             marked.insert(offer.preserved.begin(), offer.preserved.end());
         }
-        for (const auto& [id, copies] : catalogue_) {  // the oldest comes last, and wins
+        // The catalogue lists the oldest snapshot last, so the oldest marked snapshot that is usable wins.
+        for (const auto& [id, copies] : catalogue_) {
             if (marked.contains(id) && !rejected_.contains(id) && !missing_part(id, copies.in_memory, copies.on_disk)) {
                 common_.preserved = id;
             }
@@ -400,7 +418,7 @@ private:
         common_.can_preserve = std::ranges::all_of(offers_, &ResumeOffer::can_preserve);
     }
 
-    // Refuses or warns if the round would lose steps.
+    // Refuses the resume, or warns the user, if continuing from the chosen snapshot would lose steps.
     void judge_choice() {
         if (!common_.error.empty()) {
             return;
@@ -409,7 +427,8 @@ private:
         if (const SnapshotId misfit = snapshot_of_another_size()) {
             refuse_size(misfit);
         } else if (unread != offers_.end() && is_start_anew_unwanted()) {
-            common_.needed.world_size = static_cast<int>(offers_.size());  // so that the job is not restarted
+            // Setting a needed size makes the error final, so that the job is not restarted.
+            common_.needed.world_size = static_cast<int>(offers_.size());
             common_.error = unread->disk_error + "; make it readable, or start anew with --resume=never";
         } else if (const SnapshotId absent = snapshot_out_of_reach()) {
             refuse_missing_parts(absent);
@@ -425,7 +444,7 @@ private:
         }
     }
 
-    // A program with a checkpoint of its own goes on from that, as it would without snapshots.
+    // Returns whether the program has a checkpoint of its own, from which it can continue if no snapshot is loaded.
     [[nodiscard]] bool can_do_without_snapshot() const {
         return !rules_.exact_step && (rules_.at_least > 0 || rules_.has_own_checkpoint);
     }
@@ -440,13 +459,15 @@ private:
         });
     }
 
-    // A larger world has written it, and nothing suggests that this round sees all of that world's disks.
+    // Returns whether the snapshot's missing parts may be on the local disks of nodes outside this round. That is
+    // assumed if a larger world wrote the snapshot, and nothing suggests that the nodes share one directory.
     [[nodiscard]] bool may_be_on_absent_nodes(const SnapshotId& id) const {
         const bool is_disk_shared = nodes_.size() > 1 && do_all_nodes_list_the_same();
         return id.world_size > offers_.size() && id.world_size > common_.chosen.world_size && !is_disk_shared;
     }
 
-    // A part is damaged, or the only known directory has probably never had all parts.
+    // Returns whether further nodes are unlikely to complete the snapshot. That is so if it was rejected, if a part is
+    // damaged, or if all nodes list the same files and the writing of the snapshot was probably interrupted.
     [[nodiscard]] bool is_lost_for_good(const SnapshotId& id) const {
         const auto has_found_damage = [&id](const ResumeOffer& offer) {
             return std::ranges::any_of(offer.unusable, [&id](const auto& copy) { return copy.part.snapshot == id; });
@@ -457,7 +478,8 @@ private:
                (may_be_cut_short && do_all_nodes_list_the_same());
     }
 
-    // Returns the newest incomplete snapshot for which a new launch must wait or refuse. A restart never waits.
+    // Returns the newest incomplete snapshot that a new launch must not skip, so that the launch has to wait for more
+    // nodes or refuse to resume. Returns an empty id if there is none, and always after a restart within a launch.
     [[nodiscard]] SnapshotId snapshot_out_of_reach() const {
         if (job_.training != 0 || rules_.is_new_training || can_do_without_snapshot()) {
             return {};
@@ -490,13 +512,15 @@ private:
                is_wanted(id);
     }
 
-    // The newest snapshot whose steps would be lost only because of this round's size.
+    // Returns the newest snapshot that cannot be loaded only because this round has another world size, and whose steps
+    // would be lost. Returns an empty id if there is none.
     [[nodiscard]] SnapshotId snapshot_of_another_size() const {
         if (can_do_without_snapshot()) {
             return {};
         }
         for (const auto& [id, copies] : catalogue_) {
-            // A smaller round may lack the nodes whose disks have the other parts.
+            // In a smaller round, a snapshot may look incomplete only because its other parts are on the disks of
+            // absent nodes.
             const bool may_be_whole = may_be_committed(id) && !common_.chosen && id.world_size > offers_.size();
             if (is_after_chosen(id) && !fits(id) && !rejected_.contains(id) &&
                 (may_be_whole || !missing_part(id, copies.in_memory, copies.on_disk))) {
@@ -506,7 +530,8 @@ private:
         return {};
     }
 
-    // A smaller round has the first nodes of this one. Further nodes are expected to be like the last.
+    // Returns how many nodes give exactly `world_size` ranks, or 0 if no number does. A smaller round is assumed to
+    // keep the first nodes of this round, and each additional node to have as many ranks as the last one.
     [[nodiscard]] std::uint64_t nodes_for(std::uint64_t world_size) const {
         if (world_size < offers_.size()) {
             return first_on_node_of(world_size) == world_size ? index_of_node_.at(offers_[world_size].node) : 0;
@@ -533,7 +558,8 @@ private:
         common_.error = concat({"--resume=", std::to_string(*rules_.exact_step), ": ", reason});
     }
 
-    // The user or the program has gone back from that snapshot.
+    // Warns if a complete snapshot with a higher step is skipped because the user or the program has rolled back from
+    // it.
     void name_further_snapshot() {
         const std::uint64_t start = std::max(common_.chosen.step, rules_.at_least);
         std::uint64_t furthest = start;
@@ -550,7 +576,8 @@ private:
         }
     }
 
-    // The own node's memory comes first, then another's, then the disks. Nodes without a copy ask different holders.
+    // Chooses the copy from which a node fetches the part `index`. It prefers the node's own memory, then another
+    // node's memory, and then a disk. Different nodes without a copy ask different holders, to spread the load.
     [[nodiscard]] ResumeTask::Fetch fetch_of(std::uint64_t index, std::uint64_t first_on_node) const {
         const Copies& copies = catalogue_.at(common_.chosen);
         const bool is_on_disk = !copies.in_memory.find(index);
@@ -587,15 +614,17 @@ private:
         }
     }
 
-    // Damage that shows only during the load costs a restart. So a part that is only on disk is verified first, if
-    // possible by the rank that will read most of it. Parts in memory are verified only after such a restart.
+    // Assigns the copies that must be verified when the ranks read only ranges of the parts. Damage that is found
+    // during the load costs a restart. So a part that is only on disk is verified beforehand, if possible by the rank
+    // that will read most of it. Parts in memory are verified only after a read has failed in an earlier round.
     void assign_checks(std::vector<ResumeTask>& tasks) const {
         for (std::uint64_t index = 0; reads_only_ranges() && index < common_.chosen.world_size; ++index) {
             const std::uint64_t reader = proportional_rank(index, common_.chosen.world_size, tasks.size());
             const PartSource source = fetch_of(index, first_on_node_of(reader)).source;
             const bool needs_check = source.is_on_disk || common_.chosen == rules_.unreadable;
             if (needs_check && source.rank >= kFirstSpare) {
-                tasks.front().checks.push_back(source);  // only rank 0 knows the spares
+                // Rank 0 verifies the copies on spare nodes, because only rank 0 knows their addresses.
+                tasks.front().checks.push_back(source);
             } else if (needs_check) {
                 const auto& ranks = nodes_[index_of_node_.at(offers_[source.rank].node)].ranks;
                 const bool is_with_reader = source.rank == first_on_node_of(reader);
@@ -614,7 +643,8 @@ private:
         for (const NodeRanks& node : nodes_) {
             const std::uint64_t first = node.ranks.front();
             map.nodes.push_back({first, offers_[first].contact});
-            if (!reads_only_ranges()) {  // the node is about to fetch its ranks' parts
+            // The node is about to fetch its own ranks' parts whole, so it will have them in memory.
+            if (!reads_only_ranges()) {
                 map.ranges.push_back({first, node.ranks.back() + 1, false, {first}});
             }
         }

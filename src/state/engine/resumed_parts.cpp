@@ -16,7 +16,8 @@ constexpr std::chrono::milliseconds kSilentHolderTimeout(10000);
 constexpr int kRangeAttempts = 3;
 constexpr std::chrono::milliseconds kRangeRetryPause(500);
 
-// Each resume of a training replaces the map of the one before.
+// Returns the store key of the HolderMap. The key depends only on the training, so each resume overwrites the map of
+// the previous resume.
 std::string holders_key(const wire::SnapshotId& id) {
     return "ddlaunch/part-holders/" + std::to_string(id.key);
 }
@@ -83,7 +84,8 @@ PartReader& ResumedParts::reader_of(std::uint64_t part) {
     return readers_.try_emplace(part, name, std::move(copies), warn_of_snapshots).first->second;
 }
 
-// The note makes the next round verify the whole snapshot before it chooses it.
+// Runs `attempt`, and retries while the part's holders are unreachable. If that fails, the function leaves a job note
+// and throws. The note makes the next round verify the whole snapshot before it resumes from it.
 void ResumedParts::read_or_throw(std::uint64_t part, const std::function<Result<void>(PartReader&)>& attempt) {
     Error error{.message = "", .is_missing = true};
     for (int count = 0; count < kRangeAttempts && error.is_missing; ++count) {

@@ -1,7 +1,8 @@
-// The parts of the snapshot that a round resumes from, as a PieceReader sees them.
+// ResumedParts gives a PieceReader access to all parts of the snapshot that a round resumes from.
 //
-// A part that this rank has fetched whole is read in place. Others are read by ranges, from this node's agent, another
-// node's PartServer or a disk. A LoadedSnapshot owns the object, which may therefore outlive the engine.
+// A part that this rank has fetched whole is read directly from memory. Any other part is read in byte ranges, from
+// this node's agent, from another node's PartServer, or from a disk. A LoadedSnapshot owns the object, which may
+// therefore outlive the engine.
 #pragma once
 
 #include <map>
@@ -13,18 +14,21 @@
 
 namespace ddl::state {
 
-// Rank 0 calls it before any rank can leave the resume.
+// Puts the task's HolderMap into the store, for the other ranks to read. Rank 0 must call it before any rank can return
+// from the resume.
 void publish_holders(ddlaunch::Store store, const ResumeTask& task);
-// Returns the last snapshot of this training of which a rank of this launch could not read a part.
+// Returns the snapshot of this training on which a read last failed in this launch, or an empty id if no read has
+// failed.
 [[nodiscard]] wire::SnapshotId last_unreadable_snapshot(wire::TrainingKey key);
 
 class ResumedParts final : public PartAccess {
 public:
-    // A world of one needs no store.
+    // A job with a single rank needs no `store`.
     ResumedParts(const SnapshotSession& session, const ResumeTask& task, std::optional<ddlaunch::Store> store,
                  const WaitLimit& limit);
 
-    // The contents are verified, and their memory outlives this object.
+    // Registers a part that this rank has fetched whole. `contents` must be verified already, and the memory that it
+    // points to must outlive this object.
     void add_whole(std::uint64_t part, const PartContents& contents) {
         whole_[part] = contents;
     }
@@ -45,8 +49,10 @@ private:
     const std::chrono::milliseconds timeout_;
     std::optional<ddlaunch::Round> round_;
     std::optional<ddlaunch::Store> store_;
-    WaitLimit limit_;    // for the attempt that is under way
-    HolderMap holders_;  // without nodes until it is read from the store
+    // The limit for the current attempt to read a part.
+    WaitLimit limit_;
+    // On ranks other than 0, this map is empty until reader_of() reads it from the store.
+    HolderMap holders_;
     std::map<std::uint64_t, PartContents> whole_;
     std::map<std::uint64_t, PartReader> readers_;
 };

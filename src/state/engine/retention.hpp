@@ -1,6 +1,8 @@
-// Which of a training's complete snapshots stay on disk, so that a user can go back before a divergence.
+// Decides which of a training's complete snapshots are kept on disk, so that a user can go back to a step before the
+// training diverged.
 //
-// Pure. Every node gets the same answer from the same list, and so keeps its parts of the same snapshots.
+// This code does no I/O. Every node gets the same answer from the same list, so all keep their parts of the same
+// snapshots.
 #pragma once
 
 #include <algorithm>
@@ -13,22 +15,28 @@ namespace ddl::state {
 
 inline constexpr std::size_t kOlderSnapshotsOnDisk = 3;
 
-// When the newest snapshot has turned out to be complete on disk.
+// The occasion on which the newest snapshot was found complete on disk. It determines which older snapshot is removed.
 enum class Thinning : std::uint8_t {
-    kPeriodic,   // a whole interval between writes lies before it
-    kIrregular,  // at a resume, or after another write that may have come at any time
-    kAtStop,     // during the notice of a stop, when the user may have picked an old snapshot already
+    // The snapshot was written a full disk interval after the previous one.
+    kPeriodic,
+    // The snapshot was found at a resume, or was written at an arbitrary time after the previous one.
+    kIrregular,
+    // The job has been told to stop. The user may already have picked an old snapshot to resume from.
+    kAtStop,
 };
 
-// Returns the index of the snapshot whose two neighbours are closest. Step 0 is a neighbour of the oldest.
+// Returns the index in `older` of the snapshot whose removal leaves the smallest gap, that is, whose two neighbours are
+// closest to each other. Step 0 counts as a neighbour of the oldest snapshot.
 //
-// With periodic writes, the distances from the newest snapshot should grow by about the same factor from one to the
-// next, so factors are compared. Any other last gap may be tiny, and would make all old snapshots look alike. Steps are
-// compared then, so that the snapshots of stops and short launches replace each other.
+// With periodic writes, the distances from the newest snapshot should grow geometrically, so a gap is measured as the
+// ratio of two distances. After any other write, the last two snapshots may be very close, and the ratios of all old
+// snapshots would look alike. A gap is then measured in steps, so that the snapshots of stops and short launches
+// replace each other.
 [[nodiscard]] inline std::ptrdiff_t least_needed_snapshot(const wire::SnapshotId& newest,
                                                           const std::vector<wire::SnapshotId>& older,
                                                           bool is_periodic) {
-    // The last gap is added to each distance, so that the newest snapshot's own is not zero.
+    // The gap between the last two snapshots is added to each distance, so that the newest snapshot's distance is not
+    // zero.
     const auto last_gap = static_cast<double>(newest.step - older.front().step);
     std::vector<double> distances{last_gap};
     for (const wire::SnapshotId& id : older) {
@@ -43,9 +51,11 @@ enum class Thinning : std::uint8_t {
     return std::ranges::min_element(holes) - holes.begin();
 }
 
-// Returns those of `older` that stay beside `newest`. Both lists have the highest step first.
+// Returns the snapshots of `older` that are kept in addition to `newest`. `older` and the result are sorted by
+// descending step.
 //
-// A stop keeps one extra snapshot, and beyond that removes the newest of `older`. So all that were kept before it stay.
+// At a stop, one more snapshot than usual is kept, and any excess is removed from the newest end of `older`. So the old
+// snapshots that the user could see before the stop all remain.
 [[nodiscard]] inline std::vector<wire::SnapshotId> thin_out(const wire::SnapshotId& newest,
                                                             std::vector<wire::SnapshotId> older, Thinning when) {
     std::erase_if(older, [&newest](const wire::SnapshotId& id) { return id.step >= newest.step; });

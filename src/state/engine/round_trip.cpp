@@ -8,10 +8,12 @@
 namespace ddl::state {
 namespace {
 
-constexpr std::size_t kRoundTrips = 3;  // the first pins the buffer, and the others reuse it
+// The first round trip pins the host buffer, and the later ones reuse it.
+constexpr std::size_t kRoundTrips = 3;
 
 std::string pattern_of_trip(std::size_t trip, std::size_t size) {
-    constexpr std::size_t kPrimePeriod = 251;  // so that a misplaced page shows
+    // The pattern's period is a prime, so that a page that is copied to the wrong place is detected.
+    constexpr std::size_t kPrimePeriod = 251;
     std::string bytes;
     for (std::size_t index = 0; index < kPrimePeriod; ++index) {
         bytes += static_cast<char>(index + trip);

@@ -1,6 +1,7 @@
-// Takes device memory through the copies of a snapshot and a resume, for `ddlaunch test`.
+// Copies a test pattern to GPU memory and back, with the same code that resumes and snapshots use. `ddlaunch test`
+// calls this to check the GPU.
 //
-// It needs no agent, and keeps nothing. It blocks for as long as the driver does.
+// The test needs no agent, and leaves nothing behind. It has no timeout, so it blocks for as long as the driver does.
 #pragma once
 
 #include <chrono>
@@ -11,7 +12,8 @@
 namespace ddl::state {
 
 struct RoundTrip {
-    std::chrono::nanoseconds copy_time = std::chrono::nanoseconds::max();  // of the fastest copy to the host
+    // The duration of the fastest of several copies from the device to the host.
+    std::chrono::nanoseconds copy_time = std::chrono::nanoseconds::max();
     bool is_pinned = false;
 };
 

@@ -58,7 +58,8 @@ SnapshotSession::SnapshotSession(ddlaunch::World own_world, const std::string& d
     }
 }
 
-// Marks go by the directory as the program names it, since the nodes may have different working directories.
+// The progress marks are keyed by the directory as the program has given it, and not by the absolute path, because the
+// nodes may have different working directories.
 void SnapshotSession::use_training(std::string directory, wire::TrainingKey training_key) {
     const std::string name = directory == absolute_directory(named_directory) ? named_directory : directory;
     marks = AgentMemory(concat({name, "\nsnapshots\n", std::to_string(training_key)}), world.generation);

@@ -1,4 +1,5 @@
-// What the threads of one SnapshotEngine share.
+// SnapshotSession holds the state that the threads of one SnapshotEngine share. This header also has the functions with
+// which those threads report to the user.
 #pragma once
 
 #include <atomic>
@@ -26,16 +27,18 @@ void warn_of_snapshots(std::string_view what);
 [[nodiscard]] std::string debug_snapshot();
 
 struct SnapshotSession {
-    // `directory` as the program has named it.
+    // `directory` is the snapshot directory exactly as the program has given it, so it may be a relative path.
     SnapshotSession(ddlaunch::World own_world, const std::string& directory, ddlaunch::SnapshotOptions own_options);
 
-    // Before the threads start. `directory` is absolute, and `training_key` is that of the training's record.
+    // Binds the session to a training. Call it before the threads start. `directory` must be an absolute path, and
+    // `training_key` is the key in the training's record.
     void use_training(std::string directory, wire::TrainingKey training_key);
 
     [[nodiscard]] WaitLimit in_background(std::chrono::milliseconds timeout = WaitLimit().timeout) const {
         return {nullptr, timeout, &is_closing};
     }
-    // Tells all agents of the job of this training, and of its newest step.
+    // Tells all agents of the job this training's lineage and newest step. `count` is the number of drafts in this
+    // round so far, and lets the agents recognize the latest report.
     void put_mark(const wire::SnapshotId& id, std::uint64_t count) const;
 
     const ddlaunch::World world;
@@ -43,17 +46,23 @@ struct SnapshotSession {
     const std::string named_directory;
     AgentParts agent;
     AgentMemory marks;
-    std::string tls_key;              // read once, since the program may change its environment while the threads run
-    bool uses_pieces = false;         // is set before the threads start
-    std::function<void()> on_commit;  // so is this, which the copier calls when a snapshot counts
-    bool shares_directory = false;    // with rank 0; only the first ranks of other nodes find that out, at a restart
+    // The TLS key is read only once, because the program may change its environment while the threads run.
+    std::string tls_key;
+    // Whether the program saves its state as named pieces. It is set before the threads start.
+    bool uses_pieces = false;
+    // The copier calls this function whenever a snapshot is committed. It is set before the threads start.
+    std::function<void()> on_commit;
+    // Whether this node sees the same directory as rank 0. Only the first ranks of the other nodes detect that, and
+    // only at a restart.
+    bool shares_directory = false;
     PartPool pool{agent};
     LinkPace link;
     SizeNotes size_notes{world};
     std::atomic<bool> is_closing = false;
 };
 
-// For the job's status.
+// Publishes the newest snapshot's step and time (in Unix milliseconds) to the agent, which shows them in the job's
+// status.
 void publish_snapshot(std::uint64_t step, std::uint64_t taken_at);
 
 }  // namespace ddl::state

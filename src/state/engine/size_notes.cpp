@@ -14,7 +14,8 @@ void SizeNotes::open(wire::SeriesId series, const ResumeRules& rules) {
     rules_ = rules;
 }
 
-// Does nothing if a note already requires another world size, because the job would then alternate between the two.
+// The request is skipped if a note already requires another world size, because the job would then alternate between
+// the two sizes.
 void SizeNotes::ask_for(const NeededSize& size) {
     const auto needs_another_size = [&size](const wire::JobNote& note) {
         const wire::SizeNote kept = wire::decode_size_note(note.text).value_or(wire::SizeNote());
@@ -34,8 +35,8 @@ void SizeNotes::on_newest(const wire::SnapshotId& id) {
                                                        cause_of_fixed_size(rules_), rules_.has_own_checkpoint});
 }
 
-// Normally this lifts the size requirement. It stays if the training had already finished before this resume, because
-// the program will load the same snapshot again after each restart.
+// Finishing a training normally lifts its size requirement. The requirement stays if the training had already finished
+// before this resume, because the program will load the same snapshot again after each restart.
 void SizeNotes::on_finished() {
     wire::SizeNote note = rules_.has_ended ? last_.value_or(wire::SizeNote()) : wire::SizeNote();
     note.is_finished = true;

@@ -1,7 +1,8 @@
 // Tells the job's agents which world size a training's snapshots need (wire/size_note.hpp).
 //
-// Owned by SnapshotSession. All ranks make the calls, and rank 0 puts the notes. The copier's thread calls
-// set_cause() and on_newest() only between the resume and the finish, so no two calls overlap.
+// SnapshotSession owns the object. All ranks call the methods, but only rank 0 sends the notes. The class needs no
+// lock: the copier's thread calls set_cause() and on_newest() only after the resume and before on_finished(), and the
+// training thread makes no calls in that time.
 #pragma once
 
 #include <cstdint>
@@ -19,11 +20,12 @@ public:
     explicit SizeNotes(const ddlaunch::World& world) : world_(world) {
     }
 
-    // Before the resume.
+    // Sets the training that the notes are about, and the rules of its resume. Call it before the resume.
     void open(wire::SeriesId series, const ResumeRules& rules);
     // Requests the size that the snapshot needs. The coordinator restarts the round if the job's flags allow that size.
     void ask_for(const NeededSize& size);
-    // Why the next snapshots need this world size. A program may find that out only while it trains.
+    // Sets the reason why the next snapshots load only at this world size. A program may learn that only while it
+    // trains.
     void set_cause(const std::string& cause) {
         rules_.fixed_size_cause = cause;
     }

@@ -13,7 +13,8 @@
 namespace ddl::state {
 namespace {
 
-// Each caller has a thread of its own. The lock is not held while a disk is read, which may hang.
+// Lists and opens the parts that this spare can serve. It is thread-safe, because each connection has its own thread.
+// The lock is not held while a disk is read, since a disk may hang.
 class SpareStock {
 public:
     explicit SpareStock(SpareParts parts) : parts_(std::move(parts)) {
@@ -68,7 +69,8 @@ private:
         return found;
     }
 
-    std::mutex mutex_;  // guards the directories
+    // The mutex guards `parts_.directories`.
+    std::mutex mutex_;
     SpareParts parts_;
 };
 
@@ -76,7 +78,8 @@ private:
 
 void serve_as_spare(const SpareParts& parts, const wire::SpareCall& call,
                     const std::function<void(const std::string&)>& announce, const OfferRecords& offer_records) {
-    ddlaunch::World world;  // the listener must expect callers from other nodes
+    // This made-up world has several nodes, so that the listener accepts connections from other hosts.
+    ddlaunch::World world;
     world.world_size = 2;
     world.local_world_size = 1;
     world.master_addr = call.master_addr;

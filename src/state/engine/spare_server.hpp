@@ -1,8 +1,9 @@
-// Serves a spare's parts to the ranks of a round that does not include this node.
+// A spare is a node of the job that takes no part in the current round. This code serves the snapshot parts that a
+// spare still has to the ranks of that round.
 //
-// A spare has no workers, so its agent runs this in a helper process. It never takes a copy, and never writes.
-// Besides the directories that this node has used, it serves the one that rank 0 names, which an earlier launch may
-// have filled.
+// A spare has no workers, so its agent runs the server in a helper process. The server only reads, and never accepts a
+// copy. It serves the directories that this node has used, and also the directory that rank 0 names, where an earlier
+// launch may have left files.
 #pragma once
 
 #include <functional>
@@ -17,12 +18,14 @@
 namespace ddl::state {
 
 struct SpareParts {
-    std::map<wire::PartName, int> held;  // their descriptors
+    // The parts that the agent holds, each with its file descriptor.
+    std::map<wire::PartName, int> held;
     std::vector<std::pair<std::string, wire::TrainingKey>> directories;
 };
 
-// Calls `announce` with the text of this spare's note, and serves until the process is killed. Throws if it cannot
-// listen. `offer_records` is answer_for_records() of ../training/record_offer.hpp.
+// Starts listening, and calls `announce` with the text of the job note that gives this spare's address. Then it serves
+// until the process is killed. Throws if it cannot listen. Pass answer_for_records() from ../training/record_offer.hpp
+// as `offer_records`.
 void serve_as_spare(const SpareParts& parts, const wire::SpareCall& call,
                     const std::function<void(const std::string&)>& announce,
                     const std::function<std::string(const std::string&)>& offer_records);

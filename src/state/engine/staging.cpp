@@ -21,7 +21,8 @@ namespace {
 
 namespace fs = std::filesystem;
 
-// A tmpfs may take half of the memory by default. One with much less, as in a container, is not tried blindly.
+// If the files' size is unknown, the tmpfs is used only if at least 1/8 of the machine's memory is free in it. By
+// default a tmpfs may take half of the memory, but in a container it is often much smaller.
 constexpr std::uint64_t kAmpleShareOfMemory = 8;
 
 bool has_room_in_memory(const AgentParts& agent, const fs::path& folder, std::optional<std::uint64_t> bytes) {
@@ -42,7 +43,8 @@ bool make_private_folder(const fs::path& folder) {
 
 void move_file_into(StateBuffer& part, const fs::path& file, const std::string& name) {
     ByteStream source(os::Fd(::open(file.c_str(), O_RDONLY | O_CLOEXEC)), file);
-    // Its pages go as they are read, unless the program has it under another name too.
+    // The file's pages are freed while it is read, by punching holes. That is skipped if the file has another hard
+    // link.
     const os::Fd for_freeing(fs::hard_link_count(file) == 1 ? ::open(file.c_str(), O_WRONLY | O_CLOEXEC) : -1);
     const std::uint64_t size = fs::file_size(file);
     part.append(encode_file_head(name, size));
@@ -59,7 +61,8 @@ void move_file_into(StateBuffer& part, const fs::path& file, const std::string& 
 
 StagingFolder::StagingFolder(const AgentParts& agent, wire::SnapshotId snapshot, std::optional<std::uint64_t> bytes)
     : owner_(::getpid()) {
-    ++snapshot.run;  // so that it is not old before the next round
+    // Use the next run number in the folder's name, so that cleanup skips this folder until the next round.
+    ++snapshot.run;
     const fs::path in_memory = os::staging_directory_of(agent.socket());
     const std::string name = concat({wire::to_text(snapshot), ".files", std::to_string(random_word())});
     const bool fits = has_room_in_memory(agent, in_memory, bytes) && make_private_folder(in_memory);
@@ -67,7 +70,7 @@ StagingFolder::StagingFolder(const AgentParts& agent, wire::SnapshotId snapshot,
     const fs::path on_disk = debug_snapshot().empty() ? fs::path(agent.directory()) : fs::temp_directory_path(error);
     if (path_ = (fits ? in_memory : on_disk) / name; !fs::create_directories(path_, error)) {
         const std::string why = concat({"cannot create ", path_.native(), ": ", error.message()});
-        // What may be too small is better than nothing.
+        // Fall back to memory. The space there may be too small, but trying is better than failing now.
         if (path_ = in_memory / name; !make_private_folder(in_memory) || !fs::create_directories(path_, error)) {
             throw NoRoom(why);
         }
@@ -80,7 +83,7 @@ StagingFolder::~StagingFolder() {
     }
 }
 
-// In a fixed order, since the nodes compare their replicated parts.
+// The entries are sorted, because the nodes compare the checksums of their replicated parts and need the same order.
 void StagingFolder::move_into(StateBuffer& part) const try {
     std::vector<fs::path> entries{fs::recursive_directory_iterator(path_), fs::recursive_directory_iterator()};
     std::ranges::sort(entries);

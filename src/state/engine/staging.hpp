@@ -1,7 +1,9 @@
-// A folder through which the files of a program's own writer or reader pass, and which goes with this object.
+// A StagingFolder is a temporary folder in which the program writes files for a snapshot, or reads the files of a
+// loaded snapshot. The destructor removes the folder.
 //
-// It lies in memory, beside the agent's socket, if that has ample room: the agent's guard then removes it after a kill.
-// Otherwise it lies among the snapshots on disk, and what a killed worker leaves is removed like an old snapshot.
+// The folder is created in memory, next to the agent's socket, if that file system has ample space. If the worker is
+// killed, the agent's guard process removes it from there. Otherwise the folder is created in the snapshot directory on
+// disk, where a killed worker's folder is later removed like an old snapshot.
 #pragma once
 
 #include <sys/types.h>
@@ -19,7 +21,8 @@ namespace ddl::state {
 
 class StagingFolder {
 public:
-    // `bytes`: what all ranks of this node will write, if that is known. Throws NoRoom if no folder can be made.
+    // `bytes` is the total size that all ranks of this node will write, if known. Throws NoRoom if no folder can be
+    // created.
     StagingFolder(const AgentParts& agent, wire::SnapshotId snapshot, std::optional<std::uint64_t> bytes);
     StagingFolder(const StagingFolder&) = delete;
     StagingFolder& operator=(const StagingFolder&) = delete;
@@ -28,11 +31,13 @@ public:
     [[nodiscard]] const std::filesystem::path& path() const {
         return path_;
     }
-    // Both throw CheckpointError. The first empties the folder file by file.
+    // move_into() appends the folder's files to `part`, and deletes each file once it is copied. fill() writes `files`
+    // into the folder. Both throw CheckpointError.
     void move_into(StateBuffer& part) const;
     void fill(const std::vector<PartFile>& files) const;
 
-    static void remove_leftovers(const AgentParts& agent, std::uint64_t generation);  // of earlier rounds, in memory
+    // Removes the staging folders that rounds other than `generation` have left in memory.
+    static void remove_leftovers(const AgentParts& agent, std::uint64_t generation);
 
 private:
     std::filesystem::path path_;
