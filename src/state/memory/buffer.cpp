@@ -21,7 +21,7 @@
 namespace ddl::state {
 namespace {
 
-// Of the memory that is free, one buffer takes this part before it looks again: other ranks grow at the same time.
+// A buffer takes only 1/64 of the free memory before it checks again, because other ranks grow at the same time.
 constexpr std::uint64_t kShareOfRoom = 64;
 constexpr std::size_t kGrowthPieceBytes = std::size_t{1} << 20U;
 
@@ -29,8 +29,9 @@ std::string reason_of_errno() {
     return std::generic_category().message(errno);
 }
 
-// memcpy() bypasses the cache only for a piece that is about as large as the cache. A state comes in many smaller
-// ones, and each line of the target would be read before it is written.
+// Copies with non-temporal stores, which bypass the CPU cache. memcpy() uses those only for a piece that is about as
+// large as the cache. A state consists of many smaller pieces, for which memcpy() would read each cache line of the
+// target before writing it.
 void copy_past_cache(char* to, std::string_view from) {
 #ifdef __SSE2__
     constexpr std::size_t kLineBytes = 64;
@@ -55,18 +56,20 @@ void copy_past_cache(char* to, std::string_view from) {
 
 }  // namespace
 
-// Only files in memory have seals.
+// F_GET_SEALS succeeds only for files in memory, such as a memfd or a file on tmpfs.
 bool is_memory_file(int fd) {
     return ::fcntl(fd, F_GET_SEALS) >= 0;
 }
 
-// Not O_TMPFILE, which NFS lacks.
+// The file is created with a name and then unlinked, because NFS does not support O_TMPFILE.
 Result<os::Fd> create_overflow_file(const std::string& directory) {
-    std::error_code ignored;  // the next call says what is wrong
+    // If the directory cannot be created, mkostemp() below fails and reports the error.
+    std::error_code ignored;
     std::filesystem::create_directories(directory, ignored);
     std::string path = directory + "/.overflow-XXXXXX";
     os::Fd file(::mkostemp(path.data(), O_CLOEXEC));
-    if (!file || ::unlink(path.c_str()) != 0) {  // Mountpoint for S3 refuses, and could not read the file back either
+    // Mountpoint for S3 refuses to unlink an open file. Failing is right there, since it could not read the file back.
+    if (!file || ::unlink(path.c_str()) != 0) {
         const std::string reason = reason_of_errno();
         if (file && os::sync_and_close(std::move(file)) == 0) {
             ::unlink(path.c_str());
@@ -83,7 +86,8 @@ void Unmap::operator()(char* start) const {
     ::munmap(start, size);
 }
 
-// A seal against writing is refused while the writer has the file mapped, so this one serves as a flag.
+// The kernel refuses F_SEAL_WRITE while the writer has the file mapped. So the seals against resizing serve as a flag,
+// which StateBuffer::reset() checks before it reuses the file.
 void freeze_state_file(int fd) {
     ::fcntl(fd, F_ADD_SEALS, F_SEAL_SHRINK | F_SEAL_GROW);
 }
@@ -99,7 +103,8 @@ void StateBuffer::reset() {
     growth_time_ = std::chrono::steady_clock::now() - began;
 }
 
-// Children of the program may have inherited the descriptor, so closing it is not enough.
+// The file is truncated to free its memory. Closing it is not enough, because child processes of the program may have
+// inherited the descriptor.
 void StateBuffer::release() {
     mapping_.reset();
     if (fd_ && !is_on_disk_) {
@@ -113,7 +118,7 @@ void StateBuffer::give_up(const std::string& why) {
     throw NoRoom(why);
 }
 
-// Without a mapping, writing takes the slower way.
+// Maps the file, or adapts the mapping to the file's size. If that fails, writes fall back to the slower pwrite().
 void StateBuffer::map(bool populates) {
     if (mapping_) {
         mapping_->set_end(file_size_);
@@ -156,7 +161,8 @@ void StateBuffer::move_to_disk() {
 }
 
 void StateBuffer::make_room(std::uint64_t end) {
-    if (rlimit most{}; ::getrlimit(RLIMIT_FSIZE, &most) == 0 && end > most.rlim_cur) {  // SIGXFSZ would kill
+    // Check the limit on file sizes first, because exceeding it would kill the process with SIGXFSZ.
+    if (rlimit most{}; ::getrlimit(RLIMIT_FSIZE, &most) == 0 && end > most.rlim_cur) {
         give_up("the state is larger than a file may be (ulimit -f)");
     }
     if (!is_on_disk_ && space_.memory_room && end > std::max(granted_, file_size_)) {
@@ -199,7 +205,8 @@ void StateBuffer::write_at(std::uint64_t offset, std::string_view bytes) {
         append(std::string(std::min<std::uint64_t>(offset - size_, kChunkBytes), '\0'));
     }
     const std::uint64_t position = kCheckpointHeaderBytes + offset;
-    // A state that has grown a little still fits for the most part.
+    // The bytes that fit into the existing file are copied through the mapping, and only the rest uses pwrite(). So a
+    // state that has grown a little is still written mostly in the fast way.
     const std::size_t known = std::min<std::uint64_t>(bytes.size(), std::max(file_size_, position) - position);
     if (char* const place = known > 0 ? mapped(position, known) : nullptr) {
         const auto began = std::chrono::steady_clock::now();
@@ -227,7 +234,8 @@ void StateBuffer::append(std::uint64_t size, const std::function<void(std::span<
     }
 }
 
-// It stops short if the buffer moves to disk or the kernel refuses. A write then finds out more.
+// Allocates the file's pages up to `end`. It stops early if the buffer moves to disk or fallocate() fails. That failure
+// is not reported here, because the following write reports any lasting error.
 void StateBuffer::allocate(std::uint64_t end) {
     const auto began = std::chrono::steady_clock::now();
     while (file_size_ < end && !is_on_disk_) {

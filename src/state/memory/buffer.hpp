@@ -1,8 +1,9 @@
-// The memory file into which a state is written, again and again: for keep(), for snapshots, and for what arrives.
+// StateBuffer is a reusable in-memory file into which a program's state is written. It is used for keep(), for
+// snapshots, and for states that arrive from other ranks.
 //
-// Fresh pages cost five times as much as copying, so the file stays allocated and mapped. Its agent holds it between
-// two uses. A file that an Image has been made of is never written again: reset() then begins another.
-// One thread at a time.
+// Allocating new pages takes five times as long as copying into them, so the file stays allocated and mapped. Between
+// two uses, the node's agent holds the file. Once an Image has been made from the file, it is never written again, and
+// reset() starts a new file. Only one thread at a time may use an object.
 #pragma once
 
 #include <chrono>
@@ -28,7 +29,7 @@ struct Unmap {
 };
 using Mapping = std::unique_ptr<char, Unmap>;
 
-// Neither the memory nor the disk takes any more. The buffer is empty afterwards.
+// Thrown when a StateBuffer can grow neither in memory nor on disk. The buffer is empty afterwards.
 struct NoRoom : ddlaunch::CheckpointError {
     explicit NoRoom(const std::string& why) : CheckpointError(why) {
     }
@@ -37,32 +38,43 @@ struct NoRoom : ddlaunch::CheckpointError {
 class StateBuffer {
 public:
     struct Space {
-        std::function<std::uint64_t()> memory_room{};  // bytes; none: no limit is known
-        std::string overflow{};  // a directory for a file without a name, when memory is short; empty: none
+        // Returns how many bytes of memory are still available. If the function is unset, there is no limit.
+        std::function<std::uint64_t()> memory_room{};
+        // The directory in which the buffer continues as an unlinked file when memory is short. If it is empty, the
+        // buffer throws NoRoom instead.
+        std::string overflow{};
     };
 
     StateBuffer() = default;
     explicit StateBuffer(Space space) : space_(std::move(space)) {
     }
 
-    void reset();    // the data is empty again
-    void release();  // and the memory is unpinned and given back
+    // Empties the buffer, but keeps its pages for the next state if they can be reused.
+    void reset();
+    // Empties the buffer, and unpins and frees its memory.
+    void release();
 
-    // All of these throw NoRoom. Offsets count from the header's end; a gap is filled with zeros.
+    // The following methods throw NoRoom if space runs out. Offsets count from the end of the file's header. Writing
+    // beyond the end of the data fills the gap with zeros.
     void write_at(std::uint64_t offset, std::string_view bytes);
     void append(std::string_view bytes) {
         write_at(size_, bytes);
     }
-    // `fill` stores the piece that begins at an offset.
+    // Appends `size` bytes that `fill` produces. `fill` is called for each piece, with the memory to fill and the
+    // piece's offset within the appended bytes.
     void append(std::uint64_t size, const std::function<void(std::span<char> piece, std::uint64_t offset)>& fill);
-    // Appends bytes that the caller fills later. False: nothing is appended, since mapping() would not have them.
+    // Appends `size` bytes that the caller fills later through mapping(). Returns false, and appends nothing, if those
+    // bytes cannot be allocated and mapped in memory.
     bool extend(std::uint64_t size);
-    // Of the whole file, with the header, until the next change. Null: the file is on disk or cannot be mapped.
+    // Returns the mapping of the whole file, including the header. It is valid until the buffer changes. Returns null
+    // if the file is on disk or cannot be mapped.
     [[nodiscard]] PinnableMapping* mapping();
     void truncate(std::uint64_t size);
-    [[nodiscard]] std::string_view data();  // until the next change
+    // Returns the data without the header. The view is valid until the buffer changes.
+    [[nodiscard]] std::string_view data();
     void seal(const Stamp& stamp, std::uint64_t checksum, std::uint64_t format = kCheckpointFormat);
-    // Takes a whole image in place of the data. Error: what is wrong with its bytes.
+    // Replaces the buffer's contents with a whole image (header and data) read from `from`. An error says how the
+    // received bytes are damaged.
     [[nodiscard]] Result<void> receive(ByteStream& from, const Stamp& stamp, const WaitLimit& limit);
 
     [[nodiscard]] std::uint64_t size() const {
@@ -74,7 +86,7 @@ public:
     [[nodiscard]] bool is_on_disk() const {
         return is_on_disk_;
     }
-    // Since reset(): what was spent on fresh pages of memory, and on pinning them.
+    // Returns the time spent on allocating and pinning new pages since the last reset().
     [[nodiscard]] std::chrono::nanoseconds growth_time() const {
         return growth_time_;
     }
@@ -83,7 +95,8 @@ public:
     }
 
 private:
-    [[nodiscard]] char* mapped(std::uint64_t position, std::uint64_t size) const;  // null: not all of it is
+    // Returns the address of this range of the file, or null unless the whole range is mapped in memory.
+    [[nodiscard]] char* mapped(std::uint64_t position, std::uint64_t size) const;
     void write_to_file(std::uint64_t position, std::string_view bytes);
     void make_room(std::uint64_t end);
     void move_to_disk();
@@ -96,19 +109,20 @@ private:
     std::unique_ptr<PinnableMapping> mapping_;
     std::uint64_t size_ = 0;
     std::uint64_t file_size_ = 0;
-    std::uint64_t granted_ = 0;  // the size up to which the file may grow without another look at the memory
+    // The file may grow up to this size before make_room() checks the available memory again.
+    std::uint64_t granted_ = 0;
     bool is_on_disk_ = false;
     std::chrono::nanoseconds growth_time_{};
 };
 
-// The header of the image that `from` begins with. Error: what is wrong with it.
+// Reads the header of an image from the stream. An error says that it is truncated, damaged, or has another stamp.
 [[nodiscard]] Result<CheckpointHeader> read_header(ByteStream& from, const Stamp& stamp, const WaitLimit& limit);
 
 [[nodiscard]] bool is_memory_file(int fd);
-// A file without a name, on a disk.
+// Creates an unlinked temporary file in `directory`. Fails if the directory is on an in-memory file system.
 [[nodiscard]] Result<os::Fd> create_overflow_file(const std::string& directory);
 
-// Tells every StateBuffer that has this file to leave it as it is.
+// Marks the file as frozen, so that no StateBuffer that has the file open overwrites or truncates it any more.
 void freeze_state_file(int fd);
 
 }  // namespace ddl::state

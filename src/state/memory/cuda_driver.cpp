@@ -17,13 +17,15 @@ constexpr int kContextAttribute = 1;
 constexpr int kMemoryTypeAttribute = 2;
 constexpr int kDeviceOrdinalAttribute = 9;
 constexpr unsigned kDeviceMemoryType = 2;
-constexpr int kInvalidContext = 201;  // it and the lower results mean that CUDA is not in use
+// This is CUDA_ERROR_INVALID_CONTEXT. locate() takes it and all lower error codes to mean that CUDA is not in use.
+constexpr int kInvalidContext = 201;
 
-// These errors are the program's failure. After most of them, cuda.h says, the process must be relaunched. The others
-// are uncorrectable errors of the memory (214) and of NVLink (220), and a destroyed context (709).
+// These error codes mean that the program's CUDA context is broken, so they count as a failure of the program. For most
+// of them, cuda.h says that the process must be relaunched. The remaining ones are uncorrectable errors of the memory
+// (214) and of NVLink (220), and a destroyed context (709).
 constexpr std::array kContextErrors{214, 220, 226, 700, 702, 709, 710, 714, 715, 716, 717, 718, 719, 721, 810, 911};
 
-// Cheaper than a dlopen that fails, which searches the disk.
+// Looks for libcuda among the loaded libraries. That is cheaper than a failing dlopen(), which searches the disk.
 bool is_driver_loaded() {
     return ::dl_iterate_phdr([](dl_phdr_info* object, std::size_t,
                                 void*) { return std::strstr(object->dlpi_name, "libcuda.so") != nullptr ? 1 : 0; },
@@ -38,7 +40,8 @@ bool find_call(void* library, const char* name, Function& function) {
 
 bool find_calls(CudaDriver& driver) {
     void* const library = ::dlopen("libcuda.so.1", RTLD_LAZY | RTLD_NOLOAD);
-    find_call(library, "cuMemcpyDtoH_v2", driver.to_host_blocking);  // optional: only the plain way uses it
+    // This function is optional, because only the fallback after a failed asynchronous copy uses it.
+    find_call(library, "cuMemcpyDtoH_v2", driver.to_host_blocking);
     return find_call(library, "cuPointerGetAttributes", driver.get_attributes) &&
            find_call(library, "cuDeviceGet", driver.get_device) &&
            find_call(library, "cuCtxGetCurrent", driver.get_current_context) &&

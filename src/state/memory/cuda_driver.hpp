@@ -1,6 +1,7 @@
-// The calls of the CUDA driver that snapshots make, with their numbers from cuda.h.
+// Declares the functions of the CUDA driver that snapshots use, and the constants that they need from cuda.h.
 //
-// For DeviceMemory. The driver is used only if the program has loaded it, and is never started here.
+// DeviceMemory calls them. The driver is used only if the program has already loaded it. This code never loads or
+// initializes the driver.
 #pragma once
 
 #include <cstddef>
@@ -10,26 +11,31 @@
 
 namespace ddl::state {
 
-// The driver has refused a call, but the program's context still works. This never ends a training.
+// Thrown when the driver refuses a call while the program's CUDA context still works. This error never ends a training.
 struct CopyFailed : ddlaunch::CheckpointError {
     using CheckpointError::CheckpointError;
 };
 
 struct CudaDriver {
-    static constexpr unsigned kNonBlockingStream = 1;  // it does not synchronise with the default stream
+    // A stream with this flag does not synchronise with the default stream.
+    static constexpr unsigned kNonBlockingStream = 1;
     static constexpr unsigned kPinForAllContexts = 1;
     static constexpr int kRelaxedCaptureMode = 2;
 
     struct Location {
         bool is_device = false;
-        void* context = nullptr;  // memory of a pool and virtual memory have none
+        // The context is null for memory from a CUDA memory pool or from the virtual memory API.
+        void* context = nullptr;
         int ordinal = 0;
 
         friend bool operator==(const Location&, const Location&) = default;
     };
 
-    [[nodiscard]] static const CudaDriver* find();             // null: all memory is the host's
-    [[nodiscard]] Location locate(const char* address) const;  // throws CheckpointError
+    // Returns the driver's functions, or null if the program has not loaded a usable driver. All memory is then treated
+    // as host memory.
+    [[nodiscard]] static const CudaDriver* find();
+    // Returns whether `address` is device memory, and of which context and device. Throws CheckpointError.
+    [[nodiscard]] Location locate(const char* address) const;
 
     int (*get_attributes)(unsigned count, const int* attributes, void** values, std::uintptr_t address) = nullptr;
     int (*get_device)(int* device, int ordinal) = nullptr;
@@ -47,7 +53,8 @@ struct CudaDriver {
     int (*pin)(void* start, std::size_t size, unsigned flags) = nullptr;
     int (*unpin)(void* start) = nullptr;
     int (*to_host)(void* to, std::uintptr_t from, std::size_t size, void* stream) = nullptr;
-    int (*to_host_blocking)(void* to, std::uintptr_t from, std::size_t size) = nullptr;  // may stay null
+    // This function is optional, and stays null if the driver lacks it.
+    int (*to_host_blocking)(void* to, std::uintptr_t from, std::size_t size) = nullptr;
     int (*to_device)(std::uintptr_t to, const void* from, std::size_t size) = nullptr;
 };
 

@@ -17,14 +17,16 @@
 namespace ddl::state {
 namespace {
 
-// A few small values on a device are no reason to pin a large state of the host.
+// A copy below this size does not pin its target. Otherwise a few small values on a device would cause a large state
+// that is mostly in host memory to be pinned.
 constexpr std::size_t kMinBytesToPin = std::size_t{64} << 10U;
 constexpr std::size_t kUnmappedPieceBytes = std::size_t{4} << 20U;
 
-// A resume often loads into memory that was never touched. One call for its pages is cheaper than a fault for each.
-// Before Linux 5.14 the call fails, and the copy faults them in.
+// Pre-faults the pages of `memory`. A resume often loads into memory that was never touched, and one madvise() call is
+// cheaper than a page fault for each page. Before Linux 5.14 the call fails, and the copy faults the pages in.
 void populate_for_writing(std::span<char> memory) {
-    constexpr int kPopulateWrite = 23;  // MADV_POPULATE_WRITE, which glibc has only since 2.35
+    // This is MADV_POPULATE_WRITE, which glibc defines only since version 2.35.
+    constexpr int kPopulateWrite = 23;
     constexpr std::size_t kMinBytes = std::size_t{256} << 10U;
     if (memory.size() >= kMinBytes) {
         const auto page_bytes = static_cast<std::uintptr_t>(::sysconf(_SC_PAGESIZE));
@@ -33,8 +35,8 @@ void populate_for_writing(std::span<char> memory) {
     }
 }
 
-// The kernel answers with an error for memory that is no longer mapped. The source is the local side, since the
-// remote side cannot be a driver's memory.
+// Copies host memory with a system call, which returns an error instead of crashing if `from` is no longer mapped.
+// `from` is passed as the call's local side, because the remote side cannot be memory that a device driver has mapped.
 bool copy_through_kernel(char* to, std::string_view from) {
     const iovec source{const_cast<char*>(from.data()), from.size()};
     const iovec target{to, from.size()};
@@ -67,7 +69,8 @@ void repeat_if_refused(const Call& call) try {
 }  // namespace
 
 CopyWay& copy_way() {
-    static auto* const way = new CopyWay;  // a static object's destructor may still end a snapshot
+    // The object is never destroyed, because the destructor of a static object may still end a snapshot.
+    static auto* const way = new CopyWay;
     return *way;
 }
 
@@ -84,7 +87,8 @@ bool can_copy_host_memory_safely() {
     return copy_through_kernel(&target, "x");
 }
 
-// Makes a context current. The relaxed mode allows our calls while another thread captures a CUDA graph.
+// Keeps a CUDA context current for its lifetime. It also switches the thread to the relaxed capture mode, which allows
+// our driver calls while another thread captures a CUDA graph.
 class DeviceMemory::Scope {
 public:
     Scope(const CudaDriver& driver, const CudaDriver::Location& location) : driver_(driver), location_(location) {
@@ -134,7 +138,8 @@ public:
         check_driver(driver_.synchronize_context(), "cuCtxSynchronize");
     }
 
-    // The bytes pass through the heap, since the target may be pinned, and its pin may be what has failed.
+    // Copies from the device with the driver's blocking call. The bytes pass through a buffer on the heap, because the
+    // target may be pinned, and that pinning may be the reason why the asynchronous copy failed.
     void copy_plainly(char* to, std::string_view from) const {
         if (driver_.to_host_blocking == nullptr) {
             throw CopyFailed("a fast copy has failed, and the driver lacks cuMemcpyDtoH");
@@ -167,7 +172,8 @@ private:
     const CudaDriver& driver_;
     const CudaDriver::Location location_;
     std::optional<int> retained_device_;
-    int capture_mode_ = CudaDriver::kRelaxedCaptureMode;  // the thread's own mode while the scope lasts
+    // The constructor swaps this value with the thread's capture mode, and the destructor swaps it back.
+    int capture_mode_ = CudaDriver::kRelaxedCaptureMode;
     void* stream_ = nullptr;
 };
 
@@ -204,8 +210,9 @@ bool DeviceMemory::await_work(std::string_view buffer) {
     return is_device;
 }
 
-// Returns null if the driver refuses; copies are only slower then. The context is looked up again for unpinning,
-// because the program may have destroyed it, and the registration with it.
+// Pins the pages, and returns a handle that unpins them. Returns null if the driver refuses, which only makes copies
+// slower. The handle looks up the context again when it unpins, because the program may have destroyed the context, and
+// the pages' registration with it.
 std::shared_ptr<void> DeviceMemory::pin(std::span<char> pages) {
     if (const int error = driver_->pin(pages.data(), pages.size(), CudaDriver::kPinForAllContexts); error != 0) {
         warn_of_refused_pin(error);
@@ -249,7 +256,8 @@ void DeviceMemory::start_copy(char* to, std::string_view from) {
     }
 }
 
-// CUDA refuses a copy that crosses the border of a pinned range, even into another pinned range.
+// The copy is split at the borders of the pinned ranges. CUDA refuses a copy that crosses such a border, even if the
+// next range is pinned too.
 std::chrono::nanoseconds DeviceMemory::start_copy(PinnableMapping& to, std::uint64_t position, std::string_view from) {
     const bool is_worth_pinning = from.size() >= kMinBytesToPin && !is_plain_;
     auto began = std::chrono::steady_clock::now();
@@ -270,7 +278,8 @@ std::chrono::nanoseconds DeviceMemory::start_copy(PinnableMapping& to, std::uint
     return growth_time;
 }
 
-// An error may belong to any copy on the stream, so all unfinished ones are repeated.
+// Waits for the started copies. An error may belong to any copy on the stream, so all unfinished copies are then
+// repeated.
 void DeviceMemory::finish_copies() {
     const std::vector<StartedCopy> copies = std::exchange(unfinished_, {});
     try {
@@ -295,7 +304,7 @@ void DeviceMemory::finish_copies() {
     }
 }
 
-// For a device the buffer grows once, so that it is pinned in few pieces.
+// If any buffer is on a device, the target is extended to its final size first, so that it is pinned in few pieces.
 void DeviceMemory::append(StateBuffer& to, const std::vector<std::string_view>& buffers) {
     std::uint64_t size = 0;
     bool has_device_memory = false;
@@ -332,7 +341,8 @@ void DeviceMemory::write_at(StateBuffer& to, std::uint64_t offset, std::string_v
     }
 }
 
-// A copy from pageable memory may return before it has arrived.
+// The context is synchronized after the copy, because cuMemcpyHtoD from pageable memory may return before the data has
+// reached the device.
 void DeviceMemory::fill(std::span<char> to, std::string_view from) {
     if (!await_work({to.data(), to.size()})) {
         populate_for_writing(to);

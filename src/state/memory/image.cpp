@@ -26,7 +26,8 @@ Image::Image(os::Fd file) : fd_(std::move(file)) {
         throw_with_errno(kImageName);
     }
     const auto size = static_cast<std::size_t>(facts.st_size);
-    // Writable, since a tensor may be made on top of it: a page that is written becomes this process's own.
+    // The mapping is writable because the program may build a tensor directly on it. It is private, so a write changes
+    // only this process's copy of the page.
     void* const start = ::mmap(nullptr, size, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_NORESERVE, fd(), 0);
     if (start == MAP_FAILED) {
         throw_with_errno(kImageName);

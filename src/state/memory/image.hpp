@@ -1,6 +1,6 @@
-// A whole state in a file, mostly in memory, that is not written any more.
+// An Image is a complete saved state in a file that is no longer written. The file is usually in memory.
 //
-// Processes of one host pass its descriptor around, and need not copy it.
+// Processes on the same host share an image by passing its file descriptor, without copying the data.
 #pragma once
 
 #include <span>
@@ -22,11 +22,12 @@ public:
     explicit Image(os::Fd file);
     explicit Image(const StateBuffer& sealed);
     [[nodiscard]] static Image of(const Stamp& stamp, Parts parts);
-    // Error: what is wrong with its bytes.
+    // Reads a whole image from the stream into a new file. An error says how the received bytes are damaged.
     [[nodiscard]] static Result<Image> read(ByteStream& from, const Stamp& stamp, const WaitLimit& limit,
                                             StateBuffer::Space space = {});
 
-    [[nodiscard]] bool is_intact() const;  // reads all of it
+    // Returns whether the size and the checksum in the header match the data. This reads the whole image.
+    [[nodiscard]] bool is_intact() const;
     [[nodiscard]] int fd() const {
         return fd_.get();
     }
@@ -36,7 +37,8 @@ public:
     [[nodiscard]] bool is_shard_list() const {
         return decode_header(bytes())->format == kShardListFormat;
     }
-    [[nodiscard]] std::string_view bytes() const {  // with the header
+    // Returns the whole file, including the header.
+    [[nodiscard]] std::string_view bytes() const {
         return {mapping_.get(), mapping_.get_deleter().size};
     }
 
@@ -46,7 +48,7 @@ private:
     Stamp stamp_;
 };
 
-// Of an image in kShardListFormat.
+// These two functions read the list of shards from an image for which is_shard_list() is true.
 [[nodiscard]] int shard_count(const Image& list);
 [[nodiscard]] Shard shard_in(const Image& list, int index);
 

@@ -9,14 +9,17 @@
 namespace ddl::state {
 namespace {
 
-constexpr int kPopulateRead = 22;  // MADV_POPULATE_READ, which glibc has only since 2.35
+// This is MADV_POPULATE_READ, which glibc defines only since version 2.35.
+constexpr int kPopulateRead = 22;
 constexpr std::uint64_t kMinBytesToPopulate = std::uint64_t{64} << 10U;
 
 std::size_t bytes_to_map(std::uint64_t begin, std::uint64_t end) {
     return PinnableMapping::start_of_block(end) + PinnableMapping::kBlockBytes - begin;
 }
 
-// No state outgrows the machine's memory. Under `ulimit -v` addresses are scarce, so only a part's index gets room.
+// Returns how much address space to reserve, so that a pinned mapping need not move when the file grows. Normally that
+// is the size of the machine's memory, which no state exceeds. Under `ulimit -v` address space is scarce, so only 1/64
+// is added, for the index that is appended to a part.
 std::size_t addresses_for_growth(std::size_t mapped_bytes) {
     constexpr std::size_t kShareOfIndex = 64;
     rlimit addresses{};
@@ -93,10 +96,12 @@ bool PinnableMapping::wants_pin(std::uint64_t position) const {
     return position < start_of_block(end_) && (next == pieces_.end() || position < next->second.begin);
 }
 
-// No piece crosses a multiple of kMaxPieceBytes. From each multiple on, the pieces follow each other without a gap.
+// The address range is divided at the multiples of kMaxPieceBytes, and no piece crosses such a multiple. A new piece
+// starts at the previous multiple or at the end of the previous piece, whichever is later.
 void PinnableMapping::pin(std::uint64_t position, const Pinner& pinner) {
     if (pieces_.empty()) {
-        remap(addresses_for_growth(bytes_to_map(begin_, end_)));  // if this fails, growing the file will unpin it
+        // Reserve address space before the first pin. If that fails, the pages will be unpinned when the file grows.
+        remap(addresses_for_growth(bytes_to_map(begin_, end_)));
     }
     const auto next = pieces_.upper_bound(position);
     const std::uint64_t earlier_end = next == pieces_.begin() ? begin_ : std::prev(next)->first;

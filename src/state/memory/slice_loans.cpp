@@ -38,8 +38,9 @@ os::Fd connect_to_lender(const std::string& socket, const std::function<bool()>&
     return {};
 }
 
-// After the shutdown the lender's send fails, but what it has sent before can be read. So both sides agree on whether
-// the slice is lent.
+// Receives the lender's file and positions, and returns whether the slice was lent. To give up, it shuts down its
+// reading side but keeps reading. A later send by the lender then fails, while an earlier one can still be read, so
+// both sides agree on whether the slice is lent.
 bool receive_loan(const os::Fd& connection, std::span<char> rest, os::Fd& file, const std::function<bool()>& gives_up) {
     while (!rest.empty()) {
         if (has_bytes_or_end(connection, kLookAtLender)) {
@@ -64,7 +65,8 @@ SliceLender::SliceLender(const std::string& name, int file, const std::vector<Co
     }
 }
 
-// Children of the program may have inherited the descriptors, so closing them is not enough.
+// The connections are shut down explicitly. Closing them is not enough, because child processes of the program may have
+// inherited the descriptors.
 SliceLender::~SliceLender() {
     for (const os::Fd& borrower : borrowers_) {
         ::shutdown(borrower.get(), SHUT_RDWR);
