@@ -1,6 +1,8 @@
-// The worker's side of a state and a mark that its agent holds (wire/state_request.hpp, wire/checkpoint_mark.hpp).
+// AgentMemory is the worker's client for two things that its agent holds across restarts: a saved state
+// (wire/state_request.hpp), and a mark that records how far the job has got (wire/checkpoint_mark.hpp).
 //
-// Owned by Checkpoints. Each call has a connection of its own, and all but put_mark() end when the agent has acted.
+// Checkpoints and SnapshotSession each own one. Every call opens a new connection. All calls except put_mark() block
+// until the agent has answered.
 #pragma once
 
 #include <cstdint>
@@ -18,12 +20,13 @@ public:
     AgentMemory(const std::string& name, std::uint64_t generation);
     explicit AgentMemory(const wire::StateRequest& request);
 
-    // False: there is no agent, or a call has shown that it holds no states.
+    // Returns false if there is no agent, or if an earlier call has shown that the agent cannot hold states.
     [[nodiscard]] bool available() const {
         return !socket_.empty();
     }
     [[nodiscard]] std::optional<Image> get(const WaitLimit& limit);
-    void put(int state, const WaitLimit& limit);  // a descriptor
+    // Hands a state to the agent. `state` is the descriptor of the file that contains it.
+    void put(int state, const WaitLimit& limit);
     [[nodiscard]] wire::CheckpointMark get_mark(const WaitLimit& limit) const;
     void put_mark(const wire::CheckpointMark& mark) const;
 

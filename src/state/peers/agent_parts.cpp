@@ -93,14 +93,16 @@ std::optional<wire::SnapshotId> AgentParts::preserve(const wire::SnapshotId& id)
     return wire::snapshot_in_name(answer->text).value_or(wire::SnapshotId());
 }
 
-// An agent of 0.3.0 finishes each write that it has begun, so the other nodes must not give theirs up.
+// An agent of release 0.3.0 cannot answer this request, and always finishes a write that it has begun. The fallback
+// value therefore makes the other nodes finish their current writes too.
 wire::StopOutlook AgentParts::outlook() const {
     const std::optional<Answer> answer = exchange(request_for(wire::PartAction::kOutlook, {}, 0), -1);
     return wire::decode_fields<wire::StopOutlook>(answer ? answer->text : "")
         .value_or(wire::StopOutlook{.has_no_time_for_newer = true, .has_much_to_lose = true});
 }
 
-// It does not wait for the answer. An agent of 0.4.0 ignores a request without a line.
+// The note is passed in a memory file, and the call does not wait for an answer. An agent of release 0.4.0 expects the
+// note in the request's text, and so ignores this request.
 void AgentParts::observe(const wire::PartName& part, const std::string& note) const {
     const os::Fd file(::memfd_create("ddlaunch-check", MFD_CLOEXEC));
     const os::Fd agent = file && os::write_all(file.get(), note) == 0 ? worker::connect_to_agent(socket_) : os::Fd();

@@ -1,7 +1,8 @@
-// The worker's side of the parts that its agent holds (wire/part_request.hpp).
+// AgentParts is the worker's client for the snapshot parts that its agent holds (wire/part_request.hpp).
 //
-// A value that any thread may use. Each call has a connection of its own, and ends when the agent has acted. Calls
-// throw RoundBroken if the round is over, and CheckpointError if the agent does not answer.
+// The object can be copied, and any thread may use it. Every call opens a new connection, and blocks until the agent
+// has answered. ask(), hold() and get() throw RoundBroken if the round is over, and CheckpointError if the agent does
+// not answer.
 #pragma once
 
 #include <cstdint>
@@ -24,13 +25,18 @@ public:
 
     explicit AgentParts(std::uint64_t generation, std::string directory = {}, wire::TrainingKey key = {});
 
-    [[nodiscard]] bool is_served() const;                    // by an agent that knows snapshots
-    [[nodiscard]] std::uint64_t memory_room() const;         // without such an agent there is no limit
-    [[nodiscard]] wire::MemoryAdvice memory_advice() const;  // its room also allows for the program's peak
+    // Returns whether this worker has an agent that supports snapshots.
+    [[nodiscard]] bool is_served() const;
+    // Returns how many bytes of memory are available. Without an agent that supports snapshots, the number is huge.
+    [[nodiscard]] std::uint64_t memory_room() const;
+    // Returns the agent's advice on memory. Unlike memory_room(), its `room` leaves space for the program's peak usage.
+    [[nodiscard]] wire::MemoryAdvice memory_advice() const;
 
     Answer ask(wire::PartAction action, const std::string& name = {}, int passed = -1, std::uint64_t number = 0) const;
-    // During probation, ask() withholds the requests of a resume that could mark, move or remove the training's files.
-    // Only the training thread makes those before its first snapshot.
+    // A launch whose variables have changed is on probation until its repeated steps agree with those of the earlier
+    // run (training/choice.hpp). Meanwhile ask() skips the requests that could mark, move or remove the training's
+    // files, and returns an empty answer. The flag needs no lock, because before the first snapshot only the training
+    // thread makes those requests.
     void set_probation(bool is_on) {
         is_on_probation_ = is_on;
     }
@@ -38,12 +44,18 @@ public:
         return is_on_probation_;
     }
     void hold(const wire::PartName& name, int file) const;
-    [[nodiscard]] os::Fd get(const wire::PartName& name) const;                     // none: it is not held
-    [[nodiscard]] std::optional<Answer> open_series(wire::SeriesId series) const;   // nullopt: the agent is of 0.3.0
-    bool commit(const wire::SnapshotId& id, const wire::CommitTerms& terms) const;  // false: the agent is of 0.3.0
+    // Returns the part's file, or an invalid descriptor if the agent does not hold the part.
+    [[nodiscard]] os::Fd get(const wire::PartName& name) const;
+    // Opens a training's series of snapshots at the agent. Returns nullopt if the agent refuses, as one of release
+    // 0.3.0 does.
+    [[nodiscard]] std::optional<Answer> open_series(wire::SeriesId series) const;
+    // Tells the agent that the snapshot is committed. Returns false if the agent does not answer, as in release 0.3.0.
+    bool commit(const wire::SnapshotId& id, const wire::CommitTerms& terms) const;
     [[nodiscard]] wire::StopOutlook outlook() const;
 
-    // The index of `part` is the rank. Adding a line does not wait for the agent, and is lost on one of 0.3.0.
+    // observe() adds a note for the check of resumes, and observed() returns the notes so far. `part` names the
+    // snapshot and the rank that the notes belong to. observe() does not wait for the agent, and an agent of release
+    // 0.3.0 drops the note.
     void observe(const wire::PartName& part, const std::string& note) const;
     [[nodiscard]] std::string observed(const wire::PartName& part) const;
 
@@ -57,7 +69,8 @@ public:
         return socket_;
     }
 
-    // Returns the snapshot that the agent preserves, or nullopt if it can preserve none. An empty `id` only asks.
+    // Asks the agent to keep the snapshot `id` on disk. Returns the snapshot that the agent now preserves, or nullopt
+    // if it cannot preserve any. An empty `id` only queries, and changes nothing.
     std::optional<wire::SnapshotId> preserve(const wire::SnapshotId& id) const;
 
 private:

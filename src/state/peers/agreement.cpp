@@ -10,8 +10,10 @@
 namespace ddl::state {
 namespace {
 
-constexpr std::size_t kRanksPerRequest = 4096;   // a request holds up the server's other clients
-constexpr std::int64_t kMaxClearedAttempts = 4;  // more than one is due only after a timeout
+// A request covers at most this many ranks, because the store's other clients wait while it is processed.
+constexpr std::size_t kRanksPerRequest = 4096;
+// A rank deletes the keys of at most this many earlier attempts. More than one is left only after a timeout.
+constexpr std::int64_t kMaxClearedAttempts = 4;
 
 std::string load_key(std::int64_t attempt, const char* what, int rank = 0) {
     return std::to_string(attempt) + "/" + what + "/" + std::to_string(rank);
@@ -58,7 +60,8 @@ void LoadAgreement::wake_early_ranks() {
             continue;
         }
         for (const std::string& key : keys) {
-            steps.append(key, "-");  // spares a task that the rank has yet to read
+            // Appending, unlike setting, does not overwrite a real task that the rank has not read yet.
+            steps.append(key, "-");
         }
     }
 }
@@ -80,7 +83,8 @@ std::vector<std::string> LoadAgreement::await_offers(const std::string& own) {
     return offers;
 }
 
-// With all offers in, no rank needs a key of an earlier attempt. The idle attempt begins before any rank has its task.
+// This is rank 0's side of agree(). Once all offers have arrived, no rank needs the keys of earlier attempts, so they
+// are removed. The next attempt is marked as idle before the tasks are posted, so a rank that calls again sees that.
 std::string LoadAgreement::lead(const std::string& offer, const Planner& planner) {
     wake_early_ranks();
     const std::vector<std::string> tasks = planner(await_offers(offer));
@@ -95,7 +99,8 @@ std::string LoadAgreement::lead(const std::string& offer, const Planner& planner
     for (std::size_t rank = 1; rank < tasks.size(); rank += kRanksPerRequest) {
         steps.multi_set(keys_from(rank, attempt_, "task"), std::span(tasks).subspan(rank));
     }
-    // Without an answer, the next attempt could overtake the tasks on another connection.
+    // This request only serves to wait for an answer from the store, which proves that the tasks are stored. Otherwise
+    // the next attempt, on another connection, could overtake them.
     steps.remove(load_key(attempt_, "task"));
     static_cast<void>(steps.integer());
     steps.settle();
@@ -122,7 +127,8 @@ std::string LoadAgreement::follow(const std::string& offer, const IsAnswer& is_a
             steps.remove(load_key(attempt, "task", world_.rank));
         }
         std::string task = steps.blob();
-        steps.tidy([] {});  // awaits the removals, which may fail
+        // Wait for the removals to finish, and ignore their errors.
+        steps.tidy([] {});
         if (is_answer(task)) {
             return task;
         }
@@ -152,7 +158,7 @@ void LoadAgreement::await(worker::StoreSteps& steps, const std::string& key, con
     }
 }
 
-// As many as one request takes.
+// Returns the keys named `what` for the ranks from `rank` on, but no more than fit into one request to the store.
 std::vector<std::string> LoadAgreement::keys_from(std::size_t rank, std::int64_t attempt, const char* what) const {
     std::vector<std::string> keys;
     for (; keys.size() < kRanksPerRequest && std::cmp_less(rank, world_.world_size); ++rank) {

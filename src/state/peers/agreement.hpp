@@ -1,12 +1,15 @@
-// How the ranks agree on a load through the store: each posts its offer, and gets its task from rank 0.
+// LoadAgreement lets the ranks agree through the store on what to load. Each rank posts an offer, which says what it
+// has. Rank 0 reads all offers, and posts a task for each rank.
 //
-// Rank 0 numbers the attempts. The store may hold any remains of earlier ones: a call can be repeated after a timeout,
-// and torchrun keeps its store across restarts. So a task names the offer it answers, and a rank that is given
-// anything else moves on to the next attempt. A rank that comes before rank 0 may be waiting in the attempt before, as
-// those of release 0.2.0 always are, so rank 0 first gives all ranks an empty task there.
+// Rank 0 numbers the attempts. The store may still hold keys of earlier attempts, because a call can be repeated after
+// a timeout, and torchrun keeps its store across restarts. So each task identifies the offer that it answers, and a
+// rank that receives any other task moves on to the next attempt. A rank that arrives before rank 0 may be waiting in
+// the previous attempt, as ranks of release 0.2.0 always do. Rank 0 therefore first posts an empty task for every rank
+// in that attempt.
 //
-// Each finished attempt is followed by an idle one without tasks, in which a rank knows to wait for rank 0. A rank
-// deletes its own keys. Four stay: the numbers of the last and the idle attempt, its `open`, and the last `damage`.
+// After each finished attempt, one attempt number is marked as idle and gets no tasks. A rank that reads that number
+// knows that it must wait for rank 0. Each rank deletes its own keys. Four keys remain in the store: the counters
+// `attempts` and `idle`, the idle attempt's key `open`, and the last key `damage`.
 #pragma once
 
 #include <algorithm>
@@ -27,24 +30,27 @@ namespace ddl::state {
 
 class LoadAgreement {
 public:
-    // From the offers, the tasks; both by rank.
+    // A callback that computes the tasks from the offers. Both lists are indexed by rank.
     using Planner = std::function<std::vector<std::string>(const std::vector<std::string>&)>;
     using IsAnswer = std::function<bool(const std::string& task)>;
 
-    // A world of one needs no store. `call` names what the ranks have called, and their keys.
+    // A job with a single rank needs no `store`. `call` is the name of the function that the program has called, such
+    // as "resume". It appears in error messages and in the prefix of the store's keys.
     LoadAgreement(const ddlaunch::World& world, const std::optional<ddlaunch::Store>& store, const WaitLimit& limit,
                   std::string call);
 
-    // Rank 0's planner runs. The other ranks call `before_offer` once rank 0 has arrived.
+    // Posts this rank's offer, and returns its task. Only rank 0 runs `planner`. The other ranks call `before_offer`
+    // once rank 0 has arrived, and use `is_answer` to tell their task from a stale one.
     std::string agree(const std::string& offer, const Planner& planner, const IsAnswer& is_answer,
                       const std::function<void()>& before_offer = {});
 
-    // The same on all ranks after agree(), and never used again in this store.
+    // Returns the number of the attempt. After agree() it is the same on all ranks, and this store never uses it again.
     [[nodiscard]] std::int64_t attempt() const {
         return attempt_;
     }
 
-    // After a task that is from disk, its reader tells the others what is wrong with the file; empty: nothing.
+    // If the task is to load from disk, the rank that reads the file reports with tell_damage() what is wrong with it,
+    // or "" if it is intact. The other ranks get that text from await_damage().
     void tell_damage(const std::string& damage);
     [[nodiscard]] std::string await_damage();
 
@@ -66,7 +72,7 @@ private:
     std::int64_t idle_ = 0;
 };
 
-// How the store carries the offers and tasks of load() or of resume().
+// The functions that serialize the offers and tasks of load() or of resume() for the store.
 template <class Offer, class Task>
 struct TaskCodec {
     std::string (*encode_offer)(const Offer&);
@@ -75,7 +81,8 @@ struct TaskCodec {
     std::optional<Task> (*decode_task)(std::string_view);
 };
 
-// Rank 0 runs `plan`. Its own task does not pass through the codec, and so may say more than those of the others.
+// Runs one agreement with typed offers, and returns this rank's task. Only rank 0 runs `plan`. Its own task does not
+// pass through the codec, so it may contain fields that the other ranks do not get.
 template <class Offer, class Task, class Plan, class Rules>
 [[nodiscard]] Task agree_on_task(LoadAgreement& agreement, const TaskCodec<Offer, Task>& codec, const Offer& own,
                                  const Plan& plan, Rules& rules) {

@@ -14,16 +14,21 @@ namespace ddl::state {
 namespace {
 
 constexpr std::string_view kGivenUp = "-";
-constexpr int kRanksPerKey = 16384;  // with 64 values each, they fill the largest that a store takes
-constexpr std::int64_t kOneReader = std::int64_t{1} << 32U;  // below it, the same number counts the arrivals
-constexpr std::uint64_t kMaxLead = 2;                        // in calls, of one rank over another
+// This many ranks append to one key. With 64 numbers each, they reach the largest value that the store accepts.
+constexpr int kRanksPerKey = 16384;
+// One counter holds two counts: the ranks that have arrived in its lower 32 bits, and the ranks that have read the
+// result in its upper bits. A reader adds this constant.
+constexpr std::int64_t kOneReader = std::int64_t{1} << 32U;
+// One rank can be at most this many calls ahead of another.
+constexpr std::uint64_t kMaxLead = 2;
 
 struct RetiredKeys {
     std::mutex mutex;
-    std::vector<std::string> keys;  // with their prefixes
+    // The full names of the keys, including their prefixes.
+    std::vector<std::string> keys;
 };
 
-// Never destroyed, so that a program's own static destructors can close snapshots.
+// The list is never destroyed, because the program's own static destructors may still close snapshots and add to it.
 RetiredKeys& retired_keys() {
     static auto* const instance = new RetiredKeys;
     return *instance;
@@ -33,7 +38,7 @@ std::string encode_values(const Exchange::Values& values) {
     return {reinterpret_cast<const char*>(values.data()), values.size() * wire::kWordBytes};
 }
 
-// `records`: any number of them, each of `count` values.
+// Returns the element-wise maximum of `records`, which is a concatenation of lists with `count` numbers each.
 Exchange::Values greatest_in(std::string_view records, std::size_t count) {
     Exchange::Values values(count);
     for (std::size_t word = 0; word < records.size() / wire::kWordBytes; ++word) {
@@ -52,7 +57,8 @@ Exchange::Values Exchange::greatest(const Values& own) {
     return *values;
 }
 
-// Whoever first sets the result decides it: the last rank, or one that gives up.
+// The result is set with compare-and-set, so the first writer decides it for all ranks. That writer is either the last
+// rank to arrive, or a rank that has timed out and writes kGivenUp.
 std::optional<Exchange::Values> Exchange::greatest_within(const Values& own, std::chrono::milliseconds limit) {
     if (!store_) {
         return own;
@@ -86,7 +92,7 @@ std::optional<Exchange::Values> Exchange::greatest_within(const Values& own, std
     return result == kGivenUp ? std::nullopt : std::optional(greatest_in(result, own.size()));
 }
 
-// A call that has thrown may still be open.
+// Marks the next call as given up, and also the current one, which may still be open if it ended with an exception.
 void Exchange::leave() noexcept try {
     for (const std::uint64_t call : {calls_, calls_ + 1}) {
         if (store_) {

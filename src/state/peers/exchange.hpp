@@ -1,8 +1,9 @@
-// How the same thread of every rank agrees on some numbers through the store: all get the greatest of each.
+// Exchange is an all-reduce through the store: each rank contributes a list of numbers, and all ranks get the maximum
+// of each. Every thread that needs this has its own Exchange, which talks to the same thread of the other ranks.
 //
-// The ranks make the same calls in the same order. The last to arrive works out the result, and the last to read it
-// deletes the keys. A call costs each rank two writes, and waits for a silent store without limit. It throws
-// StoreError.
+// All ranks must make the same calls in the same order. The last rank to arrive computes the result, and the last rank
+// to read the result deletes the keys. A call costs each rank two writes. It waits without limit for a store that does
+// not answer, and throws StoreError on failure.
 #pragma once
 
 #include <chrono>
@@ -20,20 +21,23 @@ class Exchange {
 public:
     using Values = std::vector<std::uint64_t>;
 
-    // A world of one needs no store.
+    // A job with a single rank needs no `store`.
     Exchange(std::optional<ddlaunch::Store> store, int rank, int world_size)
         : store_(std::move(store)), rank_(rank), ranks_(world_size) {
     }
 
-    // Waits as long as it takes.
+    // Returns the element-wise maximum of all ranks' values. It waits for the other ranks without a timeout.
     [[nodiscard]] Values greatest(const Values& own);
-    // nullopt, on all ranks: one of them has waited for `limit`.
+    // Works like greatest(), but returns nullopt on all ranks if any rank has waited for longer than `limit`.
     [[nodiscard]] std::optional<Values> greatest_within(const Values& own, std::chrono::milliseconds limit);
-    void leave() noexcept;      // the other ranks' next call fails, and does not wait for this one
-    void interrupt() noexcept;  // from any thread
-    // After the last call, which the other ranks may have gone beyond. Rank 0 notes the keys that may be left.
+    // Withdraws this rank, so that the other ranks' next call fails instead of waiting for it.
+    void leave() noexcept;
+    // Interrupts a call that is blocked. Any thread may call this method.
+    void interrupt() noexcept;
+    // Call this method after the last exchange. On rank 0, it records for remove_retired() which keys may be left in
+    // the store, including those of later calls that other ranks may have begun.
     void retire();
-    // Deletes those of this process's retired exchanges. By the next resume, all ranks are done with them.
+    // Deletes the keys that retire() has recorded in this process. Call it at the next resume, when no rank uses them.
     static void remove_retired(const ddlaunch::Store& store);
 
 private:
@@ -45,7 +49,8 @@ private:
     std::uint64_t calls_ = 0;
 };
 
-// The keys of one thread in the round that takes these snapshots.
+// Returns a view of `store` whose keys are private to the named thread and to the round that the id `next` belongs to.
+// Returns nullopt if there is no store.
 [[nodiscard]] std::optional<ddlaunch::Store> prefixed(const std::optional<ddlaunch::Store>& store,
                                                       const wire::SnapshotId& next, const char* thread);
 

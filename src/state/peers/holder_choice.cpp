@@ -11,7 +11,7 @@ namespace {
 constexpr std::size_t kNodesOfSmallJob = 16;
 constexpr std::size_t kMinDistantHeirs = 8;
 
-// A rack and a host are known by the index of their first node.
+// One rank in the ring of all ranks. Its rack and its host are each identified by the index of their first node.
 struct RingEntry {
     std::size_t rack = 0;
     std::size_t host = 0;
@@ -39,7 +39,8 @@ RankRing ring_of(const std::vector<NodeRanks>& nodes) {
     return ring;
 }
 
-// The shortest distance along the ring that takes as many ranks as possible out of their node, host and rack.
+// Each rank's holder is a fixed number of places further along the ring. Returns the smallest such distance that puts
+// as many holders as possible outside their owner's node, host and rack.
 std::size_t distance_to_holder(const RankRing& ring) {
     std::size_t distance = 0;
     for (const auto group : {&RingEntry::node, &RingEntry::host, &RingEntry::rack}) {
@@ -57,7 +58,8 @@ std::vector<HolderChoice> holders_along(const RankRing& ring) {
     const std::size_t distance = distance_to_holder(ring);
     const bool has_several_hosts = ring.front().host != ring.back().host;
     std::vector<HolderChoice> choices(ring.size());
-    std::size_t surplus_holder = 0;  // the ranks of the other nodes take turns
+    // This counter assigns the surplus copies round-robin to the ranks of the other nodes.
+    std::size_t surplus_holder = 0;
     for (std::size_t index = 0; index < ring.size(); ++index) {
         const RingEntry& owner = ring[index];
         std::size_t holder = (index + distance) % ring.size();
@@ -70,7 +72,8 @@ std::vector<HolderChoice> holders_along(const RankRing& ring) {
     return choices;
 }
 
-// Distances in nodes that divide the ring evenly. The farthest come first, since neighbours tend to leave together.
+// Returns the distances along the ring, counted in nodes, at which a rank's heirs are chosen. They are spread evenly
+// over the ring. The farthest come first, because neighbouring nodes tend to leave together.
 std::vector<std::size_t> distances_to_heirs(std::size_t nodes) {
     const std::size_t count =
         nodes <= kNodesOfSmallJob ? nodes - 1 : std::max<std::size_t>(kMinDistantHeirs, std::bit_width(nodes));
@@ -86,7 +89,8 @@ std::vector<std::size_t> distances_to_heirs(std::size_t nodes) {
 
 void add_heirs(std::vector<HolderChoice>& choices, const RankRing& ring, const std::vector<NodeRanks>& nodes) {
     std::vector<std::size_t> node_order;
-    std::vector<std::size_t> position(ring.size());  // by rank: the index of its node in node_order
+    // For each rank, this holds the index of its node in `node_order`.
+    std::vector<std::size_t> position(ring.size());
     for (const RingEntry& entry : ring) {
         if (node_order.empty() || node_order.back() != entry.node) {
             node_order.push_back(entry.node);

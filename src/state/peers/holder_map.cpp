@@ -7,7 +7,8 @@ namespace ddl::state {
 
 std::vector<HolderMap::Copy> HolderMap::copies_of(std::uint64_t part, std::uint64_t own_node,
                                                   std::uint64_t spread) const {
-    constexpr std::size_t kMaxOtherDisks = 3;  // further nodes most likely see the same shared file
+    // At most this many other nodes' disks are tried, because further nodes most likely see the same shared file.
+    constexpr std::size_t kMaxOtherDisks = 3;
     std::vector<Copy> copies;
     for (const bool is_on_disk : {false, true}) {
         std::set<std::uint64_t> holders;

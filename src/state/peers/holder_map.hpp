@@ -1,7 +1,8 @@
-// Which nodes have the parts of the snapshot that a round resumes from.
+// A HolderMap lists which nodes have which parts of the snapshot that a round resumes from.
 //
-// Pure. Rank 0 makes the map and puts it into the store. A rank reads it when it first needs a part that it has not
-// fetched whole. A node is known by its first rank, and the map's size grows with the number of nodes.
+// It is plain data. Rank 0 builds the map and puts it into the store. Another rank reads the map when it first needs a
+// part that it has not fetched whole. A node is identified by its first rank. The map's size grows with the number of
+// nodes.
 #pragma once
 
 #include <cstdint>
@@ -12,7 +13,7 @@
 namespace ddl::state {
 
 struct HolderMap {
-    // These nodes all have the parts from `first` up to `end`.
+    // Each node in `nodes` has all parts with the indexes from `first` up to, but excluding, `end`.
     struct Range {
         std::uint64_t first = 0;
         std::uint64_t end = 0;

@@ -15,14 +15,16 @@
 namespace ddl::state {
 namespace {
 
-// A longer burst has met a cut link or a suspended process, which says nothing about the cost of a copy.
+// A burst is counted as at most this long. A longer burst means that the link was down or the process was suspended,
+// which says nothing about the cost of a copy.
 constexpr std::chrono::nanoseconds kLongestBurst = std::chrono::seconds(1);
 constexpr std::chrono::microseconds kLookAtSendQueue(250);
 constexpr std::chrono::milliseconds kLookAtUrgency(10);
 
 }  // namespace
 
-// Without a limit on unsent bytes, the kernel would take megabytes at once, and a burst would last until they are sent.
+// A paced copy limits the socket's unsent bytes. Otherwise the kernel would accept megabytes at once, and a burst would
+// last until all of them are sent.
 PacedCopy::PacedCopy(LinkPace& link, int socket, const WaitLimit& limit) : link_(link), socket_(socket), limit_(limit) {
     if (share() < 1) {
         const int unsent = kChunkBytes;
@@ -58,7 +60,8 @@ double PacedCopy::share() const {
     return worker::is_stop_near() ? 1 : link_.share.load();
 }
 
-// SIOCOUTQ counts unsent and unacknowledged bytes. A receiver may delay its acknowledgement of under two segments.
+// Returns whether the socket is still sending. SIOCOUTQ counts unsent and unacknowledged bytes. Less than two segments
+// are ignored, because the receiver may delay their acknowledgement.
 bool PacedCopy::has_bytes_under_way() const {
     int bytes = 0;
     int segment = 0;

@@ -1,7 +1,8 @@
-// Sends a copy in bursts, so that it does not take the training's link, and measures its time on that link.
+// PacedCopy sends the copy of a snapshot part in bursts, so that it does not saturate the network link that the
+// training uses. It also measures how long the copy occupies the link.
 //
-// The session owns the LinkPace. Pacer sets its share and reads its time, and copy_to_holder makes a PacedCopy for each
-// copy. link_sharing.hpp has the decisions.
+// SnapshotSession owns the LinkPace. Pacer sets its `share` and reads its `time`, and copy_to() creates a PacedCopy for
+// each copy. link_sharing.hpp computes the share and the pauses.
 #pragma once
 
 #include <atomic>
@@ -11,19 +12,22 @@
 
 namespace ddl::state {
 
-// Any thread may use it.
+// The limit and the measurements that all copies of one rank share. Any thread may use them.
 struct LinkPace {
-    // The training waits for the copier, so copies are not paced until the next snapshot begins.
+    // Turns pacing off until the next snapshot begins. Call it when the training is waiting for the copy to finish.
     void hurry() {
         share = 1;
     }
 
-    std::atomic<double> share = 1;                 // the share of the time in which a copy may send
-    std::atomic<std::chrono::nanoseconds> time{};  // how long all copies so far have been on the link
+    // The fraction of the time in which a copy may send.
+    std::atomic<double> share = 1;
+    // The total time that all copies so far have spent sending.
+    std::atomic<std::chrono::nanoseconds> time{};
     std::atomic<bool> is_copying = false;
 };
 
-// A rank has one at a time. Its calls block, and throw if `limit` is cancelled.
+// Paces one copy on `socket`. A rank has at most one PacedCopy at a time. The methods block, and throw if `limit` is
+// cancelled.
 class PacedCopy {
 public:
     PacedCopy(LinkPace& link, int socket, const WaitLimit& limit);
@@ -32,7 +36,8 @@ public:
     ~PacedCopy();
 
     void after_piece();
-    void finish();  // after the last piece
+    // Ends the last burst and records its time. Call it after the last piece has been sent.
+    void finish();
 
 private:
     [[nodiscard]] double share() const;

@@ -26,7 +26,8 @@ void ContentionMeter::on_step(const Sample& sample) {
     }
 }
 
-// The median leaves out an evaluation or a checkpoint, which would make the copy look harmless.
+// The duration of an undisturbed step is taken as the median. A mean would include a step with an evaluation or a
+// checkpoint, which would make the copy look harmless.
 void ContentionMeter::estimate() {
     std::ranges::sort(plain_steps_);
     const std::chrono::nanoseconds plain_step = plain_steps_[plain_steps_.size() / 2];

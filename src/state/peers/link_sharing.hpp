@@ -1,7 +1,8 @@
-// How copies share a link with the training: what they cost it, and when they may send. Pure.
+// Estimates how much the copies of snapshots slow the training by sharing its network link, and decides when a copy may
+// send. This code does no I/O.
 //
-// Nothing tells the library whether the gradients use the copies' link, so it compares the steps beside a copy with
-// those after it. Pacer owns the ContentionMeter, and PacedCopy follows the schedule of bursts.
+// The library cannot know whether the gradients use the same link as the copies. So it compares the duration of the
+// steps during a copy with that of the steps after it. Pacer owns the ContentionMeter, and PacedCopy makes the pauses.
 #pragma once
 
 #include <array>
@@ -11,18 +12,21 @@
 
 namespace ddl::state {
 
-// Contention is the time that the training loses for each second in which a copy is on the link, from 0 to 1.
-// It begins at 1. It rises at once, and falls by at most three quarters for each copy, since steps vary by themselves.
+// Estimates the contention: the seconds that the training loses for each second in which a copy is sending, from 0 to
+// 1. The estimate starts at 1. A measurement can raise it without delay, but can lower it by at most three quarters,
+// because the duration of steps also varies for other reasons.
 class ContentionMeter {
 public:
     struct Sample {
-        std::chrono::nanoseconds now{};        // on a clock that stands still while a snapshot stalls the training
-        std::chrono::nanoseconds link_time{};  // how long all copies so far have been on the link
+        // The current time, on a clock that stops while a snapshot blocks the training.
+        std::chrono::nanoseconds now{};
+        // The total time that all copies so far have spent sending.
+        std::chrono::nanoseconds link_time{};
         bool is_copying = false;
     };
 
     void on_step(const Sample& sample);
-    // While this is false, steps need not be reported until the next snapshot begins.
+    // Returns whether a measurement is under way. If not, on_step() need not be called until the next snapshot begins.
     [[nodiscard]] bool wants_steps() const {
         return last_.has_value();
     }
@@ -33,7 +37,7 @@ public:
     }
 
 private:
-    // The steps that have run beside copies since the last estimate.
+    // The totals of the steps that have overlapped a copy since the last estimate.
     struct Disturbed {
         int steps = 0;
         std::chrono::nanoseconds length{};
@@ -52,11 +56,12 @@ private:
 // A copy sends one burst in each period.
 inline constexpr std::chrono::milliseconds kBurstPeriod(200);
 
-// The share of the time in which a copy may send. It slows the steps by a tenth at most, or by a greater `budget`.
+// Returns the fraction of the time in which a copy may send. It is chosen so that the copy slows the steps by at most
+// 10%, or by at most the fraction `budget` if that is greater.
 [[nodiscard]] double link_share(double contention, double budget);
 
-// How long to wait after a burst. The copy began `elapsed` ago, and has been on the link for `link_time`.
-// Bursts begin at whole periods of `unix_time`. So all ranks send together, and leave the link free together.
+// Returns how long to wait after a burst. The copy began `elapsed` ago, and has spent `link_time` sending. Bursts begin
+// when `unix_time` is a multiple of kBurstPeriod, so all ranks send together and leave the link free together.
 [[nodiscard]] std::chrono::nanoseconds pause_after_burst(double share, std::chrono::nanoseconds link_time,
                                                          std::chrono::nanoseconds elapsed,
                                                          std::chrono::nanoseconds unix_time);

@@ -20,7 +20,8 @@ std::string_view variable_or_empty(const char* name) {
     return value == nullptr ? "" : value;
 }
 
-// Empty: the entry has no IP address that another host can dial. A link-local one would need that host's scope.
+// Returns the interface's IP address, or "" if another host could not connect to it. Link-local IPv6 addresses are left
+// out, because the other host would have to add its own scope id.
 std::string dialable_address(const ifaddrs& entry) {
     if (entry.ifa_addr == nullptr || (entry.ifa_flags & (IFF_UP | IFF_LOOPBACK)) != IFF_UP) {
         return {};
@@ -32,7 +33,8 @@ std::string dialable_address(const ifaddrs& entry) {
     return is_ip && !std::string_view(text.data()).starts_with("fe80:") ? text.data() : "";
 }
 
-// Like NCCL, this goes by the order of getifaddrs(), and not by that of the pattern.
+// Returns the address of the first usable interface that matches `pattern`. As in NCCL, "first" refers to the order of
+// getifaddrs(), and not to the order within the pattern.
 std::string address_selected_by(std::string_view pattern) {
     ifaddrs* list = nullptr;
     if (!is_interface_pattern(pattern) || ::getifaddrs(&list) != 0) {

@@ -1,6 +1,8 @@
-// Where this rank runs: its host, its rack, and its address on the network that the user has named.
+// These functions find out where this rank runs: its host, its rack, and its address on the network that the user has
+// chosen.
 //
-// The calls read the environment, so the library's own threads must not make them.
+// They read environment variables, which the program may change at any time, so the library's background threads must
+// not call them.
 #pragma once
 
 #include <string>
@@ -8,14 +10,16 @@
 namespace ddl::state {
 
 struct Location {
-    std::string host{};  // the kernel's boot id, which the containers of a machine share; empty: not known
-    std::string rack{};  // the switches above the host; empty: not known
+    // The kernel's boot id, which is the same in all containers of a machine. It is empty if unknown.
+    std::string host{};
+    // The names of the network switches above the host, as Slurm reports them. It is empty if they are unknown.
+    std::string rack{};
 };
 
 [[nodiscard]] Location own_location();
 
-// The address of the first interface that NCCL_SOCKET_IFNAME selects and other hosts can reach, or else --local-addr.
-// Empty: neither names one.
+// Returns the address of the first interface that NCCL_SOCKET_IFNAME selects and that other hosts can reach. If there
+// is none, returns the value of --local-addr, or "" if that is not set either.
 [[nodiscard]] std::string own_named_address();
 
 }  // namespace ddl::state

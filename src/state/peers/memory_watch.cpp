@@ -28,7 +28,8 @@ std::chrono::milliseconds MemoryWatch::poll() const try {
         return {};
     }
     return outcome == Outcome::kHoldsMemory ? advice.ask_again_in : std::max(advice.ask_again_in, kShortestIdlePoll);
-} catch (const std::exception&) {  // the round is over or the agent is silent, which other threads report
+} catch (const std::exception&) {
+    // The round is over, or the agent does not answer. Other threads report both errors.
     return wire::kLongestMemoryPoll;
 }
 

@@ -1,7 +1,8 @@
-// A thread that asks the agent whether the program needs the memory that saved states take.
+// MemoryWatch runs a thread that keeps asking the agent whether the program needs the memory that saved states occupy.
 //
-// It asks once a second while much is free, and up to a hundred times near a limit (core/snapshots/memory_policy.hpp).
-// Its questions also show the agent the program's peak. Owned by PartEviction and by KeptState.
+// The thread asks once a second while much memory is free, and up to a hundred times a second near a limit
+// (core/snapshots/memory_policy.hpp). The agent samples the program's memory at each request, and so learns its peak
+// usage. PartEviction and KeptState each own a MemoryWatch.
 #pragma once
 
 #include <functional>
@@ -15,11 +16,13 @@ namespace ddl::state {
 class MemoryWatch {
 public:
     enum class Outcome : std::uint8_t {
-        kFreedMemory,  // the agent is asked again at once
+        // The callback has freed memory, so the thread asks the agent again at once.
+        kFreedMemory,
         kHoldsMemory,
-        kHoldsNothing,  // the agent is asked less often
+        // The owner has no memory that it could free, so the thread asks the agent less often.
+        kHoldsNothing,
     };
-    // Called in the thread after each answer. It must not wait for a disk.
+    // The thread calls this function with each answer of the agent. The function must not wait for a disk.
     using React = std::function<Outcome(wire::MemoryPressure)>;
 
     MemoryWatch(AgentParts agent, React react);
@@ -28,7 +31,8 @@ public:
     ~MemoryWatch();
 
 private:
-    [[nodiscard]] std::chrono::milliseconds poll() const;  // returns the pause that follows
+    // Asks the agent once, and calls `react_`. Returns how long to wait before the next request.
+    [[nodiscard]] std::chrono::milliseconds poll() const;
 
     const AgentParts agent_;
     const React react_;

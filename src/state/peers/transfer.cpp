@@ -27,16 +27,19 @@ constexpr std::size_t kMostStrangers = 64;
 constexpr std::chrono::milliseconds kNamedNetworkTimeout(2000);
 constexpr std::chrono::minutes kNamedNetworkRetry(5);
 
-// The named addresses that did not connect, so that not every call waits for them and warns.
+// Remembers the addresses on the user's chosen network that could not be reached, so that later connections do not wait
+// for them and warn again.
 class FailedAddresses {
 public:
-    // Never destroyed, since the library's threads may outlive the static destructors.
+    // Returns the process's only instance. It is never destroyed, since the library's threads may outlive the static
+    // destructors.
     static FailedAddresses& of_process() {
         static auto* const instance = new FailedAddresses;
         return *instance;
     }
 
-    bool add(const std::string& address) {  // true: it is new
+    // Records a failure of `address`. Returns true if that address has not failed before.
+    bool add(const std::string& address) {
         const std::lock_guard lock(mutex_);
         return retry_at_.insert_or_assign(address, worker::Deadline::Clock::now() + kNamedNetworkRetry).second;
     }
@@ -56,7 +59,7 @@ std::unique_ptr<wire::Cipher> checkpoint_cipher(wire::Cipher::End end, const std
     return key.empty() ? nullptr : net::open_tls(end, key, net::kCheckpointIdentity);
 }
 
-// An abstract name: it leaves no file behind.
+// Returns the name of the listener's Unix socket. The name is in the abstract namespace, so it leaves no file behind.
 std::string local_name_of(const Contact& contact) {
     return std::string(1, '\0') + "ddlaunch-state-" + std::to_string(contact.socket_name);
 }
@@ -65,7 +68,7 @@ std::string greeting_of(const ddlaunch::World& world, const Contact& contact) {
     return wire::encode_words({contact.secret, static_cast<std::uint64_t>(world.rank)});
 }
 
-// In short tries, so that a broken round is noticed.
+// Tries to connect until `deadline`. Each attempt is short, so that a broken round is noticed between two attempts.
 Result<os::Fd> dial_until(const worker::Deadline& deadline, const std::string& host, std::uint64_t port,
                           OnRefusal on_refusal, const WaitLimit& limit) {
     using std::chrono::milliseconds;
@@ -89,7 +92,8 @@ os::Fd dial_rank(const ddlaunch::World& world, const Contact& contact, const std
     if (!named.empty() && named != host && !FailedAddresses::of_process().has_failed_lately(named)) {
         const worker::Deadline shortly(std::min(kNamedNetworkTimeout, limit.timeout / 2));
         auto fd = dial_until(shortly, named, contact.port, OnRefusal::kFail, limit);
-        // Every host may have the same address, as on Docker's bridge. It then leads to some program of this host.
+        // Reject a connection that leads back to this host. Every host may have the same address, as on Docker's
+        // bridge, and the connection then reaches some local program instead of the rank.
         if (fd && net::own_address(fd->get()) != net::peer_address(fd->get())) {
             return std::move(*fd);
         }
@@ -117,7 +121,8 @@ RankListener::RankListener(const ddlaunch::World& world, std::string key)
     if (world.world_size == 1) {
         return;
     }
-    if (auto local = os::listen_at(local_name_of(contact_))) {  // without it, all come over TCP
+    // If the Unix socket cannot be created, the ranks on this host connect over TCP like all others.
+    if (auto local = os::listen_at(local_name_of(contact_))) {
         local_ = std::move(*local);
     }
     const bool one_node = world.local_world_size == world.world_size;
@@ -133,7 +138,8 @@ RankListener::RankListener(const ddlaunch::World& world, std::string key)
     contact_.named_address = one_node ? "" : own_named_address();
 }
 
-// One that cannot give the secret any more is closed.
+// Reads from the connections that are not identified yet, and returns the first whose greeting has the right secret. It
+// closes those that have ended or have sent a wrong secret.
 std::optional<RankListener::Caller> RankListener::take_greeted() {
     for (Stranger& one : strangers_) {
         const bool is_open = one.fd && worker::receive_some(one.fd.get(), one.cipher.get(), one.greeting,
@@ -187,7 +193,8 @@ ByteStream call_rank(const ddlaunch::World& world, const std::string& key, const
     return stream;
 }
 
-// Those on this host are served at once. Of the others, lower ranks come first: they have more receivers of their own.
+// Receivers on this host get the descriptor at once. Remote receivers are served in ascending order of rank, because
+// lower ranks have more receivers of their own to pass the image on to.
 void serve_image(RankListener& listener, const Image& image, std::uint64_t receivers, const WaitLimit& limit) {
     const worker::Deadline deadline(limit.timeout);
     std::map<std::uint64_t, ByteStream> remote;

@@ -1,8 +1,10 @@
-// Passing an Image from rank to rank: its descriptor within a host, its bytes over TCP between hosts.
+// Passes an Image (a saved state) from one rank to another. Within a host only its file descriptor is passed, and
+// between hosts its bytes are sent over TCP.
 //
-// A caller opens with the contact's secret and its own rank. A connection without the secret gets nothing and holds
-// nobody up. With a key (worker/tls_keys.hpp) TCP carries TLS. A caller tries the named network first
-// (location.hpp), and warns if only the route to the store connects.
+// A client first sends a greeting, which is the secret from the server's Contact and the client's rank. A connection
+// without the secret gets no data, and does not delay other clients. If the job has a key (worker/tls_keys.hpp), TCP
+// connections use TLS. A client first tries the server's address on the network that the user has chosen
+// (location.hpp). If that fails, it warns and uses the server's address on the route to the store.
 #pragma once
 
 #include <map>
@@ -31,14 +33,16 @@ public:
     [[nodiscard]] const Contact& contact() const {
         return contact_;
     }
-    // The next one that has given the secret. `expected`: how many more will; `awaited` is for the timeout's text.
+    // Waits for the next client that presents the secret, and returns it. `expected` is the number of clients still to
+    // come, which raises the limit on unidentified connections. `awaited` describes them in the message for a timeout.
     [[nodiscard]] Caller next(std::uint64_t expected, const worker::Deadline& deadline, const std::string& awaited,
                               const WaitLimit& limit);
 
 private:
     struct Stranger {
         os::Fd fd;
-        std::unique_ptr<wire::Cipher> cipher{};  // null: the connection is plain
+        // The cipher is null if the connection is not encrypted.
+        std::unique_ptr<wire::Cipher> cipher{};
         bool is_local = false;
         std::string greeting{};
     };
@@ -52,15 +56,17 @@ private:
     std::vector<Stranger> strangers_;
 };
 
-// What a caller does when nothing listens at the port, which means that the rank has gone.
+// Selects whether a client retries or fails when its connection is refused, which means that the server's rank has
+// ended.
 enum class OnRefusal : std::uint8_t { kRetry, kFail };
 
-// Over TCP, with the greeting sent. `name` is for the stream's errors.
+// Connects to a rank's listener over TCP, and sends the greeting. `name` identifies the peer in the stream's errors.
 [[nodiscard]] ByteStream call_rank(const ddlaunch::World& world, const std::string& key, const Contact& contact,
                                    std::uint64_t rank, const std::string& name, const WaitLimit& limit,
                                    OnRefusal on_refusal = OnRefusal::kRetry);
 
-// The two ends of passing a whole image. `contact` is that of the serving `rank`.
+// serve_image() sends a whole image to `receivers` other ranks, each of which calls fetch_image(). There, `rank` and
+// `contact` identify the serving rank.
 void serve_image(RankListener& listener, const Image& image, std::uint64_t receivers, const WaitLimit& limit);
 [[nodiscard]] Image fetch_image(const ddlaunch::World& world, const Contact& contact, std::uint64_t rank,
                                 const Stamp& stamp, const WaitLimit& limit);
