@@ -11,7 +11,8 @@
 namespace ddl::net {
 namespace {
 
-// A sentinel that takes longer has met an interruption, after which the client resets the connection that it gave up.
+// How long a new session waits for its sentinel connection, and treats a reset as the peer's death meanwhile. A longer
+// delay suggests a network outage, after which a live client resets the connection that it has given up.
 constexpr auto kSentinelLimit = std::chrono::seconds(2);
 
 std::string fresh_session_key() {
@@ -101,7 +102,8 @@ void HubSessions::on_closed(PeerId peer, const std::string& why) {
     }
 }
 
-// `stand_in`: what the owner knows the new connection as.
+// Handles a new connection that asks to continue a session or to become its sentinel. `stand_in` is the temporary id
+// under which the owner has been told of that connection, and is reported as gone here.
 void HubSessions::on_resume(PeerId stand_in, const wire::Resume& resume) {
     const auto keep = callbacks_;
     const std::weak_ptr<bool> still = alive_;
@@ -124,7 +126,8 @@ void HubSessions::on_resume(PeerId stand_in, const wire::Resume& resume) {
 
 void HubSessions::resume_session(PeerId peer, Session& session, std::shared_ptr<Connection> connection,
                                  std::uint64_t received) {
-    if (!session.log.acknowledge(received)) {  // an earlier attempt, which a later one has overtaken
+    // An impossible count of received messages means that this request is stale: a later attempt has overtaken it.
+    if (!session.log.acknowledge(received)) {
         connection->abort();
         return;
     }
@@ -132,7 +135,8 @@ void HubSessions::resume_session(PeerId peer, Session& session, std::shared_ptr<
         session.connection->abort();
     }
     attach(peer, session, std::move(connection));
-    session.awaits_sentinel_until = {};  // the confirmation may be lost
+    // Stop waiting for the sentinel's confirmation, which may have been lost with the old connection.
+    session.awaits_sentinel_until = {};
     if (std::optional<std::string> missed = session.log.unacknowledged()) {
         session.connection->send(wire::encode(wire::Resume{session.key, session.log.received()}) + *missed);
     } else {
@@ -191,7 +195,7 @@ void HubSessions::drop(PeerId peer) {
     }
 }
 
-// Returns its connection, if it has one.
+// Removes the session, and closes its sentinel. Returns its main connection, or null if it has none.
 std::shared_ptr<Connection> HubSessions::remove(PeerId peer) {
     auto node = sessions_.extract(peer);
     if (node.empty()) {

@@ -1,8 +1,10 @@
-// The open sessions at an agent's port: their messages, and their move to a new connection.
+// HubSessions manages the sessions of the agents that are connected to this agent's port. It passes their messages on,
+// and moves a session to a new connection when the old one has failed.
 //
-// Owned by AgentHub, which hands it each connection that has turned out to be an agent's. A connection whose first
-// message is wire::Resume is no session of its own: it continues one, or becomes its sentinel (net/resuming_link.hpp).
-// It keeps no time for an interrupted session: the coordinator drops a peer that stays silent.
+// AgentHub owns it, and hands it each connection that has turned out to come from an agent. A connection whose first
+// message is wire::Resume starts no new session. It either continues an existing session, or becomes that session's
+// sentinel: an idle second connection that reveals the peer's death (net/resuming_link.hpp). An interrupted session has
+// no timeout here, because the coordinator drops a peer that stays silent.
 #pragma once
 
 #include <cstddef>
@@ -29,7 +31,7 @@ public:
     void begin(PeerId peer, const std::shared_ptr<Connection>& connection, const std::string& address,
                std::string_view first_bytes);
 
-    // These are AgentHub's.
+    // AgentHub forwards its methods of the same names to these. They are documented there.
     void make_resumable(PeerId peer, bool with_sentinel);
     void send(PeerId peer, const wire::Message& message);
     void drop(PeerId peer);
@@ -38,15 +40,22 @@ public:
 
 private:
     struct Session {
-        std::shared_ptr<Connection> connection;  // null: it is interrupted
+        // The connection is null while the session is interrupted, that is, waiting for the peer to reconnect.
+        std::shared_ptr<Connection> connection;
         wire::MessageReader reader;
-        std::unique_ptr<Timer> limit;  // until the first message
-        bool live = true;              // false once the hub has let go of it
+        // This timer ends the session if the peer sends no first message in time. It is null after that message.
+        std::unique_ptr<Timer> limit;
+        // This becomes false when the session is removed, which a callback may do while read() still uses the session.
+        bool live = true;
         wire::SessionLog log;
-        std::string key;  // empty: it ends with its connection
+        // The key with which the peer can resume the session. If it is empty, the session ends with its connection.
+        std::string key;
         std::shared_ptr<Connection> sentinel;
-        Instant awaits_sentinel_until{};  // till then a reset is all that a death would show
-        bool peer_closed = false;         // the sentinel; messages may still come on the other connection
+        // Until this time, a reset of the connection ends the session. The sentinel is not yet confirmed, so a reset
+        // may be the only sign that the peer has died.
+        Instant awaits_sentinel_until{};
+        // Whether the peer has closed the sentinel. Messages may still arrive on the main connection.
+        bool peer_closed = false;
     };
 
     void attach(PeerId peer, Session& session, std::shared_ptr<Connection> connection);
@@ -64,8 +73,10 @@ private:
     Duration first_message_limit_;
     std::unordered_map<PeerId, std::shared_ptr<Session>> sessions_;
     std::unordered_map<std::string, PeerId> by_key_;
-    std::size_t lingering_ = 0;                                   // sessions that were dropped, and are not closed yet
-    std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);  // dropped sessions may outlive this object
+    // The number of dropped sessions whose connections are not closed yet.
+    std::size_t lingering_ = 0;
+    // Callbacks hold a weak pointer to this token, because the connections of dropped sessions may outlive this object.
+    std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
 };
 
 }  // namespace ddl::net

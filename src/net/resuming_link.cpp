@@ -16,7 +16,8 @@ ResumingLink::ResumingLink(Loop& loop, std::vector<LinkTarget> targets, LinkCall
     dial();
 }
 
-// The owner may destroy this object from within a callback, so each of them is the last thing that a function does.
+// The owner may destroy this object from within a callback, so every function in this file calls the owner's callback
+// as its last action.
 void ResumingLink::dial(std::size_t first_target) {
     LinkCallbacks callbacks = *callbacks_;
     callbacks.up = [this](std::string own_address) {
@@ -43,7 +44,8 @@ void ResumingLink::on_message(wire::Message message) {
     }
     if (const auto* resume = std::get_if<wire::Resume>(&message)) {
         on_resume(*resume);
-    } else if (session_->interrupted) {  // the answer of a server that does not know the session
+    } else if (session_->interrupted) {
+        // A server that does not know the session answers the request to resume with some other message.
         end_session("the session has ended there");
     } else {
         if (session_->log.on_received() && !session_->key.empty()) {
@@ -74,7 +76,8 @@ void ResumingLink::on_resume(const wire::Resume& resume) {
     }
 }
 
-// Whoever takes a connection for the server's port may close it, too. Only the server's own close counts.
+// Handles the end of the main connection. While the session is being resumed, that is ignored, because a proxy that
+// accepts connections for the server's port may close them too. Only a close by the server itself ends the session.
 void ResumingLink::on_down(const std::string& why) {
     if (session_ && session_->interrupted) {
         return;
@@ -115,7 +118,8 @@ void ResumingLink::redial() {
     link_->hurry();
 }
 
-// It dials again by itself after a failure.
+// Opens the sentinel, the idle second connection whose orderly close shows that the server has ended. Its AgentLink
+// reconnects by itself after a failure.
 void ResumingLink::open_sentinel() {
     session_->awaits_sentinel = true;
     LinkCallbacks callbacks;
@@ -126,7 +130,9 @@ void ResumingLink::open_sentinel() {
         if (!std::holds_alternative<wire::Resume>(message)) {
             on_server_closed();
         } else if (std::exchange(session_->awaits_sentinel, false) && !session_->interrupted) {
-            link_->send(wire::Resume{"", session_->log.received(), true});  // not on the sentinel: it may stay unread
+            // Confirm the sentinel on the main connection. On the sentinel itself, the message might stay unread, and
+            // the server's death would then cause a reset instead of an orderly close.
+            link_->send(wire::Resume{"", session_->log.received(), true});
         }
     };
     callbacks.down = [this](const std::string& /*why*/) {
@@ -149,7 +155,8 @@ void ResumingLink::on_server_closed() {
 }
 
 void ResumingLink::end_session(const std::string& why) {
-    std::string reason = why;  // it may belong to the link that is replaced
+    // Copy the reason, because `why` may belong to the link that dial() destroys.
+    std::string reason = why;
     session_.reset();
     dial();
     const auto keep = callbacks_;

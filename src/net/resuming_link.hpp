@@ -1,12 +1,14 @@
-// An agent's link to its coordinator: an AgentLink whose session outlives a connection that fails.
+// ResumingLink is an agent's link to its coordinator. It wraps an AgentLink, and keeps the session alive when a TCP
+// connection fails.
 //
-// Once the hub has offered it (AgentHub::make_resumable), a reset or a silent connection is followed by new ones to the
-// same address. Both ends then repeat what the other has missed, so the owner gets each message once and in order. It
-// goes on trying until the owner gives up on the session.
+// Once the server has made the session resumable (AgentHub::make_resumable), the link reconnects to the same address
+// after a reset or a timeout. Both ends then resend what the other has missed, so the owner gets each message exactly
+// once and in order. The link keeps reconnecting until the owner gives up on the session.
 //
-// An orderly close ends the session: only the peer or its kernel sends one. A process that dies with unread input
-// causes a reset instead. So a second connection, the sentinel, carries nothing and always closes in order.
-// Until the sentinel is answered, a refused connection tells of the server's death in its place.
+// An orderly close (FIN) ends the session, because only the peer or its kernel sends one. But a process that dies with
+// unread input causes a reset, which looks like a network fault. So the link opens a second connection, the sentinel,
+// which carries no messages and therefore always closes in an orderly way. Until the server has answered on the
+// sentinel, a refused reconnection is taken as the sign that the server has died.
 #pragma once
 
 #include <functional>
@@ -22,7 +24,8 @@ namespace ddl::net {
 
 class ResumingLink {
 public:
-    // As AgentLink. `interrupted`: a connection has failed, and the session is being resumed.
+    // The parameters are those of AgentLink, except for `interrupted`. That callback is called when a connection has
+    // failed and the link starts to resume the session.
     ResumingLink(Loop& loop, std::vector<LinkTarget> targets, LinkCallbacks callbacks,
                  std::function<void(std::string why)> interrupted,
                  std::shared_ptr<const wire::Credentials> credentials = nullptr);
@@ -30,7 +33,8 @@ public:
     ResumingLink& operator=(const ResumingLink&) = delete;
     ~ResumingLink() = default;
 
-    // These are AgentLink's. While the session is interrupted messages are kept; they are lost if it ends so.
+    // These methods work like those of AgentLink. While the session is interrupted, send() queues the messages. They
+    // are lost if the session ends before it is resumed.
     void send(const wire::Message& message);
     void look_further();
     void close_when_sent(std::function<void()> closed);
@@ -40,11 +44,13 @@ public:
 private:
     struct Session {
         wire::SessionLog log;
-        std::string key;  // empty: it cannot be resumed
+        // The key that the server has issued for resuming this session. If it is empty, the session cannot be resumed.
+        std::string key;
         std::size_t target = 0;
         LinkTarget server;
         bool interrupted = false;
-        bool server_closed = false;  // the sentinel; messages may still come on the other connection
+        // Whether the server has closed the sentinel. Messages may still arrive on the main connection.
+        bool server_closed = false;
         bool awaits_sentinel = false;
         std::unique_ptr<AgentLink> sentinel;
     };

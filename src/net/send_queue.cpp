@@ -14,7 +14,8 @@ namespace {
 
 constexpr int kSendFlags = MSG_NOSIGNAL | MSG_DONTWAIT;
 
-// Inlined, its large frame would be probed on the way to every send().
+// This function must not be inlined. Its large stack frame would become part of flush(), which would then pay for stack
+// probes even when it makes a plain send().
 [[gnu::noinline]] ssize_t send_several(int fd, std::span<const wire::SharedBytes> pieces, std::size_t skipped) {
     std::array<iovec, IOV_MAX> parts;
     msghdr message{};
@@ -22,7 +23,8 @@ constexpr int kSendFlags = MSG_NOSIGNAL | MSG_DONTWAIT;
     message.msg_iovlen = std::min(pieces.size(), parts.size());
     for (std::size_t i = 0; i < message.msg_iovlen; ++i) {
         const std::string_view bytes = pieces[i].view().substr(i == 0 ? skipped : 0);
-        parts[i] = {const_cast<char*>(bytes.data()), bytes.size()};  // sendmsg only reads
+        // The const_cast is safe, because sendmsg() only reads the bytes.
+        parts[i] = {const_cast<char*>(bytes.data()), bytes.size()};
     }
     return ::sendmsg(fd, &message, kSendFlags);
 }

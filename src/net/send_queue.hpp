@@ -1,6 +1,7 @@
-// What a socket has not taken yet, in order.
+// SendQueue holds the bytes that a socket has not accepted yet, in the order in which they must be sent.
 //
-// One for each Connection and each client of a StoreServer; the owner sets the limit. Never blocks.
+// Each Connection and each client of a StoreServer has one. The queue has no size limit, so its owner must enforce one.
+// No method blocks.
 #pragma once
 
 #include <cstddef>
@@ -15,7 +16,8 @@ class SendQueue {
 public:
     void push(wire::SharedBytes piece);
 
-    // Sends as much as `fd` takes, up to IOV_MAX pieces by one call. False: the socket is in error, errno says which.
+    // Sends as much as `fd` accepts, with up to IOV_MAX pieces per system call. Returns false and sets errno if the
+    // socket has failed.
     [[nodiscard]] bool flush(int fd);
 
     // Removes the first bytes, up to `most`, and returns a copy of them.
@@ -31,9 +33,12 @@ public:
 private:
     void forget(std::size_t sent);
 
-    std::vector<wire::SharedBytes> pieces_;  // not a deque, which takes 600 bytes while it is empty
-    std::size_t front_ = 0;                  // pieces that are gone
-    std::size_t front_sent_ = 0;             // bytes of the next one that are gone
+    // This is a vector and not a deque, because even an empty deque takes 600 bytes.
+    std::vector<wire::SharedBytes> pieces_;
+    // The number of pieces at the front of `pieces_` that have been sent completely.
+    std::size_t front_ = 0;
+    // The number of bytes of `pieces_[front_]` that have been sent.
+    std::size_t front_sent_ = 0;
     std::size_t bytes_ = 0;
 };
 

@@ -22,7 +22,8 @@ sockaddr_storage wildcard(int family, std::uint16_t port) {
 
 constexpr std::string_view kLoopbackInterface = "lo";
 
-// A socket of the family bound to the address, and to the interface if one is named; errno tells why there is none.
+// Returns a TCP socket that is bound to `address`, and also to `interface` unless that is empty. On failure it returns
+// an invalid descriptor and sets errno.
 os::Fd bound_on(const sockaddr_storage& address, std::string_view interface) {
     os::Fd fd(::socket(address.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
     if (!fd) {
@@ -44,20 +45,22 @@ os::Fd bound_on(const sockaddr_storage& address, std::string_view interface) {
     return fd;
 }
 
-// A packet for one of the machine's own addresses travels over the loopback device. SO_BINDTODEVICE would not see that:
-// it goes by the interface that has the address. Accepted sockets inherit the filter.
+// Attaches a socket filter that drops all packets from other machines. The filter passes only packets from the loopback
+// device, over which every packet from this machine to one of its own addresses travels. SO_BINDTODEVICE cannot do
+// this, because it goes by the interface that has the address. Accepted sockets inherit the filter.
 bool drop_foreign_packets(int fd) {
     auto program = std::to_array<sock_filter>({
         {BPF_LD | BPF_W | BPF_ABS, 0, 0, static_cast<std::uint32_t>(SKF_AD_OFF + SKF_AD_HATYPE)},
         {BPF_JMP | BPF_JEQ | BPF_K, 0, 1, ARPHRD_LOOPBACK},
-        {BPF_RET | BPF_K, 0, 0, UINT32_MAX},  // the bytes to keep
+        // Accept the packet. The value is the number of bytes to keep.
+        {BPF_RET | BPF_K, 0, 0, UINT32_MAX},
         {BPF_RET | BPF_K, 0, 0, 0},
     });
     const sock_fprog filter{program.size(), program.data()};
     return ::setsockopt(fd, SOL_SOCKET, SO_ATTACH_FILTER, &filter, sizeof filter) == 0;
 }
 
-// Errors of a connection that ended while it waited, not of the listener.
+// Returns whether this error of accept() concerns only one pending connection, so that the listener still works.
 bool concerns_one_connection(int error) {
     return error == EINTR || error == ECONNABORTED || error == EPROTO || error == EPERM || error == ENETDOWN ||
            error == ENETUNREACH || error == EHOSTDOWN || error == EHOSTUNREACH || error == ENOPROTOOPT;
@@ -78,15 +81,18 @@ SocketEnd end_by(int (*name)(int, sockaddr*, socklen_t*), int fd) {
 }  // namespace
 
 os::Fd bound_socket(Reach reach, std::uint16_t port) {
-    if (reach == Reach::kLoopback) {  // 127.0.1.1 and ::1, too: whatever MASTER_ADDR says
+    // Bind to the loopback interface instead of one address, because MASTER_ADDR may also be 127.0.1.1 or ::1.
+    if (reach == Reach::kLoopback) {
         os::Fd all = bound_on(wildcard(AF_INET6, port), kLoopbackInterface);
         return all ? std::move(all) : bound_socket(*socket_address("127.0.0.1", port));
     }
     os::Fd fd = bound_socket(wildcard(AF_INET6, port));
     if (!fd && errno != EADDRINUSE && errno != EACCES) {
-        fd = bound_socket(wildcard(AF_INET, port));  // a kernel without IPv6
+        // The kernel probably has no IPv6, so try IPv4.
+        fd = bound_socket(wildcard(AF_INET, port));
     }
-    // Loopback may still be free where a program has the port at another address.
+    // If the bind or the filter has failed, fall back to loopback. The port may still be free there when another
+    // program uses it on a different address.
     if (reach == Reach::kThisMachine && (!fd || !drop_foreign_packets(fd.get()))) {
         fd.reset();
         return bound_socket(Reach::kLoopback, port);
@@ -126,7 +132,8 @@ os::Fd accept_next(int listener, SocketEnd& peer) {
     if (fd) {
         peer = end_at(address);
     } else if (concerns_one_connection(errno)) {
-        errno = EAGAIN;  // the listener stays readable if more wait
+        // The caller can simply poll again, because the listener stays readable if more connections are pending.
+        errno = EAGAIN;
     }
     return fd;
 }
@@ -149,7 +156,7 @@ void tune_socket(int fd, std::chrono::seconds silence_limit) {
     limit_silence(fd, silence_limit);
 }
 
-// It overrides the count of probes: tcp(7).
+// TCP_USER_TIMEOUT takes precedence over the number of keep-alive probes (see tcp(7)).
 void limit_silence(int fd, std::chrono::seconds limit) {
     const auto milliseconds = static_cast<int>(std::chrono::milliseconds(limit).count());
     ::setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &milliseconds, sizeof milliseconds);

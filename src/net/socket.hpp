@@ -1,7 +1,8 @@
-// Plain calls on TCP sockets: bind, accept, tune, name the ends.
+// These helpers bind TCP sockets, accept connections, set socket options, and return the addresses of a connection's
+// ends.
 //
-// Free of asio, since the worker library carries it. Descriptors made here are non-blocking and close-on-exec; where
-// none is returned, errno says why.
+// They do not use asio, because the worker library includes them. All descriptors that they create are non-blocking and
+// close-on-exec. A function that returns an invalid descriptor has set errno.
 #pragma once
 
 #include <sys/socket.h>
@@ -16,24 +17,30 @@
 
 namespace ddl::net {
 
-inline constexpr int kBacklog = 65535;  // the kernel lowers it to net.core.somaxconn
-// With descriptors or memory used up, accepting again at once would only burn the processor.
+// The backlog for listen(). The kernel lowers it to net.core.somaxconn.
+inline constexpr int kBacklog = 65535;
+// The pause after accept() has failed for lack of descriptors or memory. Retrying at once would only waste CPU time.
 inline constexpr auto kAcceptPause = std::chrono::milliseconds(200);
-// Closing with unread input resets a connection and takes what was sent last away from the peer: it is given this long
-// to close first.
+// How long to wait for the peer to close its end first. Closing a socket with unread input resets the connection, and
+// the peer may then lose the last bytes that were sent to it.
 inline constexpr auto kLingerTime = std::chrono::seconds(3);
 
 enum class Reach : std::uint8_t {
-    kLoopback,     // loopback addresses; without IPv6, 127.0.0.1
-    kThisMachine,  // all addresses, but the kernel drops what comes from another machine
-    kEverywhere,   // a dual-stack wildcard; without IPv6, IPv4's
+    // The socket listens on all loopback addresses, or only on 127.0.0.1 if IPv6 is not available.
+    kLoopback,
+    // The socket listens on all addresses, but the kernel drops packets that come from another machine.
+    kThisMachine,
+    // The socket listens on all IPv6 and IPv4 addresses, or on all IPv4 addresses if IPv6 is not available.
+    kEverywhere,
 };
 
 [[nodiscard]] os::Fd bound_socket(Reach reach, std::uint16_t port);
 [[nodiscard]] os::Fd bound_socket(const sockaddr_storage& address);
 
 struct SocketEnd {
-    std::string address;  // numeric and plain (no v4-mapped form, no scope); empty if there is none (any more)
+    // The numeric address, without a scope and never in the IPv4-mapped form. It is empty if the socket has no such
+    // end, for example after a disconnect.
+    std::string address;
     std::uint16_t port = 0;
 
     friend auto operator<=>(const SocketEnd&, const SocketEnd&) = default;
@@ -44,22 +51,27 @@ struct SocketEnd {
 [[nodiscard]] std::string own_address(int fd);
 [[nodiscard]] std::string peer_address(int fd);
 
-[[nodiscard]] std::size_t descriptor_limit();  // of this process
+// Returns how many file descriptors this process may have open (the soft RLIMIT_NOFILE).
+[[nodiscard]] std::size_t descriptor_limit();
 
-// The next connection that waits. EAGAIN: none for now; after any other error pause for kAcceptPause.
+// Accepts the next pending connection. If the result is invalid and errno is EAGAIN, no connection is ready now. After
+// any other error, the caller should pause for kAcceptPause.
 [[nodiscard]] os::Fd accept_next(int listener, SocketEnd& peer);
 
-// How long a connection lasts while the other host acknowledges nothing.
+// By default, a connection fails when the other host has acknowledged nothing for this long.
 inline constexpr auto kUsualSilenceLimit = std::chrono::seconds(60);
-// Workers cannot connect again, so theirs outlast the longest interruption that is waited for by default.
+// The same timeout for the connections of workers. Workers cannot reconnect, so their connections must outlast the
+// longest network outage that a job waits for by default.
 inline constexpr auto kWorkersSilenceLimit = std::chrono::seconds(900);
 
-// Makes close() reset the connection: one packet, and the kernel keeps nothing for a peer that never closes its end.
+// Makes close() reset the connection. That takes a single packet, and the kernel keeps no state for a peer that never
+// closes its end.
 void reset_on_close(int fd);
 
-// Sets what all connections of an agent have: no delay, keep-alive probes, and that limit.
+// Sets the options that all connections of an agent use: TCP_NODELAY, keep-alive probes, and `silence_limit` as the
+// time after which the connection fails if the other host acknowledges nothing.
 void tune_socket(int fd, std::chrono::seconds silence_limit = kUsualSilenceLimit);
-// Raises the limit of a socket that has the usual one.
+// Sets how long the connection survives without acknowledgements. Callers use it to raise the default of tune_socket().
 void limit_silence(int fd, std::chrono::seconds limit);
 
 }  // namespace ddl::net

@@ -20,7 +20,7 @@ struct DiagRequest {
     inet_diag_req_v2 body;
 };
 
-// Returns the family; AF_UNSPEC if it is no address.
+// Writes the binary form of the address `numeric` to `into`. Returns its family, or AF_UNSPEC if the text is not valid.
 std::uint8_t copy_address(const std::string& numeric, void* into) {
     const std::optional<sockaddr_storage> address = socket_address(numeric, 0);
     if (!address) {
@@ -45,13 +45,15 @@ std::string source_address(const inet_diag_msg& socket) {
     return numeric_address(address);
 }
 
-// An exact lookup falls back to a listener at the client's port, which has no port at the other end.
+// Returns whether the kernel's answer really describes the client's socket. If an exact lookup finds no connection, the
+// kernel may return a listening socket on the client's port instead, which has no remote port.
 bool is_client(const inet_diag_msg& socket, const DiagRequest& request, const std::string& address) {
     return socket.id.idiag_sport == request.body.id.idiag_sport &&
            socket.id.idiag_dport == request.body.id.idiag_dport && source_address(socket) == address;
 }
 
-// The kernel answers within the calls, so none of them waits.
+// Sends the query and reads the answer. It never blocks, because the kernel produces the answer during send() and
+// recv().
 SocketOwner ask_kernel(os::Fd& fd, const DiagRequest& request, const std::string& address) {
     if (!fd) {
         fd.reset(::socket(AF_NETLINK, SOCK_DGRAM | SOCK_CLOEXEC, NETLINK_SOCK_DIAG));
@@ -97,12 +99,14 @@ SocketOwner owner_of_client(const SocketEnd& client, const SocketEnd& server, os
     request.body.id.idiag_dport = htons(server.port);
     request.body.id.idiag_cookie[0] = request.body.id.idiag_cookie[1] = INET_DIAG_NOCOOKIE;
     SocketOwner owner = ask_kernel(kept, request, client.address);
-    // The exact lookup misses a socket that is bound to an interface, or whose target address was translated.
+    // The exact lookup misses a socket that is bound to an interface, or whose target address was translated by NAT. In
+    // that case, search a dump of all sockets.
     request.header.nlmsg_flags |= NLM_F_DUMP;
     for (const int family : {AF_INET, AF_INET6}) {
         if (owner.state == SocketOwner::State::kUnknown) {
             request.body.sdiag_family = static_cast<std::uint8_t>(family);
-            os::Fd once;  // the rest of a dump may stay unread
+            // Each dump uses a new netlink socket, because its unread rest would disturb the next query on `kept`.
+            os::Fd once;
             owner = ask_kernel(once, request, client.address);
         }
     }

@@ -1,7 +1,7 @@
-// Asks the kernel which user owns the client end of a TCP connection: sock_diag(7), which needs no privilege.
+// Asks the kernel which user owns the client end of a TCP connection. It uses sock_diag(7), which needs no privilege.
 //
-// It sees the sockets of this network namespace only. Takes microseconds if the socket is there, and one walk through
-// the kernel's table if it is not.
+// Only the sockets of this network namespace are visible. A query takes microseconds if the socket is found directly.
+// Otherwise it scans the kernel's whole table of TCP sockets.
 #pragma once
 
 #include <sys/types.h>
@@ -14,8 +14,10 @@ namespace ddl::net {
 
 struct SocketOwner {
     enum class State : std::uint8_t {
-        kUnknown,  // the socket is elsewhere, or this kernel does not tell
-        kClosed,   // no process has it any more, so the kernel has forgotten its user
+        // The socket is on another host or in another network namespace, or this kernel does not support the query.
+        kUnknown,
+        // No process has the socket open any more, so the kernel no longer knows its user.
+        kClosed,
         kOpen,
     };
 
@@ -23,7 +25,8 @@ struct SocketOwner {
     uid_t uid = 0;
 };
 
-// `kept`: the caller's socket for these questions, opened here if it is not yet. That costs more than a question.
+// Returns the owner of the socket at `client` that is connected to `server`. `kept` is a netlink socket that the caller
+// keeps between calls, because opening one costs more than a query. The function opens it if necessary.
 [[nodiscard]] SocketOwner owner_of_client(const SocketEnd& client, const SocketEnd& server, os::Fd& kept);
 
 }  // namespace ddl::net

@@ -13,7 +13,8 @@ namespace ddl::net {
 namespace {
 
 constexpr auto kStoreConnectLimit = std::chrono::seconds(5);
-constexpr const char* kStoreLost = "the server closed the connection";  // as core::last_words() knows it
+// core::last_words() recognizes this exact text in error output, so the two must stay in step.
+constexpr const char* kStoreLost = "the server closed the connection";
 
 }  // namespace
 
@@ -76,7 +77,8 @@ void StoreClient::on_connected(Connected socket) {
     }
     tune_socket(socket->get(), kWorkersSilenceLimit);
     auto tls = tls_key_.empty() ? nullptr : open_tls(wire::Cipher::End::kClient, tls_key_, kStoreIdentity);
-    const auto on_closed = [this, cipher = tls.get()] {  // which the stream still owns
+    // The raw pointer to the cipher is still valid in this callback, because the stream owns the cipher.
+    const auto on_closed = [this, cipher = tls.get()] {
         if (!requires_tls_ && cipher != nullptr && cipher->is_server_plain()) {
             tls_key_.clear();
         }

@@ -1,7 +1,9 @@
-// The TCPStore client for code on the loop. Workers have the blocking ddlaunch::Store.
+// StoreClient is an asynchronous TCPStore client for code that runs on the event loop. Workers use the blocking
+// ddlaunch::Store instead.
 //
-// Until the first reply it connects again, for up to a minute, and repeats the requests: the store may not listen yet,
-// or on a fixed port may still be that of the round before. Never blocks. Callbacks must not destroy the client.
+// Until the first reply arrives, the client reconnects and resends its requests, for up to a minute. That is needed
+// because the store may not be listening yet, or a fixed port may still belong to the store of the previous round. No
+// method blocks. A callback must not destroy the client.
 #pragma once
 
 #include <functional>
@@ -21,10 +23,13 @@ class StoreClient {
 public:
     using Done = std::function<void(const Result<std::string>& value)>;
 
-    // `tls_key`: needs load_openssl(); empty: no TLS. Unless it `requires_tls`, a store without TLS is used, too.
+    // If `tls_key` is empty, the client does not use TLS. Otherwise load_openssl() must have succeeded. If
+    // `requires_tls` is false, the client falls back to an unencrypted connection when the store has no TLS.
     StoreClient(Loop& loop, std::string host, std::uint16_t port, std::string tls_key, bool requires_tls = true);
 
-    // One call at a time. Only the last request has a reply: Get, or Check, Wait or Barrier, whose value is empty.
+    // Sends the requests, and calls `done` with the reply. Only one call may be pending at a time. Only the last
+    // request may have a reply, and it must be Get, Check, Wait or Barrier. For all but Get, `done` gets an empty
+    // value.
     void call(const std::vector<wire::Request>& requests, Done done);
 
 private:
@@ -39,7 +44,8 @@ private:
     std::uint16_t port_;
     std::string tls_key_;
     bool requires_tls_;
-    std::shared_ptr<bool> alive_ = std::make_shared<bool>();  // a lookup of the host may outlive this object
+    // Callbacks hold a weak pointer to this token, because a DNS lookup of the host may outlive this object.
+    std::shared_ptr<bool> alive_ = std::make_shared<bool>();
     std::size_t tries_ = 0;
     Instant dial_until_;
     Timer timer_;

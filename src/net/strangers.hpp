@@ -1,8 +1,9 @@
-// Limits what connections from outside the job may hold at an agent's port: their number, and their bytes.
+// Strangers limits the resources that unauthenticated connections may use at an agent's port: their number, and the
+// bytes that they have transferred.
 //
-// Shared by the hub and by each connection that is not known to be the job's. The address with the most connections
-// loses its oldest, and the connection that has moved the most bytes goes first, so a flood displaces only itself.
-// Pure.
+// The hub shares the object with every connection that is not yet known to belong to the job. When there are too many
+// connections, the address with the most loses its oldest. When there are too many bytes, the connection that has
+// transferred the most is evicted. So a flood evicts only its own connections. This class does no I/O.
 #pragma once
 
 #include <cstddef>
@@ -23,13 +24,17 @@ public:
 
     void set_limits(std::size_t connections, std::size_t bytes);
 
-    // `on_evicted` is called once it has been removed, maybe from within this call. It must not call this object.
+    // Registers a connection from `address`. `on_evicted` is called after the connection has been evicted, which may
+    // happen within this call. The callback must not call this object.
     [[nodiscard]] Id add(const std::string& address, std::function<void()> on_evicted);
-    void charge(Id id, std::size_t bytes);  // received or sent
-    void remove(Id id);                     // unknown ids are fine
+    // Counts bytes that the connection has received or sent, and evicts connections while the total exceeds the limit.
+    void charge(Id id, std::size_t bytes);
+    // Forgets the connection. An unknown id is ignored.
+    void remove(Id id);
 
-    // Whether one more connection of a flood may be served: ten a second. Serving costs three times as much as a reset,
-    // and with none at all, idle connections would lock out everybody else on their host.
+    // Returns whether one more connection of a flood may be served instead of being reset. It allows ten per second.
+    // Serving a connection costs three times as much as resetting it. But if none were served, a set of idle
+    // connections could lock out all other clients on the same host.
     [[nodiscard]] bool take_flood_turn(Instant now);
 
     [[nodiscard]] std::size_t count() const {
@@ -43,7 +48,9 @@ private:
         std::function<void()> on_evicted;
         std::size_t bytes = 0;
     };
-    using Rank = std::tuple<std::ptrdiff_t, Id>;  // of an address: minus its connections, and the oldest of them
+    // The sort key of an address: the negated number of its connections, and the id of its oldest connection. So the
+    // first entry of `ranks_` names the connection to evict.
+    using Rank = std::tuple<std::ptrdiff_t, Id>;
 
     [[nodiscard]] static Rank rank_of(const std::set<Id>& ids);
     void evict(Id id);

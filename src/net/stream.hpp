@@ -1,7 +1,9 @@
-// A buffered stream on the loop, with optional TLS: a net::Connection that has one owner and shows nothing of asio.
+// Stream is a buffered socket on the event loop, with optional TLS. It wraps a net::Connection, so that it has a single
+// owner and its users need no asio headers.
 //
-// Never blocks. Callbacks run from the loop or from drain(), and may destroy the stream. None runs after `closed`.
-// Destruction closes the socket and drops what is queued. A peer that leaves 128 MiB unread is cut off.
+// No method blocks. The callbacks are called from the loop or from drain(), and may destroy the stream. No callback
+// runs after `closed`. The destructor closes the socket and discards queued data. The stream is also closed if the peer
+// leaves 128 MiB unread.
 #pragma once
 
 #include <functional>
@@ -27,11 +29,12 @@ public:
     ~Stream();
 
     void send(wire::SharedBytes bytes);
-    // Passes on what has arrived by now, up to 1 MiB.
+    // Reads the bytes that have already arrived, up to 1 MiB, and passes them to the `received` callback at once.
     void drain();
-    // For a server that has the whole request: the peer may shut its side down and still gets the reply.
+    // Stops reading from the socket. A server calls this when it has the whole request, so that the client can shut
+    // down its sending side and still get the reply.
     void stop_reading();
-    // Sends what is queued and waits for the peer to close, within `limit`. `closed` follows.
+    // Sends the queued data, and waits at most `limit` for the peer to close. Then the `closed` callback is called.
     void close_when_sent(Duration limit);
 
 private:

@@ -21,7 +21,8 @@ namespace {
 
 constexpr std::size_t kRecordBytes = SSL3_RT_MAX_PLAIN_LENGTH;
 
-// These functions are the same in 1.1.1 and 3. Those of libcrypto are found through libssl, which links it.
+// Holds the OpenSSL functions that are looked up at run time. Their signatures are the same in OpenSSL 1.1.1 and 3. The
+// functions of libcrypto are found through the handle of libssl, which links libcrypto.
 struct OpenSsl {
     void* library = nullptr;
     bool is_complete = true;
@@ -34,7 +35,8 @@ struct OpenSsl {
         is_complete = is_complete && function != nullptr;
         return function;
     }
-    // The constant initializer must not call find(): clang 14 instantiates it too late for that.
+    // The test for a null `library` keeps the constant initialization of the global `openssl` from calling find().
+    // clang 14 instantiates that template too late to use it in a constant expression.
 #define DDL_OPENSSL(member, function) \
     std::add_pointer_t<decltype(function)> member = library == nullptr ? nullptr : find<decltype(function)>(#function)
     DDL_OPENSSL(init, OPENSSL_init_ssl);
@@ -68,7 +70,8 @@ struct OpenSsl {
 #undef DDL_OPENSSL
 };
 
-constinit OpenSsl openssl;  // written once, by set_up_openssl()
+// Only set_up_openssl() writes this object, and it runs only once.
+constinit OpenSsl openssl;
 
 class Tls final : public wire::Cipher {
 public:
@@ -79,9 +82,11 @@ public:
         if (ssl_ != nullptr) {
             input_ = openssl.new_buffer(openssl.memory_buffer());
             output_ = openssl.new_buffer(openssl.memory_buffer());
-            openssl.set_buffers(ssl_, input_, output_);  // which it owns from now on
+            // From here on, `ssl_` owns both buffers.
+            openssl.set_buffers(ssl_, input_, output_);
             (end == End::kClient ? openssl.be_client : openssl.be_server)(ssl_);
-            // No authority is trusted, so a client refuses a server that offers a certificate instead of the key.
+            // The client verifies the peer but trusts no certificate authority. So it refuses a server that offers a
+            // certificate instead of using the pre-shared key.
             openssl.set_verify(ssl_, end == End::kClient ? SSL_VERIFY_PEER : SSL_VERIFY_NONE, nullptr);
         }
         has_failed_ = input_ == nullptr || output_ == nullptr || openssl.set_data(ssl_, 0, this) != 1;
@@ -105,13 +110,15 @@ public:
 
     bool decrypt(std::string_view bytes, std::string& text, std::string& reply) override {
         is_server_plain_ = !is_open_ && bytes == wire::kNoTlsHere;
-        std::array<char, kRecordBytes> record;  // not initialised: it is written before it is read
+        // The array is left uninitialised, because it is written before it is read.
+        std::array<char, kRecordBytes> record;
         while (!bytes.empty() && !has_failed_) {
             const int count = static_cast<int>(std::min(bytes.size(), kRecordBytes));
             has_failed_ = openssl.write_buffer(input_, bytes.data(), count) != count;
             bytes.remove_prefix(static_cast<std::size_t>(count));
             shake_hands(reply);
-            // OpenSSL does not read ahead, and each call takes a whole record. One more would allocate in vain.
+            // Stop as soon as the input buffer is empty. OpenSSL does not read ahead and each SSL_read() returns a
+            // whole record, so nothing is left inside it, and a further call would only allocate a buffer in vain.
             for (int got = 1; is_open_ && !has_failed_ && got > 0 && openssl.buffered(input_) > 0;) {
                 openssl.clear_errors();
                 got = openssl.read(ssl_, record.data(), static_cast<int>(record.size()));
@@ -129,11 +136,13 @@ public:
     static unsigned client_key(SSL* ssl, const char* /*hint*/, char* identity, unsigned /*room*/, unsigned char* key,
                                unsigned key_room) {
         const Tls& self = *static_cast<const Tls*>(openssl.get_data(ssl, 0));
-        identity[self.identity_.copy(identity, self.identity_.size())] = '\0';  // there is room for at least 128
+        // The identity fits, because OpenSSL provides room for at least 128 characters.
+        identity[self.identity_.copy(identity, self.identity_.size())] = '\0';
         return server_key(ssl, identity, key, key_room);
     }
 
-    // 0 refuses the client.
+    // OpenSSL calls this function to get the key for a client's identity. It returns the key's size, or 0 to refuse the
+    // client.
     static unsigned server_key(SSL* ssl, const char* identity, unsigned char* key, unsigned key_room) {
         const Tls& self = *static_cast<const Tls*>(openssl.get_data(ssl, 0));
         if (identity == nullptr || identity != self.identity_ || self.key_.size() > key_room) {
@@ -157,14 +166,16 @@ private:
         }
     }
 
-    // A record at a time, since OpenSSL's memory buffers never shrink.
+    // Encrypts `text` and appends the result to `bytes`. It does so one record at a time, because OpenSSL's memory
+    // buffers never shrink and would otherwise grow to the size of the whole text.
     void write(std::string_view text, std::string& bytes) {
         for (std::size_t at = 0; at < text.size() && !has_failed_; at += kRecordBytes) {
             const std::string_view record = text.substr(at, kRecordBytes);
             openssl.clear_errors();
             finish_call(openssl.write(ssl_, record.data(), static_cast<int>(record.size())), bytes);
         }
-        // Nor may each of a store's clients keep a record's worth. SSL_set_bio(3) frees only the buffer it replaces.
+        // After a large write, replace the output buffer. Otherwise each of a store's many connections would keep a
+        // buffer as large as a record. SSL_set_bio(3) frees only the buffer that it replaces.
         constexpr std::size_t kWorthFreeing = 2048;
         if (BIO* const fresh = text.size() > kWorthFreeing ? openssl.new_buffer(openssl.memory_buffer()) : nullptr) {
             output_ = fresh;
@@ -172,13 +183,15 @@ private:
         }
     }
 
-    // The thread's error queue is also the program's, so it is left empty.
+    // Checks the result of an OpenSSL call, and appends the pending output to `bytes`. After an error it clears the
+    // thread's error queue, which the user's program shares if it uses OpenSSL too.
     void finish_call(int result, std::string& bytes) {
         if (result <= 0 && openssl.error_of(ssl_, result) != SSL_ERROR_WANT_READ) {
             has_failed_ = true;
             openssl.clear_errors();
         }
-        std::array<char, 2 * kRecordBytes> piece;  // not initialised: it is written before it is read
+        // The array is left uninitialised, because it is written before it is read.
+        std::array<char, 2 * kRecordBytes> piece;
         for (int got = 1; got > 0;) {
             got = openssl.read_buffer(output_, piece.data(), static_cast<int>(piece.size()));
             bytes.append(piece.data(), static_cast<std::size_t>(std::max(got, 0)));
@@ -208,9 +221,10 @@ SSL_CTX* make_context() {
     return context;
 }
 
-// A coordinator shakes hands with every node, and P-384 costs it ten times as much as X25519. Servers keep the groups
-// that the machine's configuration allows, and ask for another if the first is not among them. A list with a name that
-// this release does not know is refused whole.
+// Makes the client offer a cheap key exchange first. A coordinator performs a handshake with every node, and P-384
+// costs it ten times as much as X25519. Servers keep the groups that the machine's configuration allows, and ask for
+// another group if the first is not among them. The second list is a fallback, because OpenSSL rejects a whole list if
+// it does not know one of the names.
 void offer_cheap_group_first(SSL_CTX* context) {
     for (std::string groups :
          {"X25519MLKEM768:X25519:P-256:P-384:P-521:SecP256r1MLKEM768:SecP384r1MLKEM1024", "X25519:P-256:P-384:P-521"}) {
@@ -221,7 +235,7 @@ void offer_cheap_group_first(SSL_CTX* context) {
     openssl.clear_errors();
 }
 
-// Returns what is wrong; empty: nothing.
+// Loads and configures OpenSSL. Returns an error message, or an empty string on success.
 std::string set_up_openssl(const char* bundled) {
     void* library = nullptr;
     for (const char* name : {"libssl.so.3", "libssl.so.1.1", bundled}) {
@@ -233,7 +247,7 @@ std::string set_up_openssl(const char* bundled) {
         return "neither libssl.so.3 nor libssl.so.1.1 can be loaded; try: apt-get install libssl3";
     }
     openssl = {library};
-    // Without its exit handler: a store's thread still serves while the program exits.
+    // OpenSSL's exit handler is disabled, because a store's thread may still use TLS while the program exits.
     if (!openssl.is_complete || openssl.init(OPENSSL_INIT_NO_ATEXIT, nullptr) != 1) {
         return "this machine's libssl has no TLS 1.3 with pre-shared keys";
     }

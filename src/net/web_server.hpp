@@ -1,8 +1,9 @@
-// A port that answers GET requests, within limits: 32 clients, 16 KiB of request and 30 s for each.
+// WebServer is a small HTTP server for GET and HEAD requests. It serves at most 32 clients at a time, and allows each
+// 16 KiB of request and 30 s. No method blocks. run::WebViews owns it.
 //
-// Owned by run::WebViews. A newcomer takes the place of the oldest client, so idle connections lock nobody out. On
-// loopback it answers only to "localhost" and numeric addresses: a web site could point its own name there. Never
-// blocks.
+// When all places are taken, a new client replaces the oldest, so idle connections cannot lock anyone out. On a
+// loopback address, the Host header must be "localhost" or a numeric address. That prevents DNS rebinding, in which a
+// web site points its own name at the loopback address.
 #pragma once
 
 #include <cstdint>
@@ -19,14 +20,16 @@ namespace ddl::net {
 
 class WebServer {
 public:
-    using Answer = std::shared_ptr<const wire::HttpAnswer>;  // one body may be on its way to many
-    // Null: not known yet; asked again by answer_waiting().
+    // An answer is shared, because the same body may be sent to many clients at once.
+    using Answer = std::shared_ptr<const wire::HttpAnswer>;
+    // Returns the answer for a path, or null if it is not available yet. In that case the client waits, and
+    // answer_waiting() calls the handler again.
     using Handler = std::function<Answer(const std::string& path)>;
 
     WebServer(Loop& loop, Handler handler);
     ~WebServer();
 
-    // Returns the port, which is any free one for 0.
+    // Starts listening on the address `numeric`, and returns the port. If `port` is 0, any free port is used.
     [[nodiscard]] Result<std::uint16_t> listen(const std::string& numeric, std::uint16_t port);
     void answer_waiting();
 
@@ -42,7 +45,8 @@ private:
     Handler handler_;
     bool loopback_ = true;
     std::unique_ptr<Listener> listener_;
-    std::map<std::uint64_t, std::unique_ptr<Client>> clients_;  // oldest first
+    // The clients are keyed by the order of their arrival, so the oldest comes first.
+    std::map<std::uint64_t, std::unique_ptr<Client>> clients_;
     std::uint64_t accepted_ = 0;
 };
 
