@@ -1,10 +1,11 @@
-// libtorch's process groups: ddlaunch::libtorch::make_gloo_group(world) and, where USE_C10D_NCCL is defined,
-// make_nccl_group(world). Under run_elastic they take the round; when it breaks, connecting and collectives throw.
+// Creates libtorch process groups: ddlaunch::libtorch::make_gloo_group(world) and, where USE_C10D_NCCL is defined,
+// make_nccl_group(world). Under run_elastic, pass the Round in place of the World. When the round breaks, for example
+// because a rank is lost, these functions and the group's collectives throw.
 //
-// Header only, for libtorch 2.16; docs/library/cpp.md has the compiler flags. Every rank of the group makes the call.
-// It blocks at most the timeout until all have come, and as long again until all are connected. It throws StoreError
-// (kTimeout names the missing ranks) or what libtorch throws, and may be called again then. A rank without colour gets
-// nullptr. A round keeps its groups until it ends.
+// Header only, for libtorch 2.16; docs/library/cpp.md has the compiler flags. Every rank of the group must make the
+// call. The call waits up to the timeout for all ranks to arrive, and as long again for them to connect. It throws
+// StoreError (kTimeout names the missing ranks) or libtorch's exceptions, and may then be repeated. A rank that
+// Options::colouring assigns to no group gets nullptr. A round keeps its groups alive until it ends.
 //
 //   const auto group = ddlaunch::libtorch::make_gloo_group(round);  // once in each round
 //   std::vector<at::Tensor> tensors{gradient};
@@ -20,7 +21,7 @@
 #pragma once
 
 #ifndef USE_C10D_GLOO
-#define USE_C10D_GLOO  // or libtorch's header is empty
+#define USE_C10D_GLOO  // without this macro, libtorch's Gloo header declares nothing
 #endif
 
 #include <atomic>
@@ -50,20 +51,27 @@
 namespace ddlaunch::libtorch {
 
 struct Options {
-    std::string name = "world";  // groups that different threads make at once need different names
-    Colouring colouring;         // empty: one group of all ranks
-    std::chrono::milliseconds timeout = std::chrono::minutes(5);  // to connect, and for each collective afterwards
-    std::string address;         // Gloo: numeric local address to listen on; empty: the one that leads to the store
-    int device = -1;             // NCCL: as in nccl::Options
-    bool share_devices = false;  // NCCL: as in nccl::Options
+    // The group's name. Groups that different threads create at the same time need different names.
+    std::string name = "world";
+    // Splits the ranks into groups by colour, as MPI_Comm_split does. If it is empty, all ranks form one group.
+    Colouring colouring;
+    // The time limit for connecting, and afterwards for each collective.
+    std::chrono::milliseconds timeout = std::chrono::minutes(5);
+    // Gloo only: the numeric local address to listen on. If it is empty, the address that routes to the store is used.
+    std::string address;
+    // NCCL only: the CUDA device. -1 selects the device of the local rank, or the only device that this rank sees.
+    int device = -1;
+    // NCCL only: whether several ranks may use the same device.
+    bool share_devices = false;
 };
 
 namespace detail {
 
 using ddlaunch::detail::Meeting;
 
-// ProcessGroupGloo's own abort() does nothing. This one touches no object of Gloo: libtorch comes without Gloo's
-// headers, so those that the program is compiled with belong to another version.
+// A Gloo process group whose abort() works; ProcessGroupGloo::abort() does nothing. This class must not touch Gloo's
+// own objects: libtorch ships without Gloo's headers, so any Gloo headers that the program is compiled with belong to a
+// different version.
 class AbortableGloo final : public c10d::ProcessGroupGloo {
 public:
     using ProcessGroupGloo::ProcessGroupGloo;
@@ -74,8 +82,8 @@ public:
         }
         close_connections();
         std::this_thread::sleep_for(kPause);
-        // Gloo forgets a transfer that was under way, and its thread waits for the timeout. The destructor would wait
-        // for that thread, so the group is kept until then.
+        // Gloo does not fail a transfer that was in progress, so the thread that runs it blocks until the timeout. The
+        // destructor would wait for that thread, so a background thread keeps the group alive until all work has ended.
         if (fail_unfinished()) {
             std::thread([self = c10::intrusive_ptr<AbortableGloo>::reclaim_copy(this)] {
                 while (self->fail_unfinished()) {
@@ -92,16 +100,17 @@ private:
         using Work::finish;
     };
 
-    // When a receive times out, Gloo closes all connections and fails what waits for them.
+    // Closes the group's connections by letting a receive time out on purpose. Gloo reacts to such a timeout by closing
+    // all connections and failing the operations that wait on them.
     void close_connections() {
         try {
             std::vector<at::Tensor> never_sent{at::empty({1})};
             recvAnysource(never_sent, std::numeric_limits<int>::max())->wait(std::chrono::milliseconds(1));
-        } catch (const std::exception&) {  // that timeout
+        } catch (const std::exception&) {  // the receive is meant to time out
         }
     }
 
-    // Whether libtorch's threads still have work.
+    // Fails all queued and running operations with RoundBroken. Returns whether libtorch's threads still hold any.
     bool fail_unfinished() {
         const std::lock_guard<std::mutex> lock(workMutex_);
         auto works = workInProgress_;
@@ -137,7 +146,8 @@ c10::intrusive_ptr<Backend> connect(Meeting& meeting, c10::intrusive_ptr<typenam
         (*made)->setBoundDeviceId(device);  // this is where NCCL connects
     });
     const int rank = group.members[static_cast<std::size_t>(group.rank)];
-    meeting.leave({ddlaunch::detail::address_key(rank)}, true);  // the backend keeps its store
+    // Pass true because the backend goes on using the meeting's key prefix, so no later meeting may reuse it.
+    meeting.leave({ddlaunch::detail::address_key(rank)}, true);
     return *made;
 }
 
@@ -175,7 +185,8 @@ inline c10::intrusive_ptr<BoundedNccl> make_nccl(const World& world, const Store
     try {
         auto group = connect<BoundedNccl>(meeting, BoundedNccl::Options::create(), at::Device(at::kCUDA, index));
         ddl_foreign_nccl_launched(0);
-        group->registerAbortHook(kAbortHookId, ddl_foreign_nccl_aborted);  // for libtorch's watchdog
+        // Tell the ddlaunch library when libtorch's watchdog aborts this group.
+        group->registerAbortHook(kAbortHookId, ddl_foreign_nccl_aborted);
         return group;
     } catch (const StoreError& error) {
         if (error.code() != StoreErrc::kTimeout) {
@@ -189,13 +200,15 @@ inline c10::intrusive_ptr<BoundedNccl> make_nccl(const World& world, const Store
 
 }  // namespace detail
 
-// Makes a connection of its own to the job's store. Ignores SIGPIPE from now on unless the program handles it.
+// Creates a Gloo process group, over a new connection to the job's store. From this call on the process ignores
+// SIGPIPE, unless the program has installed a handler for it.
 [[nodiscard]] inline c10::intrusive_ptr<c10d::ProcessGroupGloo> make_gloo_group(const World& world,
                                                                                 const Options& options = {}) {
     return detail::make_gloo(world, world.connect_store(ddlaunch::detail::connect_within(options.timeout)), options);
 }
 
-// The same for the ranks of a round, over its store.
+// Creates a Gloo process group for the ranks of `round`, over the round's store. The group is aborted if the round
+// breaks.
 [[nodiscard]] inline c10::intrusive_ptr<c10d::ProcessGroupGloo> make_gloo_group(Round& round,
                                                                                 const Options& options = {}) {
     const Store& store = round.store(ddlaunch::detail::connect_within(options.timeout));
@@ -204,7 +217,8 @@ inline c10::intrusive_ptr<BoundedNccl> make_nccl(const World& world, const Store
         round.on_broken([group] {
             try {
                 group->abort();
-            } catch (const std::exception&) {  // a worker that stays blocked is replaced by its agent
+            } catch (const std::exception&) {
+                // The error can be ignored: if the worker stays blocked, its agent restarts it.
             }
         });
     }
@@ -214,14 +228,16 @@ inline c10::intrusive_ptr<BoundedNccl> make_nccl(const World& world, const Store
 #ifdef USE_C10D_NCCL
 using ProcessGroupNCCL = c10d::nccl2::ProcessGroupNCCL;
 
-// Makes this rank's device the current one; getBoundDeviceId() tells which. Throws nccl::Error if there is none.
-// Call shutdown() after the last collective, because the destructor aborts a group that is still open.
+// Creates an NCCL process group and makes this rank's CUDA device the current one; getBoundDeviceId() returns that
+// device. Throws nccl::Error if the rank has no device. Call shutdown() after the last collective, because the
+// destructor aborts a group that is still open.
 [[nodiscard]] inline c10::intrusive_ptr<ProcessGroupNCCL> make_nccl_group(const World& world,
                                                                           const Options& options = {}) {
     return detail::make_nccl(world, world.connect_store(ddlaunch::detail::connect_within(options.timeout)), options);
 }
 
-// The same for the ranks of a round. The group is shut down when the round ends, unless the program still holds it.
+// Creates an NCCL process group for the ranks of `round`. The group is shut down when the round ends, unless the
+// program still holds a pointer to it.
 [[nodiscard]] inline c10::intrusive_ptr<ProcessGroupNCCL> make_nccl_group(Round& round, const Options& options = {}) {
     const Store& store = round.store(ddlaunch::detail::connect_within(options.timeout));
     auto group = detail::make_nccl(round.world(), store, options);

@@ -1,7 +1,8 @@
-// ddlaunch::libtorch::StoreAdapter: a ddlaunch::Store for the classes of libtorch that want a c10d::Store.
+// ddlaunch::libtorch::StoreAdapter wraps a ddlaunch::Store, so that libtorch can use it as a c10d::Store.
 //
-// Unlike with c10d::TCPStore, its waits end when the round is broken. Header only. Threads and errors are those of
-// ddlaunch::Store. Queues and listKeys() are not passed on: no backend needs them.
+// Unlike c10d::TCPStore, the adapter stops waiting when the round breaks, for example because a rank is lost. It is
+// header only, and has the thread safety and the errors of ddlaunch::Store. The queue functions and listKeys() are not
+// implemented, because no backend needs them.
 #pragma once
 
 #include <chrono>
@@ -26,7 +27,7 @@ public:
         : c10d::Store(timeout), store_(std::move(store)) {
     }
 
-    // Shares the connection, or a broken round would not interrupt it.
+    // The clone shares this store's connection. A broken round would not interrupt waits on a separate connection.
     c10::intrusive_ptr<c10d::Store> clone() override {
         return c10::make_intrusive<StoreAdapter>(store_, timeout_);
     }

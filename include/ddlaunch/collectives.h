@@ -3,9 +3,10 @@
  * The calls span all ranks of the job, and inside ddl_run_elastic() those of the current round. They need no set-up:
  * the first one connects to the store. All ranks make the same calls in the same order, from one thread at a time.
  *
- * A call returns when every rank has made it, and a failed call leaves its output unchanged. ddl_last_error() has the
- * reason. DDL_TIMEOUT names the missing ranks, and the same call may then be repeated. DDL_INVALID: the ranks disagree
- * on the call, or an argument is wrong. DDL_CONNECTION: the store is gone, or the round is broken.
+ * A call returns when every rank has made it. A failed call leaves its output unchanged, and ddl_last_error() returns
+ * the reason. After DDL_TIMEOUT that text names the missing ranks, and the call may be repeated. DDL_INVALID means that
+ * the ranks made different calls or that an argument is wrong. DDL_CONNECTION means that the store is gone or that the
+ * round is broken. These are the equivalents of MPI's calls:
  *
  *   MPI_Barrier                  ddl_barrier
  *   MPI_Bcast                    ddl_broadcast
@@ -20,17 +21,19 @@
 
 #include <ddlaunch/ddlaunch.h>
 
-/* The limit of a broadcast's size, and of the size of any other call times the number of ranks. */
+/* The most bytes that a broadcast may send. For the other calls, the limit applies to one rank's size multiplied by the
+ * number of ranks. */
 #define DDL_MAX_COLLECTIVE_BYTES 4194304
 
-/* MPI ends a program on an error, so ported code may check no results. */
+/* Makes the compiler warn if a call's status is ignored. MPI aborts the program on an error, so code that was ported
+ * from MPI often checks no results. */
 #define DDL_CHECKED_API DDL_API __attribute__((warn_unused_result))
 
 #ifdef __cplusplus
 extern "C" {
 #endif
 
-/* The two enumerations share no number, so that swapped arguments are refused. */
+/* ddl_reduction and ddl_type use different numbers, so that ddl_all_reduce() can detect swapped arguments. */
 typedef enum ddl_reduction { DDL_SUM = 1, DDL_PRODUCT = 2, DDL_MIN = 3, DDL_MAX = 4 } ddl_reduction;
 
 typedef enum ddl_type {
@@ -56,8 +59,8 @@ DDL_CHECKED_API ddl_status ddl_all_gather(const void* own, void* all, size_t siz
 DDL_CHECKED_API ddl_status ddl_all_reduce(const void* in, void* out, size_t count, ddl_type type,
                                           ddl_reduction reduction, int64_t timeout_ms);
 
-/* For sizes that differ between the ranks. `result` gets the root's bytes, or those of all ranks without gaps. Release
- * it with ddl_bytes_free(). */
+/* These variants of broadcast and all-gather allow `size` to differ between the ranks. `result` receives the root's
+ * bytes (broadcast) or the concatenated bytes of all ranks (all-gather). Release it with ddl_bytes_free(). */
 DDL_CHECKED_API ddl_status ddl_broadcast_bytes(const void* data, size_t size, int root, ddl_bytes* result,
                                                int64_t timeout_ms);
 DDL_CHECKED_API ddl_status ddl_all_gather_bytes(const void* own, size_t size, ddl_bytes* result, int64_t timeout_ms);

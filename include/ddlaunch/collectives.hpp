@@ -4,9 +4,9 @@
 //   const std::vector<std::string> hosts = ddlaunch::all_gather(host);
 //   loss = ddlaunch::all_reduce(loss, ddlaunch::Reduction::kSum);
 //
-// collectives.h has the rules and the size limit. The calls throw StoreError with the code that corresponds to its
-// statuses, and EnvironmentError like World::from_environment(). A value is a plain value, or a vector, array, string
-// or span of plain values.
+// collectives.h describes the rules and the size limit. Where a C function there returns an error status, the call here
+// throws StoreError with the corresponding code. The calls may also throw EnvironmentError, as
+// World::from_environment() does. A value is a plain value, or a vector, array, string or span of plain values.
 #pragma once
 
 #include <string>
@@ -25,7 +25,7 @@ inline void barrier(Store::Timeout timeout = Store::kDefault) {
     detail::run_collective({}, {}, timeout);
 }
 
-// A vector or string takes the size that it has on `root`.
+// Copies `value` from rank `root` to all other ranks. A vector or string is resized to its size on `root`.
 template <class Value>
 void broadcast(Value& value, int root, Store::Timeout timeout = Store::kDefault) {
     using detail::CollectiveKind;
@@ -37,7 +37,7 @@ void broadcast(Value& value, int root, Store::Timeout timeout = Store::kDefault)
     detail::assign_part(value, detail::run_collective(call, bytes, timeout).front());
 }
 
-// The values of all ranks, in rank order. Vectors and strings may differ in size.
+// Returns the values of all ranks, in rank order. Vectors and strings may differ in size between the ranks.
 template <class Value>
 [[nodiscard]] std::vector<Value> all_gather(const Value& own, Store::Timeout timeout = Store::kDefault) {
     using detail::CollectiveKind;
@@ -55,7 +55,8 @@ template <class Value>
     return all;
 }
 
-// Takes a number, or a vector or std::array of numbers. Every rank gets the same bits.
+// Returns the reduction of `value` over all ranks. `value` is a number, or a vector or std::array of numbers. The
+// result is bitwise identical on every rank.
 template <class Value>
 [[nodiscard]] Value all_reduce(Value value, Reduction reduction, Store::Timeout timeout = Store::kDefault) {
     static_assert(detail::kOwnsItsValues<Value>, "all_reduce returns a copy: pass a number, vector or std::array");

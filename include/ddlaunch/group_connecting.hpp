@@ -1,9 +1,10 @@
-// Connects the ranks of a meeting with a library that cannot be interrupted while it connects. Included by gloo.hpp and
-// c10d.hpp; programs have no use for it.
+// Connects the ranks of a group through a library, such as Gloo, whose connect call cannot be interrupted. gloo.hpp and
+// c10d.hpp include this header; programs do not use it directly.
 //
-// The library connects in a thread of its own, and the caller leaves when the deadline passes or the store is
-// interrupted. The thread is then left to the library's own timeout. Closing Gloo's pairs to wake it would be worse:
-// that resets connections, and a peer that accepts a reset connection terminates.
+// The connect call runs in a background thread, so that the caller can give up when the deadline passes or the store is
+// interrupted. The abandoned thread then runs until the library's own timeout. Waking it by closing Gloo's pairs (its
+// connections to the peers) would be worse: that resets the connections, and a peer that accepts a reset connection
+// terminates.
 #pragma once
 
 #include <algorithm>
@@ -23,7 +24,8 @@
 
 namespace ddlaunch::detail {
 
-// Gloo writes to peers that may be dead, with writev(). A handler of the program stays.
+// Ignores SIGPIPE, unless the program has installed its own handler. Gloo writes to its sockets with writev(), which
+// raises SIGPIPE if the peer has died.
 inline void survive_broken_pipes() {
     struct sigaction action {};
     if (::sigaction(SIGPIPE, nullptr, &action) == 0 && action.sa_handler == SIG_DFL) {
@@ -35,9 +37,9 @@ inline std::string address_key(int rank) {
     return "address/" + std::to_string(rank);
 }
 
-// Where this rank listens, unless an address is `given`. On the host of the store its name may mean a loopback address
-// (Debian's 127.0.1.1), which is of no use to other nodes; then the route to the first rank that has a real one
-// decides.
+// Returns the address on which this rank listens: `given` if it is set, else the local address that routes to the
+// store. On the store's own host, the host name may resolve to a loopback address (127.0.1.1 on Debian), which other
+// nodes cannot reach. The function then uses the route to the first rank that has a non-loopback address.
 inline std::string listen_address(const World& world, Meeting& meeting, const std::string& given) {
     if (given.empty() && world.master_addr.empty()) {
         return "127.0.0.1";
@@ -59,7 +61,7 @@ inline std::string listen_address(const World& world, Meeting& meeting, const st
     return own;
 }
 
-// A call in another thread, which goes on if this object ends first.
+// Runs a function in another thread. If this object is destroyed first, the thread is detached and keeps running.
 class BackgroundCall {
 public:
     explicit BackgroundCall(std::function<void()> call)
@@ -80,7 +82,8 @@ public:
         }
     }
 
-    // Throws what the call has thrown. Not to be called again once the call has ended.
+    // Waits up to `time` for the function to end, and returns whether it has. Rethrows the function's exception, if
+    // any. Do not call this again after it has returned true or thrown.
     bool ends_within(std::chrono::milliseconds time) {
         std::unique_lock<std::mutex> lock(outcome_->mutex);
         if (!outcome_->changed.wait_for(lock, time, [this] { return outcome_->done; })) {
@@ -105,8 +108,9 @@ private:
     std::thread thread_;
 };
 
-// Returns when `connect` has returned in all ranks, so that none breaks a slower one's connecting by ending early.
-// `connect` must own all that it uses. Throws what it throws, or StoreError.
+// Runs `connect` in a background thread, and returns when it has finished on all ranks. Otherwise a fast rank could
+// exit while a slower rank is still connecting to it. `connect` must own everything it uses, because its thread may
+// outlive this call. Throws the exception of `connect`, or StoreError.
 inline void connect_together(Meeting& meeting, std::function<void()> connect) {
     using std::chrono::milliseconds;
     const auto left = [deadline = std::chrono::steady_clock::now() + meeting.timeout()] {
@@ -116,7 +120,7 @@ inline void connect_together(Meeting& meeting, std::function<void()> connect) {
         }
         return rest;
     };
-    // Well within the 0.15 s that a worker has to leave a round whose coordinator is lost.
+    // A worker has 0.15 s to leave its round after the coordinator is lost, so the store is checked much more often.
     constexpr milliseconds kPollInterval(25);
     BackgroundCall call(std::move(connect));
     bool connected = false;

@@ -1,11 +1,12 @@
-// Lets a ddlaunch::Training name libtorch's modules, optimisers, schedulers, generators and tensors.
+// Lets a ddlaunch::Training save and restore libtorch's modules, optimisers, schedulers, generators and tensors.
 //
 //   const std::vector state{ddlaunch::replicated("model", model), ddlaunch::replicated("optimizer", optimizer),
 //                           ddlaunch::own("random", at::globalContext().defaultGenerator(device))};
 //
-// Header only, for libtorch 2.16. Tensors are loaded into place, so move a module to its device first. What cannot be
-// saved, such as a sparse tensor or LBFGS, makes the Training's constructor throw std::invalid_argument. Each device
-// has a default generator of its own. For a data loader, see LoaderSampler in sampler.hpp.
+// Header only, for libtorch 2.16. Tensors are loaded in place, so move a module to its device before you create the
+// Training. The Training's constructor throws std::invalid_argument for an object that cannot be saved, such as a
+// sparse tensor or LBFGS. Each device has its own default generator. For a data loader, see LoaderSampler in
+// sampler.hpp.
 #pragma once
 
 #include <torch/nn/module.h>
@@ -25,7 +26,8 @@ namespace ddlaunch::detail {
 template <class Base, class Type>
 using IfDerived = std::enable_if_t<std::is_base_of_v<Base, Type>>;
 
-// A variable is held by reference, so a snapshot sees the new tensor after `weights = weights - update`.
+// Saves a tensor. A tensor variable is held by reference, so after an assignment such as `weights = weights - update`
+// the next snapshot sees the new tensor.
 template <>
 struct StateAdapter<at::Tensor> {
     static constexpr Holding kHolding = Holding::kCopyOfTemporary;
@@ -35,7 +37,8 @@ struct StateAdapter<at::Tensor> {
     }
 };
 
-// Each rank gets its own buffers back, since batch norm's statistics differ between ranks. A new rank gets rank 0's.
+// Saves a module's parameters and buffers. Each rank gets its own buffers back on a resume, because batch norm's
+// statistics differ between ranks. A rank that was added after the snapshot gets the buffers of rank 0.
 template <class Module>
 struct StateAdapter<Module, IfDerived<torch::nn::Module, Module>> {
     static constexpr Holding kHolding = Holding::kReference;
@@ -52,7 +55,7 @@ struct StateAdapter<Module, IfDerived<torch::nn::Module, Module>> {
     }
 };
 
-// A holder such as torch::nn::Linear, or a std::shared_ptr to a module.
+// Saves the module behind a module holder, such as torch::nn::Linear, or behind a std::shared_ptr.
 template <class Holder>
 struct StateAdapter<Holder,
                     IfDerived<torch::nn::Module, std::remove_pointer_t<decltype(std::declval<Holder&>().get())>>> {
@@ -74,14 +77,15 @@ struct StateAdapter<Optimizer, IfDerived<torch::optim::Optimizer, Optimizer>> {
     }
 };
 
-// Only the count of steps is saved. Name further members of your own scheduler one by one.
+// Saves only the step count of a learning rate scheduler. If your own scheduler has more state, add each of those
+// members to the Training's state separately.
 template <class Scheduler>
 struct StateAdapter<Scheduler, IfDerived<torch::optim::LRScheduler, Scheduler>> {
     static constexpr Holding kHolding = Holding::kReference;
 
     static void list(const std::string& name, torch::optim::LRScheduler& scheduler, PieceList& pieces) {
         struct Subclass : torch::optim::LRScheduler {
-            using LRScheduler::step_count_;  // libtorch shows it only to subclasses
+            using LRScheduler::step_count_;  // this member is protected, so only a subclass can name it
         };
         list_pieces(name + ".step_count", scheduler.*&Subclass::step_count_, pieces);
     }

@@ -1,17 +1,19 @@
-// Names for the state of a ddlaunch::Training: replicated(), shard() and own().
+// replicated(), shard() and own() declare, each under a name, the variables that a ddlaunch::Training saves and
+// restores.
 //
-// Each takes a number, a struct of plain data, an engine or a normal distribution of <random>, a Sampler, a View, a
-// Buffer, or a vector, array, string or span of those. Elements that are not plain data are named NAME.0, NAME.1 and so
-// on. <ddlaunch/libtorch.hpp> adds libtorch's types.
+// Each function takes a number, a struct of plain data, an engine or a normal distribution of <random>, a Sampler, a
+// View, a Buffer, or a vector, array, string or span of those. Elements that are not plain data are saved as NAME.0,
+// NAME.1 and so on. <ddlaunch/libtorch.hpp> adds libtorch's types.
 //
 // A variable is held by reference, and must outlive the Training. Its memory is looked up for each snapshot, so a
-// vector may be reallocated or swapped. If the program resizes a vector of plain data that is no shard, a resume does
-// so too. A View, Buffer or span is copied, so its memory must stay where it is. For other memory, name a function
-// that returns the current View, a Resizable or a SaveAndLoad.
+// vector may be reallocated or swapped. If the program resizes a vector of plain data, a resume restores the new size,
+// unless the vector is a shard. A View, Buffer or span is copied, so the memory that it points to must not move. For
+// memory that moves, pass a Resizable, a SaveAndLoad, or a function that returns the current View.
 //
-// The Training calls such functions in its constructor, and in step_done() and finish() around a snapshot. They must
-// not use the Training or wait for other ranks. A resume first loads the plain state. It then calls the functions
-// `load` and `resize` in the order of the list, and last fills the Views that functions return.
+// The Training calls these callbacks in its constructor, and in step_done() and finish() around a snapshot. They must
+// not use the Training or wait for other ranks. A resume first loads the state that has no callbacks. It then calls the
+// `load` and `resize` callbacks in the order in which the state was listed, and last fills the Views that callbacks
+// return.
 //
 // A pointer means nothing after a restart, so a type that holds one does not compile. Name its members instead. C++
 // cannot look into a union, a class with constructors or private members, or a struct with over 64 members and array
@@ -20,7 +22,8 @@
 //   template <>
 //   inline constexpr bool ddlaunch::kIsPlainData<Meter> = true;
 //
-// Snapshots and Checkpoints refuse the pointers that they can see, and accept types that they cannot look into.
+// The classes Snapshots and Checkpoints are less strict: they accept types that they cannot look into. They refuse a
+// plain pointer at compile time, and warn at run time about a struct that holds pointers.
 #pragma once
 
 #include <functional>
@@ -41,7 +44,7 @@ public:
     View(Element* data, Shape shape) : piece_(detail::piece_of<Element>("", data, std::move(shape))) {
         static_assert(!std::is_const_v<Element>, "a resume writes to a View: its elements cannot be const");
     }
-    // `type` is a name of safetensors, such as "BF16", "F16" or "F8_E4M3".
+    // Describes untyped memory. `type` is a dtype name of the safetensors format, such as "BF16", "F16" or "F8_E4M3".
     View(void* data, Shape shape, std::string type) : piece_{"", data, std::move(type), 0, std::move(shape)} {
     }
 
@@ -61,16 +64,18 @@ struct detail::StateAdapter<View> {
     }
 };
 
-// A buffer whose length, which is its first axis, changes. It may be empty. If the snapshot has another length, a
-// resume calls `resize` with it, after which `view` must return that much memory. A shard is never resized.
+// Describes a buffer whose length (the size of its first axis) changes during the training, and may be 0. If the
+// snapshot has a different length, a resume calls `resize` with that length, and `view` must then return memory of the
+// new size. A shard is never resized.
 struct Resizable {
     std::function<View()> view;
     std::function<void(std::uint64_t)> resize;
 };
 
-// State in the program's own format, such as a data loader's. `save` must not change the state, and must write the same
-// bytes for the same state, so no addresses or times. If it throws or its stream fails, that snapshot fails. If `load`
-// throws or its stream fails before the end, the Training's constructor throws. It cannot be a shard.
+// Describes state that the program serialises itself, such as a data loader's. `save` must not change the state, and
+// must write the same bytes for the same state, so it must not write addresses or times. If `save` throws or its stream
+// fails, that snapshot fails. If `load` throws or its stream fails before the end, the Training's constructor throws. A
+// SaveAndLoad cannot be passed to shard().
 struct SaveAndLoad {
     std::function<void(std::ostream&)> save;
     std::function<void(std::istream&)> load;
@@ -97,7 +102,8 @@ namespace detail {
 template <class Function>
 auto as_std_function(Function& function) -> decltype(std::function(function));
 
-// A variadic call operator, such as that of libtorch's modules, is not tried, because its body may not compile.
+// Selects callables that take no arguments and return a View. It deduces the signature and does not try a call, because
+// trying a variadic call operator, such as that of libtorch's modules, could be a compile error.
 template <class Function>
 using IfReturnsView = std::enable_if_t<
     std::is_same_v<decltype(detail::as_std_function(std::declval<Function&>())), std::function<View()>>>;
@@ -113,7 +119,8 @@ struct StateAdapter<Function, IfReturnsView<Function>> {
 
 }  // namespace detail
 
-// What the three functions below return. A name is unique in its Training, and does not begin with a dot.
+// One entry of a Training's state, as returned by replicated(), shard() and own(). The name must be unique in its
+// Training, and must not begin with a dot.
 struct NamedState {
     std::string name;
     detail::StateKind kind;
@@ -122,15 +129,16 @@ struct NamedState {
     Shape offsets{};
 };
 
-// State that is equal on all ranks. Each node keeps it once, and every rank gets it, at any world size.
+// Declares state that is equal on all ranks. Each node stores one copy, and a resume restores it on every rank, at any
+// world size.
 template <class Value>
 [[nodiscard]] NamedState replicated(std::string name, Value&& value) {
     return {std::move(name), detail::StateKind::kReplicated, detail::lister_of(std::forward<Value>(value))};
 }
 
-// Names this rank's rectangular region of a larger tensor. A value with one axis is read as whole rows of that tensor.
-// The ranks' regions must cover the tensor, and may be empty or equal. A resume may divide it in another way. To resume
-// at another world size, every rank must name the tensor.
+// Declares this rank's rectangular region of a larger tensor. A one-dimensional value is taken to hold whole rows of
+// that tensor. Together the ranks' regions must cover the tensor; a region may be empty or equal to another rank's. A
+// resume may divide the tensor differently. To resume at another world size, every rank must declare the tensor.
 //
 //   ddlaunch::shard(name, ddlaunch::View(weights, {rows, columns}), {all_rows, columns}, {first_row, 0})
 template <class Value>
@@ -139,8 +147,9 @@ template <class Value>
             std::move(global_shape), std::move(offsets)};
 }
 
-// State that only this rank gets back. A rank that was added after the snapshot keeps its initial values, except that
-// its random engines are seeded anew; ranks that were seeded alike stay alike. Own weights are refused on more ranks.
+// Declares state that is restored only on the rank that saved it. A rank that was added after the snapshot keeps its
+// initial values, but its random engines are reseeded; new ranks that had equal seeds get equal seeds again. If state
+// that looks like weights is declared this way, a resume on more ranks is refused.
 template <class Value>
 [[nodiscard]] NamedState own(std::string name, Value&& value) {
     return {std::move(name), detail::StateKind::kOwn, detail::lister_of(std::forward<Value>(value))};

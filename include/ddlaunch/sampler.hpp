@@ -1,12 +1,13 @@
-// ddlaunch::Sampler: deals out every sample once in each epoch, however often the number of ranks changes.
+// ddlaunch::Sampler divides a data set among the ranks, so that every sample is used exactly once in each epoch,
+// however often the number of ranks changes.
 //
 //   ddlaunch::Sampler sampler(samples, 256);
 //   for (sampler.seek(saved_position); sampler.epoch() < epochs; sampler.advance()) {
 //       train(sampler.indices(world));
 //   }
 //
-// The order depends only on the number of samples, the seed and the epoch: not on the ranks, the platform or the
-// release. Its whole state is position(). It is a plain value, and never talks to other ranks.
+// The order of the samples depends only on their number, the seed and the epoch: not on the ranks, the platform or the
+// release. position() is all the state that needs saving. A Sampler is a plain value, and never talks to other ranks.
 #pragma once
 
 #include <ddlaunch/state.h>
@@ -36,7 +37,8 @@ public:
         }
     }
 
-    // This rank's share of the current batch. Shares differ by one sample at most, and can be empty.
+    // Returns the sample indices of `rank`'s share of the current batch. The ranks' shares differ in size by at most
+    // one sample, and can be empty.
     [[nodiscard]] std::vector<std::uint64_t> indices(int rank, int world_size) const {
         if (rank < 0 || rank >= world_size) {
             throw std::invalid_argument("sampler: the rank must be at least 0 and below the world size");
@@ -49,21 +51,22 @@ public:
         return indices(world.rank, world.world_size);
     }
 
-    // Of the current batch, on all ranks together. The last batch of an epoch can be smaller than the others.
+    // Returns the size of the current batch, summed over all ranks. The last batch of an epoch can be smaller than the
+    // others.
     [[nodiscard]] std::uint64_t batch_size() const noexcept {
         return ddl_sampler_batch_size(&state_);
     }
 
-    // Moves to the next batch. True if that has ended an epoch.
+    // Moves to the next batch. Returns true if the batch just finished was the last of its epoch.
     bool advance() noexcept {
         state_.position += batch_size();
         return state_.position % state_.samples == 0;
     }
 
-    [[nodiscard]] std::uint64_t epoch() const noexcept {  // from 0
+    [[nodiscard]] std::uint64_t epoch() const noexcept {  // the first epoch is 0
         return state_.position / state_.samples;
     }
-    [[nodiscard]] std::uint64_t position() const noexcept {  // the samples done, in all epochs
+    [[nodiscard]] std::uint64_t position() const noexcept {  // the number of samples consumed so far, over all epochs
         return state_.position;
     }
     void seek(std::uint64_t position) noexcept {
@@ -75,14 +78,15 @@ private:
     ddl_sampler state_;
 };
 
-// Gives a Sampler's batches to libtorch's data loader. Name it as replicated state. Its copies share their position,
-// which only advance() moves, so the loader's workers may read ahead.
+// Adapts a Sampler to libtorch's data loader. Pass it to the Training as replicated() state. All copies of a
+// LoaderSampler share one position. Fetching batches does not move that position, so the loader's workers may read
+// ahead; the program moves it with advance().
 //
 //   ddlaunch::LoaderSampler sampler({samples, 256}, world);
 //   auto loader = torch::data::make_data_loader(dataset, sampler, torch::data::DataLoaderOptions().workers(2));
 //
-// Leave the loader's options batch_size, drop_last and enforce_ordering as they are. libtorch takes no empty batch, so
-// if a batch has fewer samples than there are ranks, the further ranks repeat some of them.
+// Do not change the loader's options batch_size, drop_last and enforce_ordering. libtorch does not accept an empty
+// batch, so if a batch has fewer samples than there are ranks, the surplus ranks repeat some of its samples.
 class LoaderSampler {
 public:
     using BatchRequestType = std::vector<std::size_t>;
@@ -91,22 +95,23 @@ public:
         : progress_(std::make_shared<Progress>(Progress{sampler})), rank_(world.rank), world_size_(world.world_size) {
     }
 
-    [[nodiscard]] std::uint64_t epoch() const noexcept {  // from 0
+    [[nodiscard]] std::uint64_t epoch() const noexcept {  // the first epoch is 0
         return progress_->sampler.epoch();
     }
-    // Call it after each batch, before Training::step_done().
+    // Marks the current batch as done. Call it after each batch, before Training::step_done().
     void advance() noexcept {
         progress_->advance();
     }
-    // Call it after all of an epoch's work. A resume from the epoch's last step gets an empty pass of the loader, and
-    // so repeats what follows that pass, such as a scheduler's step.
+    // Moves to the next epoch. Call it after all of an epoch's work. After a resume from the epoch's last step, the
+    // loop over the loader yields no batch, so the program repeats the work after that loop, such as a scheduler's
+    // step.
     void next_epoch() noexcept {
         while (!progress_->sampler.advance()) {
         }
         progress_->is_epoch_done = false;
     }
 
-    // The loader calls these two.
+    // libtorch's data loader calls reset() at the start of each pass, and next() for each batch.
     void reset() {
         if (ahead_ && ahead_->sampler.epoch() == epoch() && progress_->is_epoch_done) {
             throw std::invalid_argument("sampler: call next_epoch() before the loader's next pass");
@@ -128,7 +133,7 @@ public:
 
 private:
     struct Progress {
-        Sampler sampler;  // stays at an epoch's last batch until next_epoch()
+        Sampler sampler;  // stays at an epoch's last batch until next_epoch() is called
         bool is_epoch_done = false;
 
         void advance() noexcept {
@@ -139,8 +144,8 @@ private:
     };
 
     friend struct detail::StateAdapter<LoaderSampler, void>;
-    std::shared_ptr<Progress> progress_;  // what the program has trained on
-    std::optional<Progress> ahead_;       // what the loader has asked for
+    std::shared_ptr<Progress> progress_;  // the position up to which the program has trained
+    std::optional<Progress> ahead_;       // the position up to which the loader has fetched batches
     int rank_;
     int world_size_;
 };

@@ -1,4 +1,5 @@
-// ddlaunch::Snapshots: a training's state, seconds old, that outlives a worker, a node and the job.
+// ddlaunch::Snapshots saves a training's state as often as every few seconds, so that the state survives the loss of a
+// worker or a node, and the end of the job.
 //
 //   ddlaunch::Snapshots snapshots(world, "snapshots");
 //   if (const auto newest = snapshots.resume()) {
@@ -12,13 +13,14 @@
 //       train(step);
 //   }
 //
-// The calling thread only copies the state into memory that is reused. Threads of the library checksum it and copy it
-// to another node, and the agent writes it to the directory now and then, and when it ends. A lack of memory or disk
-// space costs a snapshot and a warning, and never throws. So does a copy from a GPU that fails, unless its error has
-// broken the CUDA context. Without an agent of ddlaunch nothing is resumed or due.
+// The calling thread only copies the state into memory that is reused. Threads of the library checksum the copy and
+// send it to another node. The agent (the ddlaunch process on each node) writes it to the directory periodically, and
+// before it exits. If memory or disk space runs out, the snapshot is skipped with a warning, and nothing throws. The
+// same holds for a failed copy from a GPU, unless the error has broken the CUDA context. If the program does not run
+// under ddlaunch, resume() finds nothing and due() is always false.
 //
 // From resume() on, the library catches SIGTERM, SIGUSR1 and SIGUSR2, unless the program handles, ignores or blocks
-// them. SIGTERM then ends the process only after its last snapshot, and the other two ask the agent for one.
+// them. SIGTERM then ends the process only after a last snapshot. SIGUSR1 and SIGUSR2 ask the agent for a snapshot.
 //
 // An object serves one round and one thread at a time. Calls throw CheckpointError, StoreError or RoundBroken, and
 // std::invalid_argument when they are misused.
@@ -43,8 +45,8 @@ namespace ddlaunch {
 // A snapshot has one part for each rank, and one for the state that is the same on all ranks.
 enum class SnapshotPart { kOwn, kReplicated };
 
-// Memory of the host, or within one allocation of a CUDA device. It can stand wherever a value can, and so can a vector
-// of Buffers.
+// Describes a range of host memory, or a range within a single allocation on a CUDA device. Functions that take values,
+// such as Snapshots::take(), also accept a Buffer or a vector of Buffers.
 class Buffer {
 public:
     Buffer(void* start, std::size_t bytes) noexcept : start_(static_cast<char*>(start)), bytes_(bytes) {
@@ -61,35 +63,43 @@ private:
     std::size_t bytes_;
 };
 
-// The same on all ranks.
+// All ranks must pass the same options.
 struct SnapshotOptions {
-    // Any text that describes the training; snapshots of another identity are left alone. If it is empty, the directory
-    // names the training, and a launch with other arguments gets a warning.
+    // Any text that identifies the training. Snapshots with a different identity are neither loaded nor changed. If the
+    // text is empty, the directory identifies the training, and a launch with different arguments gets a warning.
     std::string identity;
-    // The share of the time that snapshots may cost: their stalls, and what their copies take from the training's link.
-    // With 0 the pace balances that cost against the work that the job's faults would lose.
+    // The fraction of the training's time that snapshots may cost. The cost is the time for which they block the
+    // training, plus the network time that their copies take from it. With 0, the library chooses the interval that
+    // balances this cost against the work that the job would lose in failures.
     double stall_budget = 0;
-    std::chrono::seconds disk_interval{300};  // stretched so that the disk is written a tenth of the time at most
-    // If both launches set it, rank r of another world size gets the own part of rank r % Snapshot::world_size().
-    // Otherwise a snapshot with own parts makes the job keep its size, and a launch that cannot reach it is refused.
+    // How often a snapshot is written to disk. The interval grows if writing would take over a tenth of the time.
+    std::chrono::seconds disk_interval{300};
+    // Allows a resume at a different world size, if both the saving and the resuming launch set it. Rank r then gets
+    // the kOwn part of rank r % Snapshot::world_size(). Otherwise a snapshot with kOwn parts fixes the job's world
+    // size, and a launch that cannot reach that size is refused.
     bool any_world_size = false;
 };
 
-// What resume() has found. Its memory and folders are held as long as a copy of this object, so drop it soon.
+// A snapshot that Snapshots::resume() has found. Its memory and folders stay allocated while any copy of this object
+// exists, so destroy it soon after loading.
 class DDLAUNCH_API Snapshot {
 public:
     [[nodiscard]] std::uint64_t step() const noexcept;
-    [[nodiscard]] int world_size() const noexcept;    // of the ranks that took it
-    [[nodiscard]] bool from_memory() const noexcept;  // false: a file was read for this rank
+    // Returns the world size at which the snapshot was taken.
+    [[nodiscard]] int world_size() const noexcept;
+    // Returns true if this rank's data came from memory, and false if it was read from a file.
+    [[nodiscard]] bool from_memory() const noexcept;
 
-    // What was written, without gaps, starting at a multiple of 64.
+    // Returns the buffers that were written to `part`, concatenated without padding. The start is aligned to 64 bytes.
     [[nodiscard]] std::string_view bytes(SnapshotPart part) const noexcept;
-    // Fills the buffers from those bytes. Throws, and changes none, if there are too few.
+    // Fills the buffers in order from bytes(part), starting at `offset`. If the part has too few bytes, it throws and
+    // changes no buffer.
     DDLAUNCH_VECTORS void read(SnapshotPart part, std::size_t offset, const std::vector<Buffer>& buffers) const;
-    // A folder with the files that were left in Snapshots::folder().
+    // Returns the path of a folder with the files that the program had written into Snapshots::folder().
     [[nodiscard]] std::string folder(SnapshotPart part) const;
 
-    // Fills what take() or take_replicated() was given. If the sum of the sizes differs, throws and changes nothing.
+    // Restores `values`, which must match those that were passed to take() or take_replicated(). If their total size
+    // differs from the saved size, it throws and changes nothing.
     template <class... Values>
     void copy_to(Values&&... values) const {
         std::vector<Buffer> buffers;
@@ -115,32 +125,39 @@ public:
     DDLAUNCH_STRINGS Snapshots(const World& world, const std::string& directory, const SnapshotOptions& options = {});
     DDLAUNCH_STRINGS Snapshots(Round& round, const std::string& directory, const SnapshotOptions& options = {});
 
-    [[nodiscard]] bool enabled() const noexcept;  // false: this process has no agent that holds snapshots
+    // Returns false if this process does not run under a ddlaunch agent that can hold snapshots.
+    [[nodiscard]] bool enabled() const noexcept;
 
-    // The newest complete snapshot of this training. All ranks call it once, before the calls below, and all get the
-    // same. `at_least` is the step of the program's own newest checkpoint, as rank 0 sees it: an older snapshot is not
-    // returned. A snapshot that cannot be used is passed over with a warning. That includes one after whose
-    // resume() a worker has twice failed before due(). `timeout` limits the wait for the other ranks' calls (300 s).
-    // The launcher's --resume may choose another snapshot. Under --resume=latest, if the training has finished in an
-    // earlier launch, the process exits here with 0.
+    // Returns the newest complete snapshot of this training, if there is one. All ranks call it once, before the calls
+    // below, and all get the same snapshot. `at_least` is the step of the program's own newest checkpoint; only rank
+    // 0's value is used, and no older snapshot is returned. `timeout` limits the wait for the other ranks (default 300
+    // s).
+    //
+    // An unusable snapshot is skipped with a warning. A snapshot also counts as unusable if it has happened twice that
+    // a worker resumed from it and then failed before calling due(). The launcher's --resume option may select a
+    // different snapshot. Under --resume=latest, if an earlier launch has finished the training, the process exits here
+    // with 0.
     [[nodiscard]] std::optional<Snapshot> resume(std::uint64_t at_least = 0, Store::Timeout timeout = Store::kDefault);
-    // For a program that does much between resume() and due(), such as opening its data: a failure from here on is not
-    // held against the snapshot.
+    // Reports that the snapshot has been loaded, so that a later failure of this worker is not blamed on the snapshot.
+    // This is useful if the program does much between resume() and its first due(), such as opening its data.
     void mark_loaded() noexcept;
 
-    // Whether to take a snapshot now; the answer is the same on all ranks. `step` counts the steps that are done.
-    // Call it on all ranks for the same growing steps. Like checkpoint_requested(), which the program may still call
-    // with the same steps, it costs some nanoseconds, and tells the agent of the job's progress.
+    // Returns whether to take a snapshot now; the answer is the same on all ranks. `step` is the number of completed
+    // steps. All ranks must call it with the same increasing sequence of steps. The call costs a few nanoseconds and
+    // reports the job's progress to the agent, as checkpoint_requested() does. The program may call both functions with
+    // the same steps.
     [[nodiscard]] bool due(std::uint64_t step) noexcept;
 
-    // All ranks take a snapshot for the same step, due or not. It counts a little later, when all parts are safe.
+    // Takes a snapshot of this rank's `values`. All ranks must call it for the same step, which need not be due. The
+    // snapshot becomes usable for a resume a little later, when the parts of all ranks are safely stored.
     template <class... Values>
     void take(std::uint64_t step, const Values&... values) {
         begin(step);
         write(SnapshotPart::kOwn, detail::bytes_to_save(values...));
         done();
     }
-    // The same for state that is equal on all ranks. One rank of each node writes it, and it loads at any world size.
+    // Like take(), but for state that is equal on all ranks. One rank of each node writes the state, and it can be
+    // loaded at any world size.
     template <class... Values>
     void take_replicated(std::uint64_t step, const Values&... values) {
         begin(step);
@@ -148,8 +165,8 @@ public:
         done();
     }
 
-    // The same two, but the copy overlaps the computing. Read the values as you like, but call wait_copied() before
-    // you change or free them, or queue work on a device that does:
+    // take_async() and take_replicated_async() copy the values in the background while the program computes. You may
+    // read the values meanwhile. Call wait_copied() before you change or free them, or queue device work that does:
     //
     //   if (snapshots.due(step)) {
     //       snapshots.take_async(step, weights, momentum);
@@ -169,35 +186,43 @@ public:
         write_async(SnapshotPart::kReplicated, lasting_bytes<Values...>(values...));
         done();
     }
-    // Waits for the copy, and confirms that the values have not changed. Without a copy it costs some nanoseconds.
-    // The snapshot fails with a warning if samples of the values have changed, or if due() of a later step, begin(),
-    // wait() or finish() comes first. Later copies then do not overlap. The destructor drops an unconfirmed snapshot.
+    // Waits for the background copy of take_async(), and confirms that the values have not changed meanwhile. If no
+    // copy is pending, it costs a few nanoseconds. The snapshot fails with a warning if a spot check finds changed
+    // values, or if the program first calls begin(), wait(), finish() or due() for a later step. After such a failure,
+    // later snapshots are copied synchronously. The destructor discards a snapshot that this call has not confirmed.
     void wait_copied();
 
-    // take() in steps. begin() waits until the last snapshot counts or has failed.
+    // Starts a snapshot. begin(), write() and done() together do what take() does. begin() first waits until the
+    // previous snapshot is complete or has failed.
     void begin(std::uint64_t step);
-    [[nodiscard]] bool writes(SnapshotPart part) const noexcept;  // false: what this rank passes for it is ignored
-    // Appends. For device memory it first waits for that device's work.
+    // Returns whether this rank writes `part`. If it does not, the data that it passes for that part is ignored.
+    [[nodiscard]] bool writes(SnapshotPart part) const noexcept;
+    // Appends the buffers to `part`. For device memory, it first waits for the work that is queued on that device.
     DDLAUNCH_VECTORS void write(SnapshotPart part, const std::vector<std::string_view>& buffers);
-    // The same, but the copy begins in done() and ends in wait_copied(). It ends in done() before a planned stop, when
-    // memory is short, and for host buffers under 64 KiB. A rank that does not write the replicated part helps to copy
-    // it if it passes the same buffers here as the rank that does. Their bytes must then be equal.
+    // Like write(), but the copy starts in done() and runs in the background until wait_copied(). done() finishes the
+    // copy itself before a planned stop of the job, when memory is short, and for host buffers under 64 KiB. A rank
+    // that does not write the replicated part helps to copy it, if it passes the same list of buffers as the writing
+    // rank. The contents of the buffers must then be equal on both ranks.
     DDLAUNCH_VECTORS void write_async(SnapshotPart part, const std::vector<std::string_view>& buffers);
-    // An empty folder for the program's own writer. The files that done() finds there become the part's. Throws
-    // CheckpointError if it can be made neither in memory nor in the directory; abandon() the snapshot then.
-    // Files are slower than buffers.
+    // Returns an empty folder in which the program can write files. The files that done() finds there are added to
+    // `part`. Throws CheckpointError if the folder can be created neither in memory nor in the snapshot directory; call
+    // abandon() in that case. Files are slower than buffers.
     [[nodiscard]] std::string folder(SnapshotPart part);
-    // Refuses state that an aborted NCCL collective may have touched. Before a planned stop it waits until the
-    // snapshot counts, and then up to two seconds for that stop. A program that calls checkpoint_requested() is
-    // stopped after its next such call instead, and repeats that one step.
+    // Ends the snapshot that begin() has started. It refuses state that an aborted NCCL collective may have corrupted.
+    // If the launcher is about to stop the job, done() waits until the snapshot is complete, and then up to two seconds
+    // for the stop. A program that calls checkpoint_requested() is instead stopped after its next call of that
+    // function, and repeats that one step after the resume.
     void done();
-    // In place of done() or wait_copied(). This snapshot fails on all ranks, with a warning.
+    // Cancels the current snapshot, which then fails on all ranks with a warning. Call it in place of done() or
+    // wait_copied().
     void abandon(const std::string& reason);
 
-    // Until the last snapshot counts (true) or has failed. The destructor waits for that too, for 2 s at most.
+    // Waits until the last snapshot is complete (returns true) or has failed (returns false). The destructor also waits
+    // for this, but for at most 2 s.
     bool wait();
-    // All ranks call it when the training is over: if the job then succeeds, its snapshots are removed, and later
-    // launches are told so. Otherwise the next launch resumes. What the program does afterwards is no standstill.
+    // Marks the training as finished. All ranks must call it. If the job then succeeds, its snapshots are removed, and
+    // later launches learn that the training has finished. If the job fails, the next launch resumes. After this call,
+    // a lack of further steps is not treated as a stalled job.
     void finish();
 
 private:

@@ -1,4 +1,5 @@
-// ddlaunch::Checkpoints: a training's state on disk and in the agents' memory, found again after any crash.
+// ddlaunch::Checkpoints saves a training's state on disk or in the memory of the agents (the ddlaunch process on each
+// node), and finds the newest state again after a crash.
 //
 //   ddlaunch::Checkpoints checkpoints(round, "checkpoints");
 //   if (const auto newest = checkpoints.load()) {
@@ -8,12 +9,13 @@
 //   checkpoints.keep(step, weights, momentum);    // often: in memory
 //   checkpoints.save(step, weights, momentum);    // now and then: on disk
 //
-// The state is the same on all ranks, except with save_shard(). Under ddlaunch, save() and keep() compare the ranks'
-// bytes in their 1st, 2nd, 4th, 8th… call, and warn of a difference. All three refuse state that an aborted NCCL
-// collective may have touched. An object serves one round and one thread at a time, and starts no thread.
+// The state must be the same on all ranks, except with save_shard(). Under ddlaunch, save() and keep() compare the
+// ranks' bytes in their 1st, 2nd, 4th, 8th… call, and warn of a difference. save(), save_shard() and keep() refuse
+// state that an aborted NCCL collective may have corrupted. An object serves one round and one thread at a time, and
+// starts no thread.
 // Calls throw CheckpointError, StoreError or RoundBroken, and std::invalid_argument when they are misused.
 //
-// The state must lie in host memory, and a pointer to a GPU's is refused. Copy it to the host after
+// The state must be in host memory; a pointer to GPU memory is refused. Copy such state to the host after
 // nccl::Communicator::wait(), or use a Training, which takes device memory directly.
 #pragma once
 
@@ -43,14 +45,18 @@ public:
     using std::runtime_error::runtime_error;
 };
 
-// What load() has found. Its memory is shared by the ranks of a node, and is held as long as a copy of this object.
+// A checkpoint that Checkpoints::load() has found. The ranks of a node share its memory, which stays allocated while
+// any copy of this object exists.
 class DDLAUNCH_API Checkpoint {
 public:
     [[nodiscard]] std::uint64_t step() const noexcept;
-    [[nodiscard]] std::string_view bytes() const noexcept;  // the parts without gaps, starting at a multiple of 64
-    [[nodiscard]] bool from_memory() const noexcept;        // false: a file was read
+    // Returns the saved parts, concatenated without padding. The start is aligned to 64 bytes.
+    [[nodiscard]] std::string_view bytes() const noexcept;
+    // Returns true if the checkpoint came from an agent's memory, and false if it was read from a file.
+    [[nodiscard]] bool from_memory() const noexcept;
 
-    // Fills the parts, which must have the sizes they were saved with. If their sum differs, throws and changes none.
+    // Restores `parts`, which must have the sizes that they were saved with. If their total size differs from the
+    // checkpoint's, it throws and changes no part.
     template <class... Parts>
     void copy_to(Parts&&... parts) const {
         std::size_t total = 0;
@@ -77,8 +83,9 @@ private:
 
 class DDLAUNCH_API Checkpoints {
 public:
-    // `directory` belongs to one training, and also names its state in memory. It need not exist or be shared between
-    // the nodes. Empty: memory only. The newest `files` checkpoints stay in it.
+    // `directory` must belong to a single training, and its path also identifies that training's state in memory. It
+    // need not exist or be shared between the nodes. If it is "", checkpoints are kept only in memory. The newest
+    // `files` checkpoints are kept on disk.
     DDLAUNCH_STRINGS Checkpoints(Round& round, const std::string& directory, int files = 2);
     DDLAUNCH_STRINGS Checkpoints(const World& world, const std::string& directory, int files = 2);
 
@@ -86,10 +93,11 @@ public:
     // call it warns and finds nothing instead. All ranks call it.
     void allow_starting_over() noexcept;
 
-    // The newest checkpoint of this training that any node has in memory or on disk. All ranks call it, before they
-    // save or keep, and all get the same. A damaged file is passed over with a line on stderr; it throws if nothing
-    // else is left. After save_shard(), each rank gets its own shard of the same step; it throws if the world size has
-    // changed. `timeout` limits each wait for another rank (300 s). A broken round ends the call.
+    // Returns the newest checkpoint of this training that any node has in memory or on disk. All ranks call it before
+    // they save or keep, and all get the same checkpoint. A damaged file is skipped with a line on stderr; load()
+    // throws if only damaged files exist. If the checkpoint came from save_shard(), each rank gets its own shard, and
+    // load() throws if the world size has changed. `timeout` limits each wait for another rank (default 300 s). The
+    // call also throws if the round breaks.
     [[nodiscard]] std::optional<Checkpoint> load(Store::Timeout timeout = Store::kDefault);
 
     // Rank 0 writes a file, and returns when it is durable. Other ranks do not wait, and need not call.
@@ -100,24 +108,26 @@ public:
         save(step, detail::bytes_to_save(parts...));
     }
 
-    // For state of which each rank has its own part. All ranks call it for the same step, and each writes a file. It
-    // returns when all are durable and the checkpoint counts; if one rank fails, it throws on all. It waits for the
-    // other ranks as long as the last load did, and after a timeout needs another load.
+    // Saves state that differs between the ranks. All ranks call it for the same step, and each writes one file. It
+    // returns when all files are durable and the checkpoint is complete. If one rank fails, it throws on all ranks. It
+    // uses the timeout of the last load to wait for the other ranks. After a timeout, load again before the next call.
     DDLAUNCH_VECTORS void save_shard(std::uint64_t step, const std::vector<std::string_view>& parts);
     template <class... Parts>
     void save_shard(std::uint64_t step, const Parts&... parts) {
         save_shard(step, detail::bytes_to_save(parts...));
     }
 
-    // In place of load(), for any world size. Returns the number of shards in the newest complete checkpoint: 0 if
-    // there is none, and 1 if it is not sharded.
+    // Finds the newest complete checkpoint like load(), but works at any world size. Returns its number of shards,
+    // which is 0 if there is no checkpoint, and 1 if it is not sharded. Read the shards with read_shard().
     [[nodiscard]] int load_shards(Store::Timeout timeout = Store::kDefault);
-    // What rank `index` had saved, from this node's view of the directory. Call it before the next save or keep.
+    // Returns the shard that rank `index` had saved, read from the directory as this node sees it. Call it before the
+    // next save or keep.
     [[nodiscard]] Checkpoint read_shard(int index) const;
 
-    // Local rank 0 of each node hands a copy to its agent, in place of the last one. Other ranks do not wait, and
-    // need not call. It warns and keeps nothing without an agent of ddlaunch, once load() would return shards, and
-    // when memory is short. Snapshots (snapshots.hpp) use the same memory, and also hold shards.
+    // Stores the state in memory: local rank 0 of each node hands a copy to its agent, which replaces the previous
+    // copy. Other ranks do not wait, and need not call. It only prints a warning if the program does not run under
+    // ddlaunch, if the newest checkpoint is sharded, or if memory is short. The class Snapshots (snapshots.hpp) uses
+    // the same memory, and can also hold shards.
     DDLAUNCH_VECTORS void keep(std::uint64_t step, const std::vector<std::string_view>& parts);
     template <class... Parts>
     void keep(std::uint64_t step, const Parts&... parts) {

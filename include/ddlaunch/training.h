@@ -1,7 +1,8 @@
-/* A training with named state for C (C99): the same as training.hpp and named_state.hpp, which say more.
+/* The C99 interface to a training whose state is saved and restored automatically. training.hpp and named_state.hpp
+ * document the C++ equivalents in detail.
  *
- * Statuses and NULL are treated as in ddlaunch.h. After a failure, ddl_last_error() has the reason. State that does not
- * fit its snapshot is DDL_INVALID. */
+ * Statuses and NULL are treated as in ddlaunch.h. After a failure, ddl_last_error() has the reason. A call returns
+ * DDL_INVALID if the program's state does not match the snapshot. */
 #ifndef DDLAUNCH_TRAINING_H
 #define DDLAUNCH_TRAINING_H
 
@@ -22,33 +23,37 @@ typedef enum ddl_state_kind { DDL_STATE_REPLICATED = 1, DDL_STATE_SHARD = 2, DDL
 typedef struct ddl_named_state {
     const char* name;
     void* data;
-    const char* type; /* a name of safetensors, such as "F32", "BF16", "I64" or "U8" */
+    const char* type; /* a dtype name of the safetensors format, such as "F32", "BF16", "I64" or "U8" */
     ddl_state_kind kind;
-    unsigned dimensions; /* 0: one element */
+    unsigned dimensions; /* the number of axes; 0 means a scalar */
     uint64_t shape[DDL_MAX_DIMENSIONS];
-    uint64_t global_shape[DDL_MAX_DIMENSIONS]; /* only a shard has this and the next */
+    /* Only a shard uses global_shape and offsets. They give the whole tensor's shape, and where the shard begins in
+     * it. */
+    uint64_t global_shape[DDL_MAX_DIMENSIONS];
     uint64_t offsets[DDL_MAX_DIMENSIONS];
 } ddl_named_state;
 
-/* These describe a tensor with one axis; for several, fill in a ddl_named_state yourself. All numbers count elements.
- * Of a ddl_sampler, name the `position` as one replicated "U64". */
+/* These three functions describe a one-dimensional tensor; for more axes, fill in a ddl_named_state yourself. Counts
+ * and offsets are in elements. To save a ddl_sampler, describe its `position` as one replicated "U64". */
 DDL_API ddl_named_state ddl_replicated(const char* name, void* data, const char* type, uint64_t count);
 DDL_API ddl_named_state ddl_shard(const char* name, void* data, const char* type, uint64_t count, uint64_t global_count,
                                   uint64_t offset);
 DDL_API ddl_named_state ddl_own(const char* name, void* data, const char* type, uint64_t count);
 
-/* An array from malloc() that the program allocates late or anew. `pointer` is the address of its pointer, which may be
- * NULL, and `*count` is its allocated length. A resume reallocates the array if necessary, and sets both. */
+/* Describes an array from malloc() that the program allocates later or reallocates. `pointer` is the address of the
+ * variable that points to the array, and that variable may be NULL. `*count` is the allocated length. A resume
+ * reallocates the array if necessary, and updates the variable and `*count`. */
 DDL_API ddl_named_state ddl_allocated(ddl_state_kind kind, const char* name, void* pointer, const char* type,
                                       size_t* count);
 
-/* State in the program's own format, as with SaveAndLoad. The functions return 0 on success, and leave the file open.
- * Neither this call nor the one above describes a shard. Do not change the members of their results. */
+/* ddl_save_and_load() describes state that the program serialises itself. `save` and `load` must return 0 on success,
+ * and leave the file open. Neither ddl_save_and_load() nor ddl_allocated() can describe a shard. Do not change the
+ * members of the struct that they return. */
 typedef int (*ddl_state_function)(void* object, FILE* file);
 DDL_API ddl_named_state ddl_save_and_load(ddl_state_kind kind, const char* name, void* object, ddl_state_function save,
                                           ddl_state_function load);
 
-/* Zeros stand for the defaults, and so does NULL for the whole. */
+/* A member that is zero takes its default. Passing NULL in place of the options selects all defaults. */
 typedef struct ddl_training_options {
     const char* identity;
     double stall_budget;
@@ -59,8 +64,9 @@ typedef struct ddl_training_options {
     int64_t timeout_ms;
 } ddl_training_options;
 
-/* Loads the newest snapshot into the state. The array and its texts are copied. `*training` is the caller's to close,
- * before it frees the state; it is NULL after a failure. The first form takes the world from the environment. */
+/* These functions open a training and load its newest snapshot into the state. They copy the `state` array and its
+ * strings. The caller must close `*training` before it frees the state's memory. `*training` is NULL after a failure.
+ * ddl_open_training() reads the rank and the world size from the environment. */
 DDL_API ddl_status ddl_open_training(const char* directory, const ddl_named_state* state, size_t count,
                                      const ddl_training_options* options, ddl_training** training);
 DDL_API ddl_status ddl_world_open_training(const ddl_world* world, const char* directory, const ddl_named_state* state,
@@ -75,7 +81,7 @@ DDL_API int ddl_training_finished(const ddl_training* training);
 DDL_API ddl_status ddl_training_step_done(ddl_training* training);
 DDL_API ddl_status ddl_training_observe(ddl_training* training, const char* name, const void* data, size_t bytes);
 DDL_API ddl_status ddl_training_wait_copied(ddl_training* training);
-/* Tells the new address of a tensor that has moved, as after a swap of two buffers. */
+/* Tells the training the new address of the tensor `name`, for example after the program has swapped two buffers. */
 DDL_API ddl_status ddl_training_set_data(ddl_training* training, const char* name, void* data);
 DDL_API ddl_status ddl_training_finish(ddl_training* training);
 

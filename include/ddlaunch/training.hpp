@@ -1,4 +1,5 @@
-// ddlaunch::Training: a program names its state once, and goes on from it after any fault, at any world size.
+// ddlaunch::Training saves and restores a training's state. The program lists its state once, and after a failure it
+// resumes from the newest snapshot, at any world size.
 //
 //   const std::vector state{ddlaunch::replicated("weights", weights), ddlaunch::own("random", engine)};
 //   ddlaunch::Training training(world, "snapshots", state);
@@ -7,8 +8,9 @@
 //   }
 //   training.finish();
 //
-// named_state.hpp says what can be named. snapshots.hpp describes the threads and signals that keep the
-// state. Without an agent of ddlaunch, a Training only counts the steps, unless DDLAUNCH_DEBUG_SNAPSHOT is set.
+// named_state.hpp lists the types that the state may have. snapshots.hpp describes the threads and signals that
+// snapshots use. If the program does not run under ddlaunch, a Training only counts the steps, unless
+// DDLAUNCH_DEBUG_SNAPSHOT is set.
 //
 // All ranks make the same calls for the same steps. An object serves one round and one thread at a time. Calls throw
 // CheckpointError, StoreError or RoundBroken, and std::invalid_argument when they are misused.
@@ -26,13 +28,16 @@
 
 namespace ddlaunch {
 
-// The same on all ranks.
+// All ranks must pass the same options.
 struct TrainingOptions {
-    // Any text that names the training. If it is empty, a new launch continues only with the same program file,
+    // Any text that identifies the training. If it is empty, a new launch resumes only if it has the same program file,
     // arguments and settings files. A file that the arguments name counts as output, and is not compared, if rank 0 has
-    // it open for writing at its first snapshot. Give each training of a program, such as a fold, its own text.
+    // it open for writing at its first snapshot. If a program runs several trainings, such as the folds of a
+    // cross-validation, give each its own text.
     std::string identity{};
-    double stall_budget = 0;  // this and the next are as in SnapshotOptions
+    // The fraction of the time that snapshots may cost. With 0, the library chooses how often to take them.
+    double stall_budget = 0;
+    // How often a snapshot is written to disk. SnapshotOptions has the details of stall_budget and disk_interval.
     std::chrono::seconds disk_interval{300};
     // The step of a checkpoint that the program has loaded itself. An older snapshot is not loaded.
     std::uint64_t first_step = 0;
@@ -41,18 +46,21 @@ struct TrainingOptions {
     // Set this if own() state is valid only at one world size, as with a stream that is split by rank. The job then
     // does not grow, and waits for a lost node.
     bool keep_world_size = false;
-    Store::Timeout timeout = Store::kDefault;  // limits the constructor's wait for the other ranks (300 s)
+    Store::Timeout timeout = Store::kDefault;  // limits the constructor's wait for the other ranks (default 300 s)
 };
 
 class DDLAUNCH_API Training {
 public:
-    // Loads the newest snapshot of this training into the state, if there is one. If a name, type or shape does not
-    // fit on any rank, all throw std::invalid_argument with the tensor's name; state and snapshot stay as they are,
-    // and the job is not restarted. Under --resume=latest, if the training has finished, the process exits with 0.
-    // Under --resume=latest or a step, state that the snapshot lacks keeps its initial value.
+    // Loads the newest snapshot of this training into the state, if there is one. If a name, type or shape differs from
+    // the snapshot's on any rank, all ranks throw std::invalid_argument with the tensor's name. The state and the
+    // snapshot then stay unchanged, and the job is not restarted.
+    //
+    // Under --resume=latest, the process exits with 0 if the training has already finished. Under --resume=latest or
+    // --resume=STEP, state that the snapshot lacks keeps its initial value.
     DDLAUNCH_VECTORS Training(const World& world, const std::string& directory, std::vector<NamedState> state,
                               const TrainingOptions& options = {});
-    // Initialise the state in each round: before the first snapshot, a new round begins at the first step again.
+    // The constructor for a round of run_elastic. Initialise the state anew in each round, because a round that finds
+    // no snapshot yet starts at the first step again.
     DDLAUNCH_VECTORS Training(Round& round, const std::string& directory, std::vector<NamedState> state,
                               const TrainingOptions& options = {});
     Training(Training&& other) noexcept;
@@ -61,30 +69,33 @@ public:
 
     [[nodiscard]] std::uint64_t step() const noexcept;  // the number of steps that are done
     [[nodiscard]] bool resumed() const noexcept;        // whether the state has come from a snapshot
-    // Whether finish() was called, also before a resume. A loop that ends by `break` must then be skipped.
+    // Returns whether finish() has been called, in this process or in the run that took the loaded snapshot. If the
+    // training loop ends by `break`, the program must skip the loop when this is true.
     [[nodiscard]] bool finished() const noexcept;
 
-    // Counts a step, after its last change to the state, and takes a snapshot if one is due. The two calls after a
-    // snapshot or a resume read a sample of the state, and wait for the device to do so. The second call after a resume
-    // waits for the other ranks, and under --strict throws CheckpointError if the resume differs. Other calls cost some
-    // nanoseconds.
+    // Counts a completed step, and takes a snapshot if one is due. Call it after the step's last change to the state.
+    // To check that a resume is exact, the two calls after a snapshot or a resume read a sample of the state, for which
+    // they wait for the device. The second call after a resume waits for the other ranks, and under --strict throws
+    // CheckpointError if the steps differ from the original run's. Other calls cost a few nanoseconds.
     void step_done();
 
-    // Optionally records a value that enters this step, such as the batch, so that the check of a resume can name it as
-    // the cause of a difference. It accepts the types of named_state.hpp. A sample of the value is read only in the two
-    // steps after a snapshot, by the first eight calls of each. A planned stop waits until the step after its snapshot
-    // has made those calls.
+    // Optionally records an input of this step, such as the batch. If the steps after a resume differ from the original
+    // run's, the report can then name that input as the cause. It accepts the types of named_state.hpp. A sample of the
+    // value is read only in the two steps after a snapshot, and only by the first eight calls in each step. A planned
+    // stop of the job waits until the step after its snapshot has made those calls.
     template <class Value>
     void observe(const std::string& name, const Value& value) {
         observe_pieces(name, detail::lister_by_reference(value));
     }
 
-    // With TrainingOptions::overlap, call it before the step changes, moves or frees state, or queues work on a device
-    // that does. Values on the host under 64 KiB, such as engines and samplers, are copied at once and may change.
+    // Waits for the background copy of the state. With TrainingOptions::overlap, call it before the step changes, moves
+    // or frees state, or queues device work that does. Host values under 64 KiB, such as random engines and samplers,
+    // are copied at once, so they may change before this call.
     void wait_copied();
 
-    // Call it right after the last step. If the job then succeeds, its snapshots are removed; if it fails, it resumes
-    // at the end. Without this call, the next launch goes on from the newest snapshot.
+    // Marks the training as finished. Call it right after the last step. If the job then succeeds, its snapshots are
+    // removed; if the job fails, it resumes after the last step. Without this call, the next launch resumes from the
+    // newest snapshot.
     void finish();
 
 private:

@@ -1,6 +1,6 @@
-/* The release that a program is compiled with, for C and C++.
+/* These macros give the release of ddlaunch that a C or C++ program is compiled with.
  *
- * ddlaunch::version() and ddl_version() name the one that it runs with. */
+ * ddlaunch::version() and ddl_version() return the release of the library that the program runs with. */
 #ifndef DDLAUNCH_VERSION_H
 #define DDLAUNCH_VERSION_H
 

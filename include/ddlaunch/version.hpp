@@ -1,6 +1,6 @@
-// Which release of the library a program runs with.
+// ddlaunch::version() returns the release of the library that the program runs with.
 //
-// A shared library may be later than the headers, whose release is DDLAUNCH_VERSION.
+// A shared library may be newer than the headers. DDLAUNCH_VERSION gives the release of the headers.
 #pragma once
 
 #include <ddlaunch/version.h>

@@ -1,7 +1,8 @@
-// libtorch's ProcessGroupNCCL with an end that has a deadline. Made by make_nccl_group in <ddlaunch/c10d.hpp>.
+// BoundedNccl is libtorch's ProcessGroupNCCL with time limits on abort() and shutdown(). make_nccl_group() in
+// <ddlaunch/c10d.hpp> creates it.
 //
-// libtorch's abort() and shutdown() block as long as NCCL's teardown does, and use the caller's device. Here each runs
-// in a thread of its own, which has the group's device selected and keeps the group alive.
+// libtorch's own abort() and shutdown() block as long as NCCL's teardown does, and use the caller's current device.
+// Here each runs in a background thread, which selects the group's device and keeps the group alive.
 #pragma once
 
 #include <atomic>
@@ -17,10 +18,12 @@
 
 namespace ddlaunch::libtorch::detail {
 
-inline constexpr std::int64_t kAbortHookId = 0x64646C;  // "ddl"; programs choose their own
+// The id of ddlaunch's abort hook. It spells "ddl" in ASCII, so that it is unlikely to clash with a program's own ids.
+inline constexpr std::int64_t kAbortHookId = 0x64646C;
 
-// libtorch's shutdown() calls the private finalize(), and logs its exception with a stack trace. After an abort that
-// exception is expected. An explicit instantiation may name a private member.
+// Calls the group's private finalize(). libtorch's shutdown() would call it too, but logs its exception with a stack
+// trace, although that exception is expected after an abort. FinalizeAccess gains access because C++ allows an explicit
+// template instantiation to name a private member.
 inline void finalize_directly(c10d::nccl2::ProcessGroupNCCL& group);
 template <auto kFinalize>
 struct FinalizeAccess {
@@ -36,7 +39,8 @@ public:
         : ProcessGroupNCCL(std::move(store), rank, size, settings), timeout_(settings->timeout) {
     }
 
-    // libtorch warns about every group that was not finalized, also an aborted one.
+    // Aborts the group if it is still open, and finalizes it unless shutdown() has done so. libtorch warns about every
+    // group that was not finalized, even an aborted group.
     ~BoundedNccl() override {
         for (std::thread& thread : threads_) {
             thread.detach();
@@ -52,7 +56,7 @@ public:
         });
     }
 
-    // Does not block, so that the groups of a round are aborted together.
+    // Starts the abort in a background thread and returns at once, so that all groups of a round can abort in parallel.
     void start_abort() {
         if (begin(End::kAbort)) {
             in_background([this] {
@@ -62,7 +66,7 @@ public:
         }
     }
 
-    // Blocks at most a second.
+    // Aborts the group, and waits at most a second for the abort to finish.
     void abort() override {
         start_abort();
         std::unique_lock<std::mutex> lock(mutex_);
@@ -70,10 +74,13 @@ public:
         join_if_ended(lock);
     }
 
-    // Blocks at most the timeout, and aborts then. An abort ends it at once.
+    // Shuts the group down, and aborts it if that takes longer than the group's timeout. Returns at once if another
+    // thread requests an abort meanwhile.
     void shutdown() override {
         in_background([this] {
-            cudaDeviceSynchronize();  // an abort can still end this wait, but must not overlap with libtorch's shutdown
+            // Wait for the queued kernels before begin(). An abort can still interrupt this wait, whereas it must not
+            // run at the same time as libtorch's shutdown().
+            cudaDeviceSynchronize();
             if (!begin(End::kShutdown)) {
                 return false;
             }
@@ -88,7 +95,7 @@ public:
         join_if_ended(lock);
     }
 
-    // libtorch's inline version calls a function that it does not export, so a derived class would not link.
+    // This override is needed for linking: libtorch's inline version calls a function that libtorch does not export.
     [[nodiscard]] bool collectivesTimingEnabled() const override {
         return timing_;
     }
@@ -100,7 +107,7 @@ public:
 private:
     enum class End { kNone, kShutdown, kAbort };
 
-    // A worker that stays blocked is replaced by its agent.
+    // Runs `step` and ignores its exceptions. If a failed teardown leaves the worker blocked, its agent restarts it.
     template <class Step>
     static void ignoring_errors(const Step& step) {
         try {
@@ -109,7 +116,8 @@ private:
         }
     }
 
-    // Whether `end` is the first.
+    // Records a request to shut down or abort the group. Returns true only for the first request, whose caller then
+    // does the teardown.
     bool begin(End end) {
         const std::lock_guard<std::mutex> lock(mutex_);
         abort_requested_ = abort_requested_ || end == End::kAbort;
@@ -119,7 +127,7 @@ private:
         return first;
     }
 
-    // `step` returns whether it has ended the group.
+    // Runs `step` in a new thread, on the group's device. `step` returns whether it has shut down or aborted the group.
     template <class Step>
     void in_background(Step step) {
         const std::lock_guard<std::mutex> lock(mutex_);
@@ -140,7 +148,8 @@ private:
         ++running_;
     }
 
-    // Otherwise a thread could hold the last reference, and run the destructor while the process exits.
+    // Joins the background threads if all have finished their work. An unjoined thread could hold the last reference to
+    // the group, and would then run the destructor while the process exits.
     void join_if_ended(std::unique_lock<std::mutex>& lock) {
         if (running_ == 0) {
             auto threads = std::exchange(threads_, {});
@@ -153,7 +162,7 @@ private:
 
     const std::chrono::milliseconds timeout_;
     std::atomic<bool> timing_{c10::utils::check_env("TORCH_NCCL_ENABLE_TIMING").value_or(false)};
-    std::mutex mutex_;  // for all below
+    std::mutex mutex_;  // guards all members below
     std::condition_variable changed_;
     End end_ = End::kNone;
     bool abort_requested_ = false;
@@ -162,7 +171,8 @@ private:
     std::vector<std::thread> threads_;
 };
 
-// Held by the round. Ends the group with the round, unless the program still uses it.
+// A round holds its NCCL group through this class. When the round ends, the group is shut down, or aborted if an
+// exception ends the round. A group that the program still holds stays open.
 class GroupOfRound {
 public:
     explicit GroupOfRound(c10::intrusive_ptr<BoundedNccl> group) : group_(std::move(group)) {
@@ -172,7 +182,8 @@ public:
             if (group_.use_count() == 1) {
                 std::uncaught_exceptions() > unwinding_ ? group_->abort() : group_->shutdown();
             }
-        } catch (const std::exception&) {  // no thread could start; the group's destructor aborts it
+        } catch (const std::exception&) {
+            // The background thread could not be started. The group's own destructor then aborts it.
         }
     }
     GroupOfRound(const GroupOfRound&) = delete;
@@ -181,7 +192,8 @@ public:
     void round_broke() noexcept {
         try {
             std::exchange(group_, nullptr)->start_abort();
-        } catch (const std::exception&) {  // no thread could start; the agent replaces a worker that stays blocked
+        } catch (const std::exception&) {
+            // The background thread could not be started. If the worker stays blocked, its agent restarts it.
         }
     }
 

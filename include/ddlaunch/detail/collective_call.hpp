@@ -1,6 +1,6 @@
-// The library function behind collectives.hpp and collectives.h, and the description of a call that ranks compare.
+// Declares run_collective(), which implements collectives.hpp and collectives.h. Programs use those two headers.
 //
-// Programs use those two headers instead.
+// A CollectiveCall describes one call, so that the ranks can verify that they all make the same call.
 #pragma once
 
 #include <ddlaunch/collectives.h>
@@ -27,13 +27,14 @@ enum class CollectiveKind : std::uint64_t {
 
 struct CollectiveCall {
     CollectiveKind kind = CollectiveKind::kBarrier;
-    std::uint64_t size = 0;  // bytes of one rank's data; for the kinds of any size, of one element
+    std::uint64_t size = 0;  // one rank's data in bytes; for the ...AnySize kinds, the bytes of one element
     std::int64_t root = 0;
     std::int64_t type = 0;       // a ddl_type
     std::int64_t reduction = 0;  // a ddl_reduction
 };
 
-// Returns one value for each rank from an all-gather, none from a barrier, and otherwise one.
+// Runs the collective with this rank's `data`. Returns one byte string per rank for an all-gather, none for a barrier,
+// and a single one for the other kinds.
 DDLAUNCH_API DDLAUNCH_VECTORS std::vector<std::string> run_collective(const CollectiveCall& call, std::string_view data,
                                                                       Store::Timeout timeout);
 

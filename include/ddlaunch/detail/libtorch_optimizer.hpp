@@ -1,8 +1,9 @@
-// Lists the state of libtorch's optimisers as pieces: NAME.state.PARAMETER.exp_avg, NAME.param_groups.GROUP.lr, ...
+// Lists the state of libtorch's optimisers as named tensors ("pieces") for a snapshot, with names such as
+// NAME.state.PARAMETER.exp_avg and NAME.param_groups.GROUP.lr. Programs include <ddlaunch/libtorch.hpp> instead.
 //
-// An optimiser creates a parameter's state at its first gradient. So a load builds the states that the snapshot has,
-// with the optimiser's own tensors where those exist, and hands them over when all is loaded.
-// Programs include <ddlaunch/libtorch.hpp> instead.
+// An optimiser creates a parameter's state only at its first gradient, so the state may not exist yet at a resume. A
+// load therefore builds the states that the snapshot contains, reusing the optimiser's tensors where they exist, and
+// installs them in the optimiser when everything is loaded.
 #pragma once
 
 #include <torch/optim/adagrad.h>
@@ -24,7 +25,9 @@
 namespace ddlaunch::detail {
 
 struct StateMembers {
-    std::vector<std::pair<const char*, at::Tensor*>> tensors;  // only the first exists with all options
+    // The tensors of one parameter's state, by name. Only the first is always defined; the others depend on the
+    // optimiser's options.
+    std::vector<std::pair<const char*, at::Tensor*>> tensors;
     std::int64_t* step = nullptr;
 };
 
@@ -104,7 +107,8 @@ void list_states_as(const std::string& name, torch::optim::Optimizer& optimizer,
     }
 }
 
-// A subclass is refused too, since it may have state of its own.
+// Lists the optimiser's state for each parameter. Throws unless the optimiser has exactly one of the supported types. A
+// subclass is refused too, because it may have more state that would be lost.
 inline void list_parameter_states(const std::string& name, torch::optim::Optimizer& optimizer, PieceList& pieces) {
     namespace optim = torch::optim;
     const std::type_info& type = typeid(optimizer);

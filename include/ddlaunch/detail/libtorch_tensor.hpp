@@ -1,4 +1,4 @@
-// Describes a tensor of libtorch as a piece of a training's state.
+// Converts a libtorch tensor into a StatePiece, the description of memory that ddlaunch::Training saves and restores.
 //
 // Programs include <ddlaunch/libtorch.hpp> instead.
 #pragma once
@@ -51,14 +51,16 @@ inline Shape order_of_axes(const at::Tensor& dense) {
     return order;
 }
 
-// Waits for all streams of a GPU, as the library does. libtorch's own copies follow only the current stream.
+// Waits for all streams of the tensor's GPU, as ddlaunch does before its own copies. A copy by libtorch would wait only
+// for the current stream.
 inline void await_work_on(const at::Tensor& tensor) {
     if (tensor.is_cuda()) {
         torch::cuda::synchronize(tensor.get_device());
     }
 }
 
-// libtorch closes the gaps in a temporary tensor on the GPU. If that is full, the gaps are copied to the host too.
+// Returns a contiguous host copy of the tensor. For a strided GPU tensor, libtorch first makes a contiguous temporary
+// on the GPU. If GPU memory is too short for that, the whole strided range is copied to the host and compacted there.
 inline at::Tensor dense_copy_on_host(const at::Tensor& tensor) {
     const at::Tensor dense = at::empty(tensor.sizes(), at::dtype(tensor.scalar_type()));
     await_work_on(tensor);
@@ -73,7 +75,8 @@ inline at::Tensor dense_copy_on_host(const at::Tensor& tensor) {
     }
 }
 
-// A tensor with gaps, or on another kind of device, goes through a copy on the host.
+// Describes `tensor` for a snapshot. A dense CPU or CUDA tensor is saved and loaded in place. Any other tensor, such as
+// one with gaps between its elements, goes through a temporary copy on the host.
 inline StatePiece piece_of_tensor(const std::string& name, const at::Tensor& tensor, PieceList& pieces) {
     if (!tensor.defined() || tensor.layout() != at::kStrided || tensor.is_quantized() || tensor.is_nested() ||
         tensor.is_meta()) {
@@ -89,7 +92,8 @@ inline StatePiece piece_of_tensor(const std::string& name, const at::Tensor& ten
         pieces.after_load([tensor, dense] {
             const at::IntArrayRef strides = tensor.strides();
             const bool is_expanded = std::count(strides.begin(), strides.end(), 0) > 0;
-            if (!is_expanded || !tensor.cpu().equal(dense)) {  // an expanded constant cannot be written to
+            // libtorch cannot write to an expanded tensor (stride 0), so skip the copy if it has the right values.
+            if (!is_expanded || !tensor.cpu().equal(dense)) {
                 tensor.detach().copy_(dense);
                 await_work_on(tensor);
             }

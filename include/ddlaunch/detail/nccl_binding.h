@@ -25,7 +25,8 @@ extern "C" {
 #define DDL_CUDA_FUNCTION(name) ddl_bound_##name
 #endif
 
-/* Weak, because the library at run time may be older than 2.23, and so may nccl.h. */
+/* This declaration is weak, because NCCL added the function in 2.23. Both the library at run time and nccl.h may be
+ * older. */
 __attribute__((weak)) ncclResult_t ncclCommInitRankScalable(ncclComm_t* comm, int ranks, int rank, int roots,
                                                             ncclUniqueId* ids, ncclConfig_t* config);
 
@@ -106,7 +107,8 @@ static inline const char* ddl_bound_cuda_error_text(int result) {
 }
 #endif
 
-/* NULL until ddl_nccl_use_library() has succeeded, where that is needed. */
+/* Returns the table of NCCL and CUDA functions. With DDL_NCCL_DLOPEN, it returns NULL until ddl_nccl_use_library() has
+ * succeeded. */
 static inline const ddl_nccl_calls* ddl_bound_calls(void) {
     static const ddl_nccl_calls calls = {ddl_bound_version,
                                          ddl_bound_unique_id,

@@ -1,8 +1,8 @@
-/* The calls of NCCL and CUDA that the worker library makes, as a table.
+/* Defines the table of function pointers through which ddlaunch's worker library calls NCCL and CUDA.
  *
- * The library links neither. The program fills the table in (nccl_binding.h), so the calls go to its own NCCL and CUDA
- * runtime, static or shared. The layouts here are part of the library's binary interface. Results are an ncclResult_t
- * or a cudaError_t. */
+ * The library links neither of them. The program fills in the table (nccl_binding.h), so the calls go to the program's
+ * own NCCL and CUDA runtime, static or shared. The layouts here are part of the library's binary interface. The int
+ * results are values of ncclResult_t or cudaError_t. */
 #ifndef DDLAUNCH_DETAIL_NCCL_CALLS_H
 #define DDLAUNCH_DETAIL_NCCL_CALLS_H
 
@@ -17,7 +17,8 @@ struct ncclComm;
 typedef struct ddl_nccl_calls {
     int (*version)(int* version);
     int (*unique_id)(void* id);
-    /* `ids` holds one unique id for each root. `name` is never freed. */
+    /* Creates a communicator. `ids` holds `roots` values of ncclUniqueId, one for each bootstrap root. `name` is never
+     * freed, so NCCL may keep the pointer. */
     int (*init)(struct ncclComm** comm, int ranks, int rank, int roots, void* ids, const void* config,
                 const char* name);
     int (*async_error)(struct ncclComm* comm, int* state);
@@ -38,7 +39,7 @@ typedef struct ddl_nccl_calls {
     const char* (*cuda_error_text)(int result);
 } ddl_nccl_calls;
 
-/* ddl_nccl_options without NCCL's types. */
+/* Holds the members of ddl_nccl_options (<ddlaunch/nccl.h>) in a form that needs none of NCCL's types. */
 typedef struct ddl_nccl_request {
     const char* name;
     int64_t timeout_ms;
@@ -51,7 +52,7 @@ typedef struct ddl_nccl_request {
 #define DDL_NCCL_NO_COLOUR (-1)
 #define DDL_NCCL_ALL_RANKS (-2)
 
-/* `round` is read only if `in_round` is not 0. */
+/* Implements ddl_nccl_init() and ddl_nccl_init_in_round(). `round` is used only if `in_round` is not 0. */
 DDL_API ddl_status ddl_nccl_init_with(const ddl_nccl_calls* calls, const ddl_nccl_request* request, int in_round,
                                       ddl_round* round, struct ncclComm** comm);
 DDL_API ddl_status ddl_nccl_destroy_with(const ddl_nccl_calls* calls, struct ncclComm* comm, int64_t timeout_ms);
@@ -61,12 +62,14 @@ DDL_API ddl_status ddl_nccl_adopt_with(const ddl_nccl_calls* calls, struct ncclC
 DDL_API ddl_status ddl_nccl_wait_with(int (*query)(void* stream), struct ncclComm* comm, void* stream,
                                       int64_t timeout_ms);
 
-/* For DDL_NCCL_DLOPEN; see <ddlaunch/nccl.h>. The first takes dlopen's handle of libnccl, and fails without a CUDA
- * driver. Until it has succeeded, no function is found. */
+/* These calls serve programs that define DDL_NCCL_DLOPEN. ddl_nccl_use_library() takes the handle that dlopen has
+ * returned for libnccl, and fails if there is no CUDA driver. Until it has succeeded, ddl_loaded_nccl_function()
+ * returns NULL for every name. */
 DDL_API ddl_status ddl_nccl_use_library(void* library);
 typedef void (*ddl_function)(void);
 DDL_API ddl_function ddl_loaded_nccl_function(const char* name);
-/* The table's calls of CUDA, made through its driver. */
+/* These functions implement the CUDA calls of ddl_nccl_calls with the driver API, for programs that do not link the
+ * CUDA runtime. */
 DDL_API int ddl_driver_device_count(int* count);
 DDL_API int ddl_driver_get_device(int* device);
 DDL_API int ddl_driver_set_device(int device);

@@ -1,5 +1,5 @@
-// The errors of ddlaunch::nccl. They are apart from NCCL's headers, because the worker library throws them too.
-// Programs get them from <ddlaunch/nccl.hpp>.
+// Defines the errors of ddlaunch::nccl. This header does not include NCCL's headers, because the worker library, which
+// is built without them, throws these errors too. Programs include <ddlaunch/nccl.hpp>.
 #pragma once
 
 #include <stdexcept>
@@ -10,11 +10,11 @@
 namespace ddlaunch::nccl {
 
 enum class Errc {
-    kTimeout,      // a deadline passed; while a communicator is made, the text names the ranks waited for
-    kNccl,         // NCCL reported an error, at a call or later
+    kTimeout,      // a deadline passed; if a communicator was being created, the message names the missing ranks
+    kNccl,         // NCCL reported an error, from a call or asynchronously
     kCuda,         // the CUDA runtime reported an error
     kAborted,      // abort() was called, the round broke, or another communicator of the process failed
-    kInvalid,      // the options contradict themselves or this machine; nothing was started
+    kInvalid,      // the options conflict with each other or with this machine; nothing was started
     kUnsupported,  // the NCCL library at run time is too old for what the options ask for
 };
 

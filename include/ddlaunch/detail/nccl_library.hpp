@@ -1,6 +1,7 @@
-// What the NCCL headers call in the worker library (src/worker/nccl). Programs do not use it directly.
+// Declares the functions of the worker library (src/worker/nccl) that ddlaunch's NCCL headers call. Programs do not use
+// this header directly.
 //
-// It is part of the library's binary interface: layouts stay, and new virtual functions go to the end.
+// It is part of the library's binary interface, so layouts must not change, and new virtual functions go at the end.
 #pragma once
 
 #include <ddlaunch/detail/nccl_calls.h>
@@ -24,7 +25,8 @@ namespace detail {
 
 inline constexpr char kNotLoaded[] = "DDL_NCCL_DLOPEN is defined: call ddl_nccl_use_library first";
 
-// One communicator with its deadlines. nccl_communicator.hpp has the contract of each function.
+// Owns one NCCL communicator and enforces time limits on its calls. The class Communicator in nccl_communicator.hpp
+// forwards to these functions, and documents each of them.
 class Supervisor {
 public:
     virtual ~Supervisor() = default;
@@ -35,16 +37,16 @@ public:
     virtual void check() = 0;
     virtual void close() = 0;
     [[nodiscard]] virtual ncclComm* release() = 0;
-    // The destructor's work.
+    // Does the work of Communicator's destructor. `unwinding` is true if an exception is propagating.
     virtual void end(bool unwinding) noexcept = 0;
 
-    // The part of abort() that does not block.
+    // Starts an abort like abort(), but does not wait for it.
     virtual void request_abort() noexcept = 0;
     virtual void abort() noexcept = 0;
     [[nodiscard]] virtual bool aborted() const = 0;
 };
 
-// Options without NCCL's types.
+// Holds the members of nccl::Options in a form that needs none of NCCL's types.
 struct Request {
     std::string name;
     Colouring colouring;
@@ -57,16 +59,18 @@ struct Request {
 };
 
 struct Made {
-    std::shared_ptr<Supervisor> supervisor;  // null: this rank has no colour
+    std::shared_ptr<Supervisor> supervisor;  // null if this rank has no colour, and so belongs to no communicator
     Group group;
     int device = -1;
 };
 
-// Without a `store` it connects to the world's; without a launcher it needs none. `round` may be null.
+// Creates this rank's communicator and its Supervisor. If `store` is null, it connects to the job's store; a process
+// without a launcher needs no store. `round` may be null.
 [[nodiscard]] DDLAUNCH_API DDLAUNCH_VECTORS Made make_supervised(const ddl_nccl_calls& calls, const Request& request,
                                                                  const World& world, const Store* store, Round* round);
 
-// The same with a rank for each of `count` devices; empty for a process without colour. `devices` may be null.
+// Like make_supervised(), but this process gets one rank for each of `count` devices. The result is empty if the
+// process has no colour, and so belongs to no communicator. `devices` may be null.
 [[nodiscard]] DDLAUNCH_API DDLAUNCH_VECTORS std::vector<Made> make_supervised_set(const ddl_nccl_calls& calls,
                                                                                   const Request& request, int count,
                                                                                   const int* devices,
@@ -77,17 +81,20 @@ struct Made {
                                                                   Group group, std::chrono::milliseconds timeout,
                                                                   Round* round);
 
-// For nccl_outer_group.hpp. Each calls its argument, which calls NCCL's function, and returns an ncclResult_t.
+// nccl_outer_group.hpp wraps ncclGroupStart and ncclGroupEnd with these functions. Each calls its callback with
+// `context`, and the callback calls NCCL's real function. The result is an ncclResult_t.
 DDLAUNCH_API int start_group(int (*start)(const void*), const void* context) noexcept;
 DDLAUNCH_API int end_group(int (*end)(const void*), const void* context) noexcept;
 
-// The unique ids of exchange_ids(), as bytes.
+// Implements exchange_ids(): it exchanges the ncclUniqueIds of `roots` bootstrap roots through the store, and returns
+// their bytes.
 [[nodiscard]] DDLAUNCH_API DDLAUNCH_VECTORS std::string exchange_id_bytes(const ddl_nccl_calls& calls,
                                                                           const Group& group, Store space, int roots,
                                                                           std::chrono::milliseconds timeout);
 
-// Makes this rank's device the current one and returns it. `meet` blocks until the group's ranks have come; after it
-// they know whether they share devices. `who` starts the text of an Error. `store` is null in a world of one.
+// Makes this rank's CUDA device the current one, and returns its index. `meet` must block until all ranks of the group
+// have arrived; only then can the function tell whether two ranks have chosen the same device. `who` is the prefix for
+// error messages. `store` is null if the world has a single rank.
 DDLAUNCH_API DDLAUNCH_STRINGS int claim_device(const ddl_nccl_calls& calls, const Request& request, const World& world,
                                                const Store* store, const std::string& who,
                                                const std::function<void()>& meet);

@@ -1,9 +1,11 @@
-// Gives a deadline to an NCCL group that encloses Communicator::call(), such as one that spans two communicators.
+// Puts a time limit on an ncclGroupStart/ncclGroupEnd pair that the program places around Communicator::call(), for
+// example to group calls on two communicators.
 //
-// Inside a group NCCL only queues the work, and it is ncclGroupEnd that blocks. So ncclGroupStart and ncclGroupEnd get
-// inline bodies here that tell the library. A group without a call() behaves as without them.
+// Inside a group NCCL only queues the work, and ncclGroupEnd is the call that blocks. This header therefore defines
+// inline wrappers of both functions, which notify the ddlaunch library. A group that contains no Communicator::call()
+// behaves as it would without the wrappers.
 //
-// gnu_inline emits no symbol: the functions' addresses, and calls in other source files, remain NCCL's own.
+// gnu_inline emits no symbol, so the functions' addresses, and calls in other source files, still refer to NCCL's own.
 #pragma once
 
 #include <ddlaunch/detail/nccl_binding.h>

@@ -1,6 +1,6 @@
-// The bytes of a program's values, for checkpoints and collectives.
+// Templates that give checkpoints and collectives the raw bytes of a program's values.
 //
-// Types that hold their data elsewhere are refused at compile time, where that can be seen.
+// A type that only points to its data is refused at compile time, as far as the compiler can detect that.
 #pragma once
 
 #include <cstddef>
@@ -16,7 +16,8 @@ inline constexpr bool kIsContiguous = false;
 template <class Part>
 inline constexpr bool kIsContiguous<Part, std::void_t<decltype(std::data(std::declval<Part&>()))>> = true;
 
-// Stricter than kIsContiguous: it also has a size, and its elements are not void.
+// Whether Value supports std::data() and std::size(), and its elements are not void. kIsContiguous requires only
+// std::data().
 template <class Value, class = void>
 inline constexpr bool kIsSequence = false;
 template <class Value>
@@ -24,7 +25,8 @@ inline constexpr bool kIsSequence<
     Value, std::void_t<decltype(*std::data(std::declval<Value&>())), decltype(std::size(std::declval<Value&>()))>> =
     true;
 
-// A part is a plain value, or a vector, array, string or span of plain values.
+// Returns a pointer to the first element of a vector, array, string or span, or to `part` itself if it is a single
+// value.
 template <class Part>
 auto* first_value(Part& part) {
     if constexpr (kIsContiguous<Part>) {
@@ -56,12 +58,12 @@ inline constexpr bool kIsResizable = false;
 template <class Part>
 inline constexpr bool kIsResizable<Part, std::void_t<decltype(std::declval<Part&>().resize(0))>> = kIsContiguous<Part>;
 
-// A copy of it has values of its own, unlike that of a span.
+// Whether copying a Part also copies its elements. That is true of a vector, for example, but not of a span.
 template <class Part>
 inline constexpr bool kOwnsItsValues =
     !kIsContiguous<Part> || kIsResizable<Part> || (std::is_aggregate_v<Part> && !std::is_array_v<Part>);
 
-// A part that cannot be resized has the size of the bytes.
+// Copies `bytes` into `part`, and resizes a vector or string to fit. Any other part must already have the right size.
 template <class Part>
 void assign_part(Part& part, std::string_view bytes) {
     if constexpr (kIsResizable<Part>) {

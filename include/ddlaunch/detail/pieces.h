@@ -1,7 +1,8 @@
-/* Parts of snapshots as tables of named pieces. ddlaunch::Training and the Python package are built on these calls.
- * Programs do not use them directly, and they may change in any release.
+/* Describes each part of a snapshot as a table of pieces. A piece is a named tensor, or one rank's shard of a tensor.
+ * ddlaunch::Training and the Python package are built on these calls. Programs do not use them directly, and they may
+ * change in any release.
  *
- * The calls are for the thread that takes the snapshots. */
+ * Only the thread that takes the snapshots may make these calls. */
 #ifndef DDLAUNCH_DETAIL_PIECES_H
 #define DDLAUNCH_DETAIL_PIECES_H
 
@@ -12,58 +13,78 @@ extern "C" {
 #endif
 
 typedef enum ddl_piece_kind {
-    DDL_PIECE_REPLICATED = 0, /* a whole tensor that is equal on all ranks; it lies in the replicated part */
-    DDL_PIECE_SHARD = 1,      /* a box of a larger tensor, in the own part. It may be empty or whole, and several ranks
-                                 may have the same box, whose bytes are then equal */
-    DDL_PIECE_OWN = 2         /* one rank's own, in its own part */
+    /* A whole tensor that is equal on all ranks. It is stored in the snapshot's replicated part. */
+    DDL_PIECE_REPLICATED = 0,
+    /* A rectangular region of a larger tensor, stored in the rank's own part. The region may be empty or the whole
+     * tensor. Several ranks may have the same region, and must then have equal bytes in it. */
+    DDL_PIECE_SHARD = 1,
+    /* A tensor that belongs to a single rank. It is stored in that rank's own part. */
+    DDL_PIECE_OWN = 2
 } ddl_piece_kind;
 
 typedef struct ddl_piece {
-    const char* name; /* unique in its part, except that one section may have several shards of a tensor. Names that
-                         begin with a dot are bookkeeping, and are not exported */
-    const char* type; /* safetensors' name, such as "F32", "BF16" or "U8"; another text for a type that it lacks */
+    /* The name is unique in its part, except that one section of the table may list several shards of a tensor. A name
+     * that begins with a dot marks internal data, which exports of the snapshot leave out. */
+    const char* name;
+    /* A dtype name of safetensors, such as "F32", "BF16" or "U8". A type that safetensors lacks has any other name. */
+    const char* type;
     uint64_t element_bytes;
     uint32_t kind;
-    uint32_t dimensions;          /* 0: a scalar */
-    const uint64_t* global_shape; /* each of these four has `dimensions` entries */
-    const uint64_t* shape;        /* NULL: the global shape */
-    const uint64_t* offsets;      /* NULL: zeros */
-    const uint64_t* order;        /* the axes in memory, outermost first, as with channels_last; NULL: 0, 1, ... */
-    uint64_t position;            /* when taking: where its dense bytes begin in the part. Pieces may share bytes */
+    /* The number of axes, or 0 for a scalar. Each of the four arrays below has this many entries. */
+    uint32_t dimensions;
+    /* The shape of the whole tensor. */
+    const uint64_t* global_shape;
+    /* The shape of this piece. NULL means the global shape. */
+    const uint64_t* shape;
+    /* Where this piece begins in the whole tensor. NULL means all zeros. */
+    const uint64_t* offsets;
+    /* The order of the axes in memory, outermost first, as needed for channels_last. NULL means 0, 1, 2 and so on. */
+    const uint64_t* order;
+    /* When a snapshot is taken, the offset in the part at which the piece's bytes begin. Pieces may share bytes. */
+    uint64_t position;
 } ddl_piece;
 
-/* Before resume: this program takes and loads pieces. A snapshot of pieces then loads at another world size if
- * `any_world_size` was set when it was taken; the rank gets no own part there, and reads ranges. Snapshots of format 1
- * are returned as before. After a snapshot of pieces, ddl_snapshots_mark_loaded() waits until all ranks have called
- * it, because they read from each other. */
+/* Declares that this program saves and loads pieces. Call it before ddl_snapshots_resume(). A snapshot of pieces can
+ * then be loaded at another world size, if `any_world_size` was set when it was taken. In that case a rank gets no own
+ * part, and reads the byte ranges that it needs. Snapshots of format 1, which have no pieces, are returned as usual.
+ * After a resume from pieces, ddl_snapshots_mark_loaded() waits until all ranks have called it, because the ranks read
+ * from each other. */
 DDL_API void ddl_snapshots_use_pieces(ddl_snapshots* snapshots);
-/* Says why the state loads only at its own world size, such as "DeepSpeed's flat buffers", and overrules
- * `any_world_size` from here on. All ranks call it before resume, or between the same begin and done. */
+/* Declares that the state can be loaded only at the world size that saved it, and overrides `any_world_size` from now
+ * on. `cause` gives the reason, such as "DeepSpeed's flat buffers". All ranks call it before the resume, or between
+ * ddl_snapshots_begin() and ddl_snapshots_done() of the same snapshot. */
 DDL_API void ddl_snapshots_explain_fixed_size(ddl_snapshots* snapshots, const char* cause);
 
-/* The bytes go in through ddl_snapshots_write and write_async. The table that is set here describes them, in the
- * open snapshot and in all later ones until it is set again. `section` (0 to 3) lets a caller keep the large table of
- * its tensors, and set only the few pieces whose size changes; a part's table is all its sections together. */
+/* Sets the table that describes the bytes which ddl_snapshots_write() and ddl_snapshots_write_async() add to `part`.
+ * The table applies to the open snapshot and to all later ones, until it is set again. It consists of four sections (0
+ * to 3), and a call replaces only `section`. A caller can thus set its many fixed tensors once, and update only the few
+ * pieces whose size changes. */
 DDL_API ddl_status ddl_snapshots_set_pieces(ddl_snapshots* snapshots, ddl_snapshot_part part, unsigned section,
                                             const ddl_piece* pieces, size_t count);
 
-DDL_API int ddl_snapshot_has_pieces(const ddl_snapshot* snapshot); /* 0: format 1 */
-/* The table of the part of `rank`, or with -1 of the replicated part. It is valid until the snapshot is freed. */
+/* Returns 1 if the snapshot has tables of pieces, and 0 if it has format 1, which holds only raw bytes and files. */
+DDL_API int ddl_snapshot_has_pieces(const ddl_snapshot* snapshot);
+/* Returns the table of pieces in the own part of `rank`, or in the replicated part if `rank` is -1. The table is valid
+ * until the snapshot is freed. */
 DDL_API ddl_status ddl_snapshot_pieces(ddl_snapshot* snapshot, int rank, const ddl_piece** pieces, size_t* count);
 
-/* Neither of these two is collective, and both can be called many times. A wanted piece that is replicated or a shard
- * is assembled from the replicated part or from any ranks' shards. An own piece comes from the part of `owner`.
- * check: all is there, with that type and global shape; else the error names the tensor. Reads only tables.
- * load: checks all, and then fills targets[i], which is dense memory of the host or a CUDA device. Another order
- * of the axes than the stored one loads too, but slowly. */
+/* ddl_snapshot_check() verifies that the snapshot has all `wanted` pieces, with the same type and global shape. If not,
+ * the error names the tensor. It reads only the tables. ddl_snapshot_load() makes the same check, and then copies
+ * wanted[i] to targets[i], which is dense memory on the host or a CUDA device. Loading is slow if the order of the axes
+ * differs from the stored order.
+ *
+ * A replicated piece or a shard is assembled from the replicated part or from the shards of any ranks. An own piece
+ * comes from the part of rank `owner`. Neither call is collective, and both may be repeated. */
 DDL_API ddl_status ddl_snapshot_check(ddl_snapshot* snapshot, int owner, const ddl_piece* wanted, size_t count);
 DDL_API ddl_status ddl_snapshot_load(ddl_snapshot* snapshot, int owner, const ddl_piece* wanted, void* const* targets,
                                      size_t count);
-/* Whether the last check or load failed because the state does not fit, and not because a part could not be read. */
+/* Returns 1 if the last check or load failed because the wanted pieces do not match the snapshot. Returns 0 otherwise,
+ * for example if a part could not be read. */
 DDL_API int ddl_snapshot_is_misfit(const ddl_snapshot* snapshot);
 
-/* All ranks call it between their checks and their loads, with what does not fit, or NULL. If any rank has a misfit it
- * fails on all with that text, the job is not restarted, and no failed load is held against the snapshot. */
+/* Lets the ranks agree on whether their state matches the snapshot. All ranks call it after checking and before
+ * loading; `misfit` describes this rank's mismatch, or is NULL. If any rank has a mismatch, the call fails on all ranks
+ * with that text. The job is then not restarted, and the failure is not blamed on the snapshot. */
 DDL_API ddl_status ddl_snapshots_agree_on_fit(ddl_snapshots* snapshots, const char* misfit);
 
 #ifdef __cplusplus

@@ -26,7 +26,7 @@ struct __nv_fp8_e5m2;
 
 namespace ddlaunch {
 
-// Declares that a type's bytes are its whole value:
+// Specialise this as true to declare that a type holds no pointers, so that it can be saved byte for byte:
 //
 //   template <>
 //   inline constexpr bool ddlaunch::kIsPlainData<Meter> = true;
@@ -35,7 +35,7 @@ inline constexpr bool kIsPlainData = false;
 
 namespace detail {
 
-// The name that safetensors has for one of CUDA's types. It is empty for all other types.
+// The dtype name in the safetensors format for each of CUDA's narrow floating-point types. It is empty for other types.
 template <class Type>
 inline constexpr std::string_view kCudaTypeName = std::is_same_v<Type, ::__half>          ? "F16"
                                                   : std::is_same_v<Type, ::__nv_bfloat16> ? "BF16"
@@ -43,14 +43,17 @@ inline constexpr std::string_view kCudaTypeName = std::is_same_v<Type, ::__half>
                                                   : std::is_same_v<Type, ::__nv_fp8_e5m2> ? "F8_E5M2"
                                                                                           : "";
 
-enum class Contents { kPlain, kUnknown, kPointers };  // from best to worst
+// Says whether a type is free of pointers, cannot be inspected, or holds pointers. The order matters, because the
+// values are compared with < and >: later values are less safe to save.
+enum class Contents { kPlain, kUnknown, kPointers };
 
 inline constexpr std::size_t kMaxInspectedMembers = 64;
 
 template <class Type>
 constexpr Contents contents_of();
 
-// A span, string_view or Buffer: it is a pointer and a size, and its constness does not reach its elements.
+// Returns whether Type is a non-owning view, such as a span, string_view or Buffer. A view is recognised by being no
+// larger than a pointer and a size, and by data() returning the same type for a const and a non-const object.
 template <class Type>
 constexpr bool is_view() {
     if constexpr (kIsContiguous<const Type> && std::is_trivially_copyable_v<Type> && !std::is_array_v<Type>) {
@@ -70,7 +73,7 @@ template <class Type>
 inline constexpr bool kIsLikePointer<Type, std::void_t<typename Type::iterator_category, typename Type::reference>> =
     std::is_reference_v<typename Type::reference>;
 
-// The element of an array or an optional; void for other types.
+// Wrapped<Type>::Element is the element type of an array or a std::optional, and void for other types.
 template <class Type>
 struct Wrapped {
     using Element = std::conditional_t<std::is_array_v<Type>, std::remove_extent_t<Type>, void>;
@@ -84,8 +87,9 @@ struct Wrapped<std::optional<Type>> {
     using Element = Type;
 };
 
-// Initialises a member of `Owner` whose contents are no worse than `kWorst`. The other conversions are private. If they
-// were absent, or under Clang deleted, the compiler would go on to try that member's own first member.
+// A test argument for the aggregate initialisation of `Owner`. It converts to any member type whose Contents value is
+// at most `kWorst`. The conversions to all other types exist but are private, so that the initialisation fails. If they
+// were missing, or deleted under Clang, the compiler would apply brace elision and try the member's own first member.
 template <class Owner, Contents kWorst, std::size_t kIndex>
 struct MemberProbe {
     template <class Member>
@@ -122,7 +126,8 @@ inline constexpr bool
                        std::void_t<decltype(Type{MemberProbe<Type, Contents::kPointers, kIndex>()..., {}})>> = true;
 #pragma GCC diagnostic pop
 
-// Counts down to the number of members that can be initialised, and judges those.
+// Classifies an aggregate by its members. It finds their number by lowering kCount until an initialiser list of that
+// length compiles, and then tests whether any of them holds pointers.
 template <class Type, std::size_t kCount = kMaxInspectedMembers>
 constexpr Contents contents_of_members() {
     using Members = std::make_index_sequence<kCount>;

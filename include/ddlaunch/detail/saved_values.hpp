@@ -1,8 +1,8 @@
-// The memory of the values that a program passes to Snapshots and Checkpoints.
+// Finds the memory ranges of the values that a program passes to Snapshots and Checkpoints.
 //
 // A value is plain data, a vector, array, string, span or Buffer of plain data, or a vector or array of those. A struct
-// that holds pointers is saved byte for byte, with a warning at run time. It must compile without a diagnostic, because
-// a correct program may ignore those pointers or set them again.
+// that holds pointers is saved byte for byte, with a warning at run time. There is no compile-time diagnostic for such
+// a struct, because a correct program may ignore the pointers or set them again after a load.
 #pragma once
 
 #include <cstddef>
@@ -16,16 +16,17 @@
 
 namespace ddlaunch::detail {
 
-// Warns once in a process, and only on rank 0. `signature` is a result of signature_with().
+// Warns that a saved type holds pointers. The warning appears once per process, and only on rank 0. `signature` comes
+// from signature_with(), and supplies the type's name.
 DDLAUNCH_API void warn_of_saved_pointers(const char* signature);
 
-// A text that contains the type's name. Unlike typeid, it also works under -fno-rtti.
+// Returns this function's signature, which contains the name of Type. Unlike typeid, this also works under -fno-rtti.
 template <class Type>
 const char* signature_with() {
     return __PRETTY_FUNCTION__;
 }
 
-// Whether each of its elements has memory elsewhere, as in a vector of Buffers.
+// Returns whether Value is a container whose elements each point to their own data, such as a vector of Buffers.
 template <class Value>
 constexpr bool is_list() {
     using Element = ElementOf<Value>;
@@ -39,7 +40,7 @@ constexpr bool is_list() {
     }
 }
 
-// Whether the memory that is saved of it ends with the value.
+// Returns whether a Value owns all the memory that is saved for it, so that destroying the value frees that memory.
 template <class Value>
 constexpr bool owns_saved_memory() {
     if constexpr (is_list<Value>()) {
@@ -49,7 +50,7 @@ constexpr bool owns_saved_memory() {
     }
 }
 
-// Calls `visit(start, bytes)` for each stretch of the value's memory.
+// Calls `visit(start, bytes)` for each contiguous range of the value's memory.
 template <class Value, class Visit>
 void visit_memory(Value& value, const Visit& visit) {
     if constexpr (is_list<Value>()) {

@@ -1,7 +1,8 @@
-// Lists the pieces of plain data, containers, random engines and samplers for ddlaunch::Training.
+// Describes plain data, containers, random engines and samplers as the named tensors ("pieces") that ddlaunch::Training
+// saves.
 //
-// StateAdapter<Type> knows one kind of object; <ddlaunch/libtorch.hpp> adds further ones. A type that may hold
-// pointers is refused at compile time.
+// Each specialisation of StateAdapter<Type> handles one kind of object, and <ddlaunch/libtorch.hpp> adds more. A type
+// that may hold pointers is refused at compile time.
 #pragma once
 
 #include <cstddef>
@@ -26,7 +27,8 @@ inline constexpr bool kIsRandomEngine =
     kIsOneOf<Type, std::mt19937, std::mt19937_64, std::minstd_rand, std::minstd_rand0, std::ranlux24, std::ranlux48,
              std::ranlux24_base, std::ranlux48_base, std::knuth_b>;
 
-// A normal distribution is state too, because it draws two numbers at a time.
+// Whether Type is a standard class that is known to be safe to save byte for byte. A normal distribution needs saving
+// because it generates two numbers at a time, and keeps the second for its next call.
 template <class Type>
 inline constexpr bool kIsKnownAsPlain =
     kIsRandomEngine<Type> || kIsOneOf<Type, std::normal_distribution<float>, std::normal_distribution<double>>;
@@ -35,7 +37,8 @@ template <class Element>
 std::string type_name() {
     if constexpr (std::is_same_v<Element, bool>) {
         return "BOOL";
-    } else if constexpr (kIsOneOf<Element, char, std::byte>) {  // the sign of char depends on the platform
+    } else if constexpr (kIsOneOf<Element, char, std::byte>) {
+        // char is always saved as unsigned, because its signedness depends on the platform.
         return "U8";
     } else if constexpr (std::is_floating_point_v<Element>) {
         return "F" + std::to_string(8 * sizeof(Element));
@@ -48,7 +51,8 @@ std::string type_name() {
     }
 }
 
-// An element that is an array adds an axis.
+// Describes the elements at `data` as a tensor of `shape`. If Element is itself an array, its length becomes an
+// additional innermost axis.
 template <class Element>
 StatePiece piece_of(const std::string& name, const void* data, Shape shape) {
     using Inner = typename Wrapped<Element>::Element;
@@ -68,14 +72,18 @@ StatePiece piece_of(const std::string& name, const void* data, Shape shape) {
     }
 }
 
-// How a name holds on to its object.
+// Says whether replicated(), shard() and own() keep a reference to the object that they are given, or a copy.
 enum class Holding {
-    kReference,       // the object has the state, so it must be a variable
-    kCopy,            // the object only points to the state
-    kCopyOfTemporary  // the same, but programs assign to such variables, so those are held by reference
+    // The object contains the state. It is held by reference, so it must not be a temporary.
+    kReference,
+    // The object only points to the state, so it is copied.
+    kCopy,
+    // The object only points to the state, but the program may reassign it. A variable is therefore held by reference,
+    // and only a temporary is copied.
+    kCopyOfTemporary
 };
 
-// The general case is one value of plain data.
+// The primary template saves a single value of plain data.
 template <class Value, class = void>
 struct StateAdapter {
     static constexpr Holding kHolding = Holding::kReference;
@@ -96,7 +104,8 @@ void list_pieces(const std::string& name, const Value& value, PieceList& pieces)
     StateAdapter<Value>::list(name, const_cast<Value&>(value), pieces);
 }
 
-// A vector, array, string, span or Buffer. Plain elements make one tensor, and others are named NAME.0, NAME.1, ...
+// Saves a vector, array, string, span or Buffer. Elements of plain data form one tensor. Other elements are saved one
+// by one, as NAME.0, NAME.1 and so on.
 template <class Sequence>
 struct StateAdapter<Sequence, std::enable_if_t<kIsSequence<Sequence>>> {
     using Element = std::remove_cv_t<ElementOf<Sequence>>;
@@ -128,7 +137,8 @@ private:
             const auto resized = std::make_shared<Sequence>(values);
             resized->resize(*length);
             piece = whole(name, *resized);
-            pieces.after_load([&values, resized] { values = *resized; });  // a move would lose the reserved memory
+            // Copy the loaded elements back. A move would discard the capacity that the program has reserved.
+            pieces.after_load([&values, resized] { values = *resized; });
         }
         piece.is_resizable = true;
         pieces.add(std::move(piece));

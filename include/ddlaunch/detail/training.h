@@ -1,7 +1,8 @@
-/* What the Python package tells the library about a training, beyond <ddlaunch/snapshots.h>: which one it is, and how
- * a resume has compared with the run before it. Programs do not use it directly.
+/* The calls that the Python package needs in addition to <ddlaunch/snapshots.h>. They tell the library which training
+ * the program runs, and how the steps after a resume compare with the original run. Programs do not use them directly.
  *
- * The calls are for the thread that takes the snapshots. Texts that they return are valid until their next call. */
+ * Only the thread that takes the snapshots may make these calls. A returned string is valid until the next call of the
+ * same function. */
 #ifndef DDLAUNCH_DETAIL_TRAINING_H
 #define DDLAUNCH_DETAIL_TRAINING_H
 
@@ -12,44 +13,61 @@ extern "C" {
 #endif
 
 typedef enum ddl_training_fact {
-    DDL_FACT_ARGUMENT = 0, /* the next one of the command, which begins with the program */
-    DDL_FACT_MODEL = 1,  /* a digest of the state's shapes; without an identity, the command then names the training */
-    DDL_FACT_CALL = 2,   /* is ignored */
-    DDL_FACT_MODULE = 3, /* NAME=PATH of a module that belongs to the program; also after the resume */
-    DDL_FACT_SETTINGS = 4, /* the path of a file that the program has read */
-    DDL_FACT_OUTPUT = 5,   /* the path of a file that it has written; also after the resume */
-    DDL_FACT_CHECKPOINT =
-        6, /* the path that the user has named; empty: the program has loaded one whose path is unknown */
-    DDL_FACT_LEGACY_IDENTITY = 7, /* under which release 0.3.0 has kept this training's snapshots */
-    DDL_FACT_REMARKS = 8,         /* any text, for the record; after ddl_snapshots_choose() */
-    /* NAME=TEXT of something that may tell this training from the launch's others. NAME is "shapes", "settings",
-     * "data", "directory", or for the freshly built state "values" or "tensors". */
+    /* The next argument of the command line. The first argument is the program. */
+    DDL_FACT_ARGUMENT = 0,
+    /* A digest of the state's shapes. If it is given and the training has no explicit identity, the command line
+     * identifies the training. */
+    DDL_FACT_MODEL = 1,
+    /* The library ignores this fact. */
+    DDL_FACT_CALL = 2,
+    /* NAME=PATH of a Python module that belongs to the program. It may also be reported after the resume. */
+    DDL_FACT_MODULE = 3,
+    /* The path of a file that the program has read. */
+    DDL_FACT_SETTINGS = 4,
+    /* The path of a file that the program has written. It may also be reported after the resume. */
+    DDL_FACT_OUTPUT = 5,
+    /* The path of the checkpoint that the user has named. An empty path means that the program has loaded a checkpoint
+     * whose path is unknown. */
+    DDL_FACT_CHECKPOINT = 6,
+    /* The identity under which release 0.3.0 stored this training's snapshots. */
+    DDL_FACT_LEGACY_IDENTITY = 7,
+    /* Any text to store in the training's record. Report it after ddl_snapshots_choose(). */
+    DDL_FACT_REMARKS = 8,
+    /* NAME=TEXT of a property that may distinguish this training from other trainings of the same launch. NAME is
+     * "shapes", "settings", "data" or "directory", or for the freshly initialised state "values" or "tensors". */
     DDL_FACT_TRAIT = 9,
-    DDL_FACT_VARIABLE = 10, /* the name of an environment variable that the program has read; also after the resume */
-    /* A text that describes all that a resume would overwrite. After the resume, and before the load, it describes
-     * what has been built since. That call fails if a changed variable has made a difference. */
+    /* The name of an environment variable that the program has read. It may also be reported after the resume. */
+    DDL_FACT_VARIABLE = 10,
+    /* A text that describes the freshly initialised state, which a resume would overwrite. If it is reported between
+     * the resume and the load, it describes the state that the program has built since the resume. That later call
+     * fails if a changed environment variable has led to different state. */
     DDL_FACT_FRESH_STATE = 11
 } ddl_training_fact;
 
-/* All ranks learn `is_finished`, and only rank 0 the rest. */
+/* The result of ddl_snapshots_choose(), which decides which stored training this call continues. `is_finished` is set
+ * on all ranks, and the other members only on rank 0. */
 typedef struct ddl_training_choice {
-    int is_finished; /* the process is to exit with 0, as --resume=latest asks */
+    /* The training has already finished and --resume=latest was given, so the process should exit with 0. */
+    int is_finished;
     int is_new;
     int is_of_release_0_3;
-    int is_directory_used_by_others; /* since this training's last round */
-    int goes_back;                   /* to the step that --resume names */
+    /* Another training has used the snapshot directory since this training's last round. */
+    int is_directory_used_by_others;
+    /* The training goes back to an earlier step, which --resume names. */
+    int goes_back;
     const char* remarks;
 } ddl_training_choice;
 
 typedef enum ddl_resume_check { DDL_UNCHECKED = 0, DDL_EXACT = 1, DDL_DIFFERED = 2 } ddl_resume_check;
 
-/* Only what rank 0 says counts. */
+/* Reports one fact that helps to identify the training. Only the facts from rank 0 are used. */
 DDL_API ddl_status ddl_snapshots_describe(ddl_snapshots* snapshots, ddl_training_fact fact, const char* value);
-/* The first half of ddl_snapshots_resume(), for a caller that needs the choice before the second. */
+/* Decides which stored training this call continues. This is the first half of ddl_snapshots_resume(), for a caller
+ * that needs the decision before it resumes. */
 DDL_API ddl_status ddl_snapshots_choose(ddl_snapshots* snapshots, ddl_training_choice* choice, int64_t timeout_ms);
 
-/* The next calls report facts to the Lifecycle (src/state/training/lifecycle.hpp), which explains them and their
- * answers. All ranks make them. */
+/* The following types and ddl_lifecycle_*() calls wrap the class Lifecycle, which decides how a training starts, stops
+ * and finishes. src/state/training/lifecycle.hpp documents the arguments and results. All ranks make these calls. */
 typedef enum ddl_checkpoint_kind {
     DDL_CHECKPOINT_EXACT = 0,
     DDL_CHECKPOINT_INEXACT = 1,
@@ -68,48 +86,57 @@ DDL_API ddl_status ddl_lifecycle_start(ddl_snapshots* snapshots, int is_last_sna
 DDL_API void ddl_lifecycle_step(ddl_snapshots* snapshots);
 DDL_API int ddl_lifecycle_wants_last_snapshot(ddl_snapshots* snapshots);
 DDL_API void ddl_lifecycle_leave(ddl_snapshots* snapshots);
-/* For rank 0, after ddl_snapshots_choose(). 1: the call is to end at the step where the program left it before. */
+/* Returns 1 if the program left this training unfinished in an earlier run, in which case the caller should stop at the
+ * same step again. Rank 0 calls it after ddl_snapshots_choose(). */
 DDL_API int ddl_lifecycle_repeats_stop(ddl_snapshots* snapshots);
 
-/* The next four calls serve the Python package of 0.4.0. check.h has replaced them.
- * This one adds a line to what this rank has seen since the last snapshot was begun or loaded. */
+/* The next four calls exist only for version 0.4.0 of the Python package; later versions use check.h.
+ * ddl_snapshots_observe() appends a line to this rank's notes on the steps since the last snapshot was begun or
+ * loaded. */
 DDL_API void ddl_snapshots_observe(ddl_snapshots* snapshots, const char* line);
-/* The lines that this rank has added to the loaded snapshot in earlier rounds, as far as this node has them. */
+/* Returns the lines that this rank passed to ddl_snapshots_observe() after the loaded snapshot in earlier rounds, as
+ * far as this node still has them. */
 DDL_API const char* ddl_snapshots_observed(ddl_snapshots* snapshots);
 DDL_API void ddl_snapshots_report_check(ddl_snapshots* snapshots, ddl_resume_check check, const char* line);
-/* 1: a difference must end the job (--strict). */
+/* Returns 1 if the job was launched with --strict, so that a resume that differs from the original run must end it. */
 DDL_API int ddl_is_launch_strict(void);
 
-/* The wrapping sum of the 64-bit words in a stretch of a part's bytes. */
+/* The checksum that a range of a snapshot part should have: the sum of its 64-bit words, modulo 2^64. */
 typedef struct ddl_expected_sum {
     uint64_t offset;
     uint64_t size;
     uint64_t sum;
 } ddl_expected_sum;
-/* Call it between begin and done. If a copy in the background yields other sums, the snapshot fails, and later ones
- * are copied at once. */
+/* Sets the checksums against which the background copy is verified. Call it between ddl_snapshots_begin() and
+ * ddl_snapshots_done(). If the copied bytes have different sums, the snapshot fails, and later snapshots are copied
+ * synchronously. */
 DDL_API ddl_status ddl_snapshots_expect_sums(ddl_snapshots* snapshots, ddl_snapshot_part part,
                                              const ddl_expected_sum* sums, size_t count);
 
-/* Lets the program go on after its next snapshot, even before a planned stop, until it calls the second function. */
+/* A planned stop of the job normally comes right after its snapshot. ddl_snapshots_delay_stop() lets the program run on
+ * after its next snapshot, until it calls ddl_snapshots_allow_stop(). */
 DDL_API void ddl_snapshots_delay_stop(ddl_snapshots* snapshots);
 DDL_API ddl_status ddl_snapshots_allow_stop(ddl_snapshots* snapshots);
 
-/* These correct the cost that sets the pace. The first adds the caller's work for the check of resumes. The second
- * takes off a wait for the device's queue after ddl_snapshots_due(). */
+/* These calls correct the measured cost of a snapshot, from which the library derives how often to take one.
+ * ddl_snapshots_add_check_time() adds the time that the caller has spent on the resume check.
+ * ddl_snapshots_exclude_wait() subtracts time spent waiting for queued device work after ddl_snapshots_due(). */
 DDL_API void ddl_snapshots_add_check_time(ddl_snapshots* snapshots, int64_t nanoseconds);
 DDL_API void ddl_snapshots_exclude_wait(ddl_snapshots* snapshots, int64_t nanoseconds);
 
-/* Lets Ctrl-C end the waits of Python's main thread. The struct must live as long as the process. */
+/* Callbacks through which Ctrl-C can interrupt Python's main thread while it waits in this library. The struct must
+ * live as long as the process. */
 typedef struct ddl_python_signals {
-    int (*is_running)(void); /* the others are called only while the interpreter is */
+    /* Returns whether the interpreter is running. The other callbacks are called only while it is. */
+    int (*is_running)(void);
     int (*has_default_handler)(void);
-    int (*take_sigint)(void); /* 0: none is pending */
+    /* Consumes a pending SIGINT. Returns 0 if none is pending. */
+    int (*take_sigint)(void);
     void (*put_back_sigint)(void);
 } ddl_python_signals;
 DDL_API void ddl_use_python_signals(const ddl_python_signals* python);
 
-/* Has the agent print a line and write it to --events. Any thread may call. */
+/* Asks the agent to print `line` and to write it to the --events file. Any thread may call this function. */
 DDL_API void ddl_tell_user(int is_warning, const char* line);
 
 #ifdef __cplusplus
