@@ -1,4 +1,5 @@
-// ddlaunch/detail/check.h: each function is a call of the training's check, with its exceptions turned into values.
+// Implements ddlaunch/detail/check.h. Each C function forwards to the training's ResumeCheck, which compares the steps
+// after a resume with the original run, and converts exceptions into status codes.
 #include "ddlaunch/detail/check.h"
 #include "state/api/c_handles.hpp"
 

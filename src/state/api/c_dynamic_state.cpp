@@ -26,7 +26,8 @@ ddl_named_state with_arguments(ddl_named_state state, ddl_state_kind kind, const
     return state;
 }
 
-// The count is a piece of its own, because it need not be 0 while the pointer is null.
+// Returns the function that lists an array from ddl_allocated(). `*count` is saved separately from the array's length,
+// because the program may have a nonzero count while its pointer is still null.
 ddlaunch::detail::PieceLister lister_of_array(void** pointer, const std::string& type, std::size_t* count) {
     const auto view = [pointer, type, count] {
         return ddlaunch::View(*pointer, {*pointer != nullptr ? *count : 0}, type);
@@ -41,7 +42,8 @@ ddlaunch::detail::PieceLister lister_of_array(void** pointer, const std::string&
     };
 }
 
-// Closes the file, and returns whether every operation on it has succeeded.
+// Calls the program's save or load function on `file`, and closes the file. Returns whether the function and all file
+// operations succeeded.
 bool call_with_file(ddl_state_function function, void* object, std::FILE* file) {
     if (file == nullptr) {
         return false;

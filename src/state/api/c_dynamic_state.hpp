@@ -1,7 +1,7 @@
-// The state of a C program that is no fixed tensor: ddl_allocated() and ddl_save_and_load().
+// Supports the state of a C program that is not a tensor of fixed size: ddl_allocated() and ddl_save_and_load().
 //
-// The layout of ddl_named_state is released. These two calls therefore mark their result by an impossible number of
-// dimensions, and keep their further arguments in its `offsets`.
+// ddl_named_state is part of the binary interface, so it cannot gain members. The two functions therefore tag the
+// struct that they return with an impossible value in `dimensions`, and store their extra arguments in `offsets`.
 #pragma once
 
 #include "ddlaunch/detail/piece_list.hpp"
@@ -9,7 +9,8 @@
 
 namespace ddl::state {
 
-// Returns an empty function if neither call has made `given`.
+// Returns the function that lists the tensors of `given`, if `given` came from ddl_allocated() or ddl_save_and_load().
+// Otherwise it returns an empty function.
 [[nodiscard]] ddlaunch::detail::PieceLister lister_of_dynamic_state(const ddl_named_state& given);
 
 }  // namespace ddl::state

@@ -1,6 +1,7 @@
-// What the C interfaces of snapshots share: the handle, and the way from exceptions to statuses.
+// Defines the opaque handles of the C interface to snapshots, and status_of(), which converts exceptions into status
+// codes.
 //
-// For c_check.cpp, c_snapshots.cpp, c_pieces.cpp and c_training.cpp.
+// c_check.cpp, c_snapshots.cpp, c_pieces.cpp and c_training.cpp share this header.
 #pragma once
 
 #include <map>
@@ -15,15 +16,15 @@
 
 struct ddl_snapshots {
     ddl::state::OpenTraining::Pointer training;
-    std::string folder{};    // owns the folder name that the C API has returned last
-    std::string observed{};  // owns the text of observations that the C API has returned last
+    std::string folder{};    // owns the string that ddl_snapshots_folder() returned last
+    std::string observed{};  // owns the string that ddl_snapshots_observed() returned last
     std::vector<ddl::state::CheckedTensor> checked{};
 };
 
 struct ddl_snapshot {
     std::unique_ptr<ddl::state::LoadedSnapshot> loaded;
     std::string folder{};
-    std::map<int, std::vector<ddl_piece>> tables{};  // owns the tables that the C API has returned, by rank
+    std::map<int, std::vector<ddl_piece>> tables{};  // owns the tables that ddl_snapshot_pieces() returned, by rank
     bool is_misfit = false;
 };
 

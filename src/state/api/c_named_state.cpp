@@ -1,4 +1,5 @@
-// training.h: each function is one of training.hpp, with its exceptions turned into values.
+// Implements ddlaunch/training.h. Each C function forwards to ddlaunch::Training, and converts exceptions into status
+// codes.
 #include <map>
 #include <memory>
 #include <optional>
@@ -10,7 +11,7 @@
 #include "state/api/state_listing.hpp"
 
 struct ddl_training {
-    std::map<std::string, void*> addresses;  // by name
+    std::map<std::string, void*> addresses;  // the current address of each tensor, by the tensor's name
     std::optional<ddlaunch::Training> training;
 };
 

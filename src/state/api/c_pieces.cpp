@@ -1,4 +1,5 @@
-// detail/pieces.h: each function is a call of SnapshotEngine or PieceReader, with its exceptions turned into values.
+// Implements ddlaunch/detail/pieces.h. Each C function forwards to SnapshotEngine or PieceReader, and converts
+// exceptions into status codes.
 #include <stdexcept>
 
 #include "state/api/c_handles.hpp"

@@ -1,4 +1,5 @@
-// snapshots.h: each function is one of snapshots.hpp, with its exceptions turned into values.
+// Implements ddlaunch/snapshots.h. Each C function does what its counterpart in snapshots.hpp does, and converts
+// exceptions into status codes.
 #include "state/api/c_handles.hpp"
 
 namespace {

@@ -1,4 +1,5 @@
-// ddlaunch/detail/training.h: each function is a call of OpenTraining, with its exceptions turned into values.
+// Implements ddlaunch/detail/training.h. Each C function forwards to OpenTraining, and converts exceptions into status
+// codes.
 #include "ddlaunch/detail/training.h"
 #include "state/api/c_handles.hpp"
 #include "worker/agent_notes.hpp"
@@ -23,7 +24,7 @@ void add_fact(ddl::state::OpenTraining& training, ddl_training_fact fact, const 
             program.model = value;
             program.is_named_by_command = true;
             break;
-        case DDL_FACT_CALL:  // only the Python package of 0.4.0 sends it
+        case DDL_FACT_CALL:  // ignored; only version 0.4.0 of the Python package reports this fact
             break;
         case DDL_FACT_TRAIT:
             program.traits[ddl::state::trait_named(value.substr(0, value.find('=')))] = value;

@@ -18,24 +18,28 @@ namespace {
 
 namespace fs = std::filesystem;
 
-// A larger number may be a time, an id or a random seed.
+// Returns whether the piece is a single integer from 0 to 65535, such as a fold's number. Such a value can identify a
+// training, whereas a larger number may be a time, an id or a random seed that changes with each launch.
 bool is_small_integer(const ListedPiece& piece) {
     constexpr std::size_t kSmallBytes = 2;
     if (piece.bytes.size() != piece.stored.element_bytes || piece.stored.type.find_first_of("IU") != 0) {
         return false;
     }
-    const std::string sample = sample_of_pieces({&piece, 1});  // it ends with the number, its lowest byte first
+    // The sample ends with the integer's bytes in little-endian order. All but the lowest two must be zero.
+    const std::string sample = sample_of_pieces({&piece, 1});
     return sample.find_first_not_of('\0', sample.size() - piece.bytes.size() + kSmallBytes) == std::string::npos;
 }
 
-// Small integers such as a fold's number are kept apart from the rest, which an unseeded program fills at random.
+// Summarises the initial state as traits, which distinguish the trainings of one program. Small integers, such as a
+// fold's number, get a separate trait, because an unseeded program fills its other tensors differently at each start.
 std::map<Trait, std::string> traits_of_state(const StateListing& state) {
     std::map<Trait, std::string> traits;
     std::vector<ListedPiece> integers;
     std::vector<ListedPiece> tensors;
     for (const ListedPiece& piece : state.pieces) {
         const Piece& stored = piece.stored;
-        if (piece.memory.is_made_on_load) {  // its presence depends on whether a checkpoint was loaded
+        if (piece.memory.is_made_on_load) {
+            // Skip this piece, because whether it exists yet depends on whether the program has loaded a checkpoint.
             continue;
         }
         (is_small_integer(piece) ? integers : tensors).push_back(piece);
@@ -50,7 +54,8 @@ std::map<Trait, std::string> traits_of_state(const StateListing& state) {
     return traits;
 }
 
-// The traits sample the state as a whole, and so may miss a small piece such as a seeded generator.
+// Returns a digest of the first 4 KiB of every piece. traits_of_state() samples the state only as a whole, and so may
+// miss a change in a small piece, such as a seeded random generator.
 std::string start_of_each_piece(const StateListing& state) {
     constexpr std::size_t kStartBytes = 4096;
     std::string digests;
@@ -61,7 +66,8 @@ std::string start_of_each_piece(const StateListing& state) {
     return digests;
 }
 
-// Only the shim knows them (src/modules/shim_variables.cpp).
+// Returns the names of the environment variables that the executable has read. The preloaded shim library records them
+// (src/modules/shim_variables.cpp), so the set is empty without the shim.
 std::set<std::string> variables_read_by_executable() {
     const auto name_at = reinterpret_cast<const char* (*)(std::size_t)>(::dlsym(RTLD_DEFAULT, "ddl_shim_variable"));
     std::set<std::string> names;
@@ -71,7 +77,8 @@ std::set<std::string> variables_read_by_executable() {
     return names;
 }
 
-// A link in /proc/self/fd has the permissions with which its file was opened.
+// Returns whether this process has `path` open for writing. The permission bits of a link in /proc/self/fd show the
+// mode in which the file was opened.
 bool is_open_for_writing(const fs::path& path) {
     std::error_code error;
     for (fs::directory_iterator link("/proc/self/fd", error), end; link != end; link.increment(error)) {
@@ -85,7 +92,9 @@ bool is_open_for_writing(const fs::path& path) {
 
 }  // namespace
 
-// The shapes are not part of the model, so a changed shape in a sole training causes an error instead of a new start.
+// `model` is a constant here, and deliberately does not include the tensors' shapes. If a program with a single
+// training changes a shape, it therefore still finds its snapshot and fails to load it, and does not silently start
+// over.
 ProgramFacts describe_native_program(const StateListing& state) {
     ProgramFacts program{.is_named_by_command = true, .outputs = outputs_named_by_arguments(), .model = "named state"};
     program.traits = traits_of_state(state);

@@ -1,6 +1,7 @@
-// Describes a compiled program to the rules that choose its training (../training/).
+// Collects the facts about a C or C++ program, such as its executable and its initial state, from which the code in
+// ../training/ decides whether a launch continues an earlier training.
 //
-// For rank 0 of a Training. The calls read /proc, and find nothing where that is missing.
+// Rank 0 of a Training calls these functions. They read /proc, and leave out those facts if /proc is not available.
 #pragma once
 
 #include <set>
@@ -11,7 +12,8 @@
 
 namespace ddl::state {
 
-// `state` is as the program has built it, before any snapshot is loaded.
+// Returns the facts that identify this program's training. `state` must still have its initial values, so call this
+// before a snapshot is loaded.
 [[nodiscard]] ProgramFacts describe_native_program(const StateListing& state);
 
 // Returns the files on the command line that the process has open for writing. They are outputs, so their contents must

@@ -9,7 +9,8 @@
 namespace ddl::state {
 namespace {
 
-// Returns false, and changes nothing, unless both ranks have saved the same state for these engines.
+// Loads the state that the old rank `first` saved for these random engines, provided that the old rank `last` saved the
+// same state. Otherwise it returns false and changes nothing.
 bool continue_streams(const StateListing& engines, PieceReader& reader, int first, int last) try {
     std::vector<Piece> wanted;
     std::vector<void*> targets;
@@ -30,11 +31,12 @@ bool continue_streams(const StateListing& engines, PieceReader& reader, int firs
         action();
     }
     return true;
-} catch (const Misfit&) {  // the engines are newly named
+} catch (const Misfit&) {  // the snapshot lacks these engines, because the program added them later
     return false;
 }
 
-// Returns an own object's pieces together with its generators, or nothing if it has none.
+// Lists the pieces and random generators of an object that was declared with own(). The listing is empty if the object
+// contains no random generator.
 StateListing list_own_engines(const ddlaunch::NamedState& object, int rank) {
     const SnapshotContents on_new_rank{.is_new_rank = true};
     auto generators = list_state({&object, 1}, rank, &on_new_rank).generators_to_seed;

@@ -1,6 +1,7 @@
-// Decides what becomes of own state on the ranks that a job has gained since its snapshot.
+// Handles per-rank state, which the program declares with own(), on ranks that were added after the snapshot was taken.
 //
-// load_named_state() calls it before anything is loaded. It never changes the state of an old rank.
+// load_named_state() calls these functions before it loads anything. They never change the state of a rank that was in
+// the snapshot.
 #pragma once
 
 #include "ddlaunch/worker.hpp"
@@ -9,12 +10,14 @@
 
 namespace ddl::state {
 
-// Returns the name of an own piece that is evidently trained, or "". That is a piece of an optimiser, or an array of
-// floats if no replicated or sharded piece could be the weights.
+// Looks for own() state that is evidently trained, and which a new rank would therefore lack. Returns its name, or ""
+// if there is none. Such state is an optimiser, or an array of floats when no replicated or sharded piece could be the
+// model's weights.
 [[nodiscard]] std::string find_own_weights(std::span<const ListedPiece> pieces);
 
-// All ranks call it. A new rank's engine continues the stream of the old ranks that were seeded alike. If there are
-// none, or they have drifted apart, the new ranks that were seeded alike share a new stream.
+// Seeds the own() random engines of the new ranks. All ranks must call it. If some old ranks started with the same seed
+// as a new rank and still share one state, the new rank loads that state. Otherwise the engine is reseeded, and new
+// ranks that started with the same seed get the same new seed.
 void seed_new_ranks(std::span<const ddlaunch::NamedState> state, const ddlaunch::World& world, PieceReader& reader,
                     int old_world_size, std::uint64_t step);
 

@@ -1,5 +1,6 @@
-// The order of an epoch: a Feistel network over the next power of four, applied again until the result is a sample.
-// It needs no table, and only unsigned arithmetic. Checkpoints hold positions in this order, so it must never change.
+// Implements the sampler's shuffle. An epoch's permutation is a Feistel network over the indices up to the next power
+// of four, which is applied repeatedly until the result is a valid sample index (cycle walking). It needs no table, and
+// only unsigned arithmetic. Checkpoints store positions in this permutation, so it must never change.
 #include <algorithm>
 #include <bit>
 #include <cstdint>
@@ -10,9 +11,9 @@
 namespace {
 
 constexpr std::uint64_t kFeistelRounds = 8;
-constexpr int kLeastHalfBits = 4;  // narrower halves shuffle unevenly
+constexpr int kLeastHalfBits = 4;  // the Feistel network shuffles unevenly if its halves have fewer bits
 
-// One output of SplitMix64.
+// Hashes `word` with one step of the SplitMix64 generator.
 std::uint64_t scramble(std::uint64_t word) {
     word += 0x9E3779B97F4A7C15;
     word = (word ^ (word >> 30)) * 0xBF58476D1CE4E5B9;

@@ -1,4 +1,4 @@
-// The warning about a struct with pointers that a program has passed to Checkpoints or Snapshots.
+// Prints the warning that a program gets if it passes a struct with pointers to Checkpoints or Snapshots.
 #include <atomic>
 #include <string_view>
 
@@ -10,7 +10,8 @@
 namespace ddlaunch::detail {
 namespace {
 
-// g++ ends a signature with "[with Type = Progress]", and Clang with "[Type = Progress]".
+// Extracts the type's name from a __PRETTY_FUNCTION__ string. For a type Progress, g++ ends that string with "[with
+// Type = Progress]", and Clang with "[Type = Progress]".
 std::string_view type_in_signature(std::string_view signature) {
     constexpr std::string_view kLabel = "Type = ";
     if (const std::size_t label = signature.find(kLabel); label != std::string_view::npos) {
@@ -23,7 +24,7 @@ bool may_be_rank_0() {
     try {
         return World::from_environment().rank == 0;
     } catch (const EnvironmentError&) {
-        return true;  // the variables give no rank, so every process warns
+        return true;  // the environment does not tell the rank, so every process warns
     }
 }
 

@@ -42,7 +42,8 @@ std::string_view memory_of(const StatePiece& piece) {
     return {static_cast<const char*>(piece.data), static_cast<std::size_t>(bytes)};
 }
 
-// Reads a shape with one axis as whole rows of the tensor: [12] in a tensor of [8, 3] becomes [4, 3].
+// Interprets a one-dimensional shard as whole rows of the global tensor: [12] in a tensor of [8, 3] becomes [4, 3].
+// Returns `shape` unchanged if it has several axes or is not a whole number of rows.
 Extents shape_as_rows(const Extents& shape, Extents global_shape) {
     if (shape.size() > 1 || global_shape.empty()) {
         return shape;
@@ -63,7 +64,8 @@ Box box_of_shard(const NamedState& state, const StatePiece& piece) {
     const Extents& whole = state.global_shape;
     Box box{state.offsets, shape_as_rows(piece.shape, whole)};
     bool is_inside = box.shape.size() == whole.size() && box.offsets.size() == whole.size();
-    const bool is_empty = std::ranges::count(box.shape, 0) > 0;  // its offsets may lie behind the tensor's end
+    // An empty shard is exempt from the bounds check, because its offsets may lie past the end of the tensor.
+    const bool is_empty = std::ranges::count(box.shape, 0) > 0;
     for (std::size_t axis = 0; is_inside && !is_empty && axis < whole.size(); ++axis) {
         is_inside = box.offsets[axis] <= whole[axis] && box.shape[axis] <= whole[axis] - box.offsets[axis];
     }
@@ -78,14 +80,16 @@ Box box_of_shard(const NamedState& state, const StatePiece& piece) {
 std::string saved_bytes(const std::string& name, const ddlaunch::SaveAndLoad& functions) try {
     std::ostringstream stream;
     stream.exceptions(std::ios::failbit | std::ios::badbit);
-    stream.precision(std::numeric_limits<long double>::max_digits10);  // the default would round each number
+    // The stream's default precision would round the floating-point numbers that the program writes.
+    stream.precision(std::numeric_limits<long double>::max_digits10);
     functions.save(stream);
     return std::move(stream).str();
 } catch (const std::exception& error) {
     refuse_named_state(name, concat({"could not be saved: ", error.what()}));
 }
 
-// Collects what one named object lists. No other class implements PieceList.
+// Adds the pieces of one named object to a StateListing. This is the only class that implements PieceList, so a
+// PieceList can safely be cast to it.
 class ObjectListing final : public ddlaunch::detail::PieceList {
 public:
     ObjectListing(const NamedState& state, int rank, const SnapshotContents* loading, StateListing& listing)
@@ -171,7 +175,9 @@ public:
             after_load([name, load = functions.load, bytes] {
                 std::istringstream stream(std::move(*bytes));
                 load(stream);
-                if (stream.fail() && !stream.eof()) {  // a loop that reads up to the end fails there
+                // A load function that reads until the end of the stream sets failbit together with eofbit. That is no
+                // error.
+                if (stream.fail() && !stream.eof()) {
                     refuse_named_state(name, "could not be read by its load function");
                 }
             });

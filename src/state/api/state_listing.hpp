@@ -1,7 +1,8 @@
-// The pieces that a program's named state consists of at one moment, each with its memory.
+// Lists the tensors ("pieces") of which a program's named state currently consists, with their addresses.
 //
-// Made anew for each snapshot and for a load. It calls the program's functions, but never touches that memory. Throws
-// std::invalid_argument, with the name, for state that is described wrongly.
+// A new listing is made for each snapshot and each load. Listing calls the program's callbacks, but does not itself
+// read or write the tensors. It throws std::invalid_argument, with the state's name, if the program describes state
+// wrongly.
 #pragma once
 
 #include <cstdint>
@@ -22,16 +23,16 @@ inline constexpr std::string_view kResizedPrefix = ".resized.";
 inline constexpr std::string_view kLastSnapshotMark = ".finished";
 
 struct ListedPiece {
-    ddlaunch::detail::StatePiece memory;  // as the program has listed it
-    Piece stored;                         // as a part's table has it
-    std::string_view bytes;               // these may lie on a device
+    ddlaunch::detail::StatePiece memory;  // the piece as the program has described it
+    Piece stored;                         // the piece's entry in the snapshot's table
+    std::string_view bytes;               // the piece's memory, which may be on a CUDA device
 };
 
 struct ListedSetting {
     std::string name;
     std::string consequence;
     double value;
-    const double* loaded;  // the memory of its piece
+    const double* loaded;  // points to where a load puts the snapshot's value of this setting
 };
 
 struct ListedGenerator {
@@ -39,30 +40,36 @@ struct ListedGenerator {
     std::function<void(std::uint64_t)> seed;
 };
 
-// What the snapshot that is being loaded holds for this rank.
+// Describes what the snapshot that is being loaded contains for this rank.
 struct SnapshotContents {
     std::map<std::string, Extents> shapes{};
     bool is_new_rank = false;
-    std::set<std::string> resized_since{};  // vectors that take its length although it has no mark for them
+    // The vectors that the program has resized since the snapshot. The load restores their saved length, although the
+    // snapshot does not mark them as resized.
+    std::set<std::string> resized_since{};
 };
 
 struct StateListing {
     std::vector<ListedPiece> pieces;
     std::vector<ListedSetting> settings;
     std::vector<std::function<void()>> after_load;
-    // These pieces are loaded after those actions, which may move them. Each function returns its piece's memory.
+    // Maps the name of each piece that is loaded last to a function that returns the piece's address. These pieces are
+    // loaded after the `after_load` actions, because those actions may reallocate them.
     std::map<std::string, std::function<void*()>> late_targets;
-    // A new rank's own state is in these two, and in none of the above.
+    // On a rank that was added after the snapshot, own() state is not loaded and appears only in these two lists:
+    // random generators are reseeded, and all other objects keep their initial values.
     std::vector<ListedGenerator> generators_to_seed;
     std::vector<std::string> kept_fresh;
 };
 
-// `loading` is null for a snapshot that is being taken.
+// Lists all pieces of `state`. For a load, `loading` describes the snapshot. Otherwise it is null.
 [[nodiscard]] StateListing list_state(std::span<const ddlaunch::NamedState> state, int rank,
                                       const SnapshotContents* loading = nullptr);
 
-[[nodiscard]] std::uint64_t bytes_of_type_name(std::string_view type);  // 0 for an unknown name
+// Returns the element size of a safetensors dtype such as "F32", or 0 if the name is unknown.
+[[nodiscard]] std::uint64_t bytes_of_type_name(std::string_view type);
 [[noreturn]] void refuse_named_state(std::string_view name, std::string_view predicate);
-[[nodiscard]] std::string quoted_state_names(const std::vector<std::string>& names);  // only the first few
+// Formats names for a message. It quotes the first five, and adds "and N more" for the rest.
+[[nodiscard]] std::string quoted_state_names(const std::vector<std::string>& names);
 
 }  // namespace ddl::state

@@ -54,7 +54,7 @@ public:
         }
     }
 
-    // Empty: the state fits.
+    // Returns a message that says why this rank's state does not match the snapshot, or "" if it matches.
     [[nodiscard]] std::string find_misfit() try {
         if (!own_weights_.empty()) {
             return concat({"`", own_weights_,
@@ -85,7 +85,8 @@ public:
         load_pieces(Turn::kLate);
     }
 
-    // Each message is printed once, by rank 0 or by the first new rank.
+    // Tells the user about new ranks, dropped state and changed settings. Only rank 0 or the first new rank prints each
+    // message, so that it appears once.
     void report() const {
         if (world_.rank == old_world_size_) {
             report_new_ranks();
@@ -106,7 +107,8 @@ public:
         }
     }
 
-    // All ranks call it, since pipeline stages name different state. The first rank that has any prints the line.
+    // Warns of state that the program declares but the snapshot lacks. All ranks must call it, because pipeline stages
+    // declare different state. Only the lowest rank that has such state prints the warning.
     void report_newly_named() const {
         const std::array<int, 1> own{newly_named_.empty() ? world_.world_size : world_.rank};
         if (ddlaunch::all_reduce(own, ddlaunch::Reduction::kMin).front() == world_.rank) {
@@ -131,8 +133,9 @@ private:
         reader_.load(world_.rank, pieces, targets);
     }
 
-    // Under run_elastic, a vector may have outlived a round in which it grew. Own state is left out at another world
-    // size, from which its length may follow.
+    // Finds the vectors whose length differs from the snapshot's, so that the load resizes them. Under run_elastic, a
+    // vector may have grown in an earlier round and survived in this process. own() state is skipped if the world size
+    // has changed, because its length may depend on the world size.
     void find_resized_vectors(std::span<const ddlaunch::NamedState> state) {
         for (const auto& [memory, stored, bytes] : list_state(state, world_.rank).pieces) {
             const auto shape = contents_.shapes.find(stored.name);
@@ -144,7 +147,8 @@ private:
         }
     }
 
-    // A shard may have moved here from any other rank.
+    // Returns whether the snapshot contains the piece. A shard is looked for in the tables of all old ranks, because
+    // any of them may have saved it.
     [[nodiscard]] bool is_stored(const Piece& piece) {
         bool is_found = contents_.shapes.contains(piece.name);
         for (int rank = 0; !is_found && piece.kind == PieceKind::kShard && rank < old_world_size_; ++rank) {
@@ -153,7 +157,9 @@ private:
         return is_found;
     }
 
-    // The ranks divide the tables of former ranks among them, so that no shard is dropped unnoticed.
+    // Collects the names and shapes that the snapshot has for this rank. If the job has shrunk, the remaining ranks
+    // also divide the tables of the removed ranks among themselves, to detect any saved shard that is no longer
+    // declared.
     void read_tables() {
         contents_.is_new_rank = world_.rank >= old_world_size_;
         for (const Piece& piece : reader_.table(kReplicatedTable).pieces()) {
@@ -191,9 +197,11 @@ private:
     PieceReader& reader_;
     const int old_world_size_;
     SnapshotContents contents_;
-    std::vector<std::string> dropped_;  // the own pieces of the first rank that the job no longer has
+    // The names of the own() pieces that are lost because the job has shrunk, as saved by the first removed rank.
+    std::vector<std::string> dropped_;
     std::vector<std::string> newly_named_;
-    std::string own_weights_;  // only on a new rank
+    // On a new rank, the name of own() state that looks like trained weights. Otherwise it is empty.
+    std::string own_weights_;
     StateListing listing_;
     std::vector<Piece> wanted_;
     std::vector<void*> targets_;

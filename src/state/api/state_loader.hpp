@@ -1,7 +1,8 @@
 // Loads a snapshot into a program's named state, at any world size.
 //
-// All ranks call it from the training thread, and it blocks until all have loaded. No rank changes its state before
-// all have found that theirs fits. Otherwise all throw std::invalid_argument, which names the tensor.
+// All ranks call load_named_state() from the training thread, and it blocks until all have loaded. No rank changes its
+// state until every rank has verified that its names, types and shapes match the snapshot. After a mismatch, all ranks
+// throw std::invalid_argument with the tensor's name.
 #pragma once
 
 #include <span>
@@ -11,7 +12,8 @@
 
 namespace ddl::state {
 
-[[nodiscard]] bool is_last_snapshot(LoadedSnapshot& snapshot, int rank);  // Training::finish() has taken it
+// Returns whether Training::finish() took this snapshot, at the end of the training.
+[[nodiscard]] bool is_last_snapshot(LoadedSnapshot& snapshot, int rank);
 void load_named_state(std::span<const ddlaunch::NamedState> state, OpenTraining& training, LoadedSnapshot& snapshot,
                       const Lifecycle::Start& start);
 

@@ -1,6 +1,7 @@
-// Reads a bounded sample of named state, for the check of a resume and for telling trainings apart.
+// Reads a small sample of a program's named state. The sample serves as a fingerprint of the initial state, by which
+// trainings are told apart.
 //
-// Called from the training thread. For state on a device, it waits for that device's work.
+// The training thread calls it. For state on a CUDA device, it waits for that device's queued work.
 #pragma once
 
 #include <span>
@@ -10,8 +11,8 @@
 
 namespace ddl::state {
 
-// Returns the pieces' total size, and up to 64 KiB of their bytes in evenly spread stretches. If the driver refuses
-// the copies, the function warns and returns an empty string.
+// Returns the pieces' total size as text, followed by up to 64 KiB of their bytes from evenly spaced ranges. If the
+// CUDA driver fails to copy the bytes, the function warns and returns an empty string.
 [[nodiscard]] std::string sample_of_pieces(std::span<const ListedPiece> pieces);
 
 }  // namespace ddl::state

@@ -19,7 +19,8 @@ ListedPiece resize_mark(const Piece& resized) {
     return mark;
 }
 
-// An empty piece. It goes into a part that the snapshot has anyway.
+// Returns the empty piece that marks a snapshot as the training's last. It goes into the replicated part if the
+// snapshot has one, and otherwise into the rank's own part, so that the marker does not create an extra part.
 ListedPiece last_snapshot_mark(const std::vector<ListedPiece>& pieces) {
     const bool has_replicated_part =
         std::ranges::any_of(pieces, [](const ListedPiece& one) { return one.stored.kind == PieceKind::kReplicated; });
@@ -33,7 +34,8 @@ ListedPiece last_snapshot_mark(const std::vector<ListedPiece>& pieces) {
     return {{}, mark, {}};
 }
 
-// The check's own samples will not do, since their lengths depend on what else a rank has named.
+// Returns a digest of each replicated tensor, with which the ranks verify that their copies are equal. The samples of
+// the resume check cannot be reused here: their lengths depend on the rank's other state, which may differ by rank.
 ReplicaDigests digests_of_replicated(const std::vector<ListedPiece>& pieces) {
     std::vector<CheckedTensor> tensors;
     for (const ListedPiece& piece : pieces) {
@@ -50,8 +52,9 @@ ReplicaDigests digests_of_replicated(const std::vector<ListedPiece>& pieces) {
     return digests;
 }
 
-// An adapter may copy a tensor with its framework, whose errors have no common type. If such an error has broken the
-// CUDA context, the program's own next call reports it.
+// Lists the state, and converts any exception into std::invalid_argument, which fails only this snapshot. Listing may
+// copy tensors through a framework such as libtorch, whose errors have no more specific common type. If such an error
+// has broken the CUDA context, the program's next CUDA call reports it.
 StateListing list_for_snapshot(std::span<const ddlaunch::NamedState> state, int rank) try {
     return list_state(state, rank);
 } catch (const std::exception& error) {
@@ -59,7 +62,8 @@ StateListing list_for_snapshot(std::span<const ddlaunch::NamedState> state, int 
     throw std::invalid_argument(std::string(text.substr(0, text.find('\n'))));
 }
 
-// The pieces that are copied at once come first in the part.
+// Writes the pieces that belong to `part`, and sets the part's table. Pieces that must be copied immediately are
+// written first, and pieces that can be copied in the background follow.
 void write_listed_part(OpenTraining& training, SnapshotPart part, const std::vector<ListedPiece>& pieces,
                        CopyTiming timing) {
     std::vector<Piece> table;

@@ -1,7 +1,7 @@
 // Takes snapshots of a program's named state.
 //
-// Owned by Training, and called from the training thread. It remembers the shapes that the state had when it was
-// named, because a restarted program will name it with those shapes again.
+// Training owns the StateWriter, and calls it from the training thread. The writer remembers the shapes that the state
+// had at its construction. A restarted program will have those shapes again, so any later change matters for a resume.
 #pragma once
 
 #include <cstdint>
@@ -19,11 +19,12 @@ enum class CopyTiming { kAtOnce, kOverlapped };
 
 class StateWriter {
 public:
-    // Throws std::invalid_argument if a name or a description is wrong.
+    // Throws std::invalid_argument if a name is invalid or used twice, or if a tensor is described wrongly.
     StateWriter(std::span<const ddlaunch::NamedState> state, int rank);
 
     void take(OpenTraining& training, std::uint64_t step, CopyTiming timing);
-    void take_last(OpenTraining& training, std::uint64_t step);  // marks the snapshot as the training's end
+    // Takes the final snapshot, with a marker that tells a later resume that the training has finished.
+    void take_last(OpenTraining& training, std::uint64_t step);
 
 private:
     void note_changed_shapes(std::vector<ListedPiece>& pieces);

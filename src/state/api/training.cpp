@@ -22,8 +22,9 @@ SnapshotOptions snapshot_options_of(const TrainingOptions& options) {
     return {options.identity, options.stall_budget, options.disk_interval, !options.keep_world_size};
 }
 
-// All ranks call it. Where their names differ, as with pipeline stages, a load at another world size could not tell a
-// shard that has moved to another rank from one that the program has dropped.
+// Returns whether all ranks declare shards with the same names. All ranks must call it. If the names differ, as with
+// pipeline stages, a load at another world size could not tell a shard that has moved to another rank from a shard that
+// the program has dropped.
 bool do_all_ranks_name_the_same_shards(const std::vector<NamedState>& state, Store::Timeout timeout) {
     std::uint64_t digest = 0;
     for (const NamedState& one : state) {
@@ -33,7 +34,8 @@ bool do_all_ranks_name_the_same_shards(const std::vector<NamedState>& state, Sto
     return greatest == ~inverted_least;
 }
 
-// Settings are no state, and the load has compared them already.
+// Returns the tensors that the resume check compares. It skips saved settings, whose names begin with a dot, because
+// they are not restored and the load has already compared them.
 std::vector<state::CheckedTensor> tensors_to_check(const state::StateListing& listing) {
     std::vector<state::CheckedTensor> tensors;
     for (const state::ListedPiece& piece : listing.pieces) {
@@ -80,7 +82,8 @@ struct __attribute__((visibility("hidden"))) Training::State {
         if (start.is_checked) {
             reach(state::SamplePoint::kResume);
         }
-        // These programs initialise their state in each round, as training.hpp demands, so a warning is enough.
+        // This round has no snapshot to go back to. A warning is enough, because training.hpp requires a program to
+        // initialise its state in each round.
         if (start.takes_snapshot && world.state_source == world.rank) {
             state::warn_of_snapshots(
                 ddl::concat({"there is none to go back to, so this round begins at step ", std::to_string(step),
@@ -89,18 +92,22 @@ struct __attribute__((visibility("hidden"))) Training::State {
     }
 
     void reach(state::SamplePoint point) {
-        state::StateListing listing;  // it may own copies of the state
+        // The listing may own temporary copies of tensors, so it must live until training->reach() has read them.
+        state::StateListing listing;
         try {
             if (training->check().wants(point)) {
                 listing = state::list_state(named, world.rank);
             }
-        } catch (const std::exception& error) {  // a save function may fail, and only a snapshot depends on it
+        } catch (const std::exception& error) {
+            // The program's save function may have failed. That must not stop the training, so it only keeps the resume
+            // from being reported as exact.
             training->check().add_doubt({error.what()});
         }
         training->reach(point, tensors_to_check(listing));
     }
 
-    // The program may have opened its log after the resume.
+    // Reports, once, which files on the command line the program writes to. This is done at the first snapshot, because
+    // the program may open a file such as its log only after the resume.
     void report_outputs() {
         if (world.rank == 0 && !std::exchange(has_reported_outputs, true)) {
             for (const std::string& path : state::outputs_named_by_arguments()) {
@@ -110,17 +117,19 @@ struct __attribute__((visibility("hidden"))) Training::State {
     }
 
     const std::vector<NamedState> named;
-    const state::OpenTraining::Pointer training;  // destroyed before `named`, which may own memory that is being copied
+    // This must be destroyed before `named`, which may own memory that the background copy is still reading.
+    const state::OpenTraining::Pointer training;
     state::SnapshotEngine& engine = training->engine();
     const World& world = engine.session().world;
     state::StateWriter writer{named, world.rank};
     const state::CopyTiming timing;
     std::optional<Round> round;
     std::uint64_t step;
-    std::size_t observed_in_step = 0;  // counts the calls of observe() that the check may read
+    // The number of observe() calls in the current step. It stops growing at the most that the resume check reads.
+    std::size_t observed_in_step = 0;
     std::size_t observed_in_last_step = 0;
     bool has_reported_outputs = false;
-    bool is_closed = false;  // by finish()
+    bool is_closed = false;  // whether finish() has been called on this object
 };
 
 Training::Training(const World& world, const std::string& directory, std::vector<NamedState> state,
@@ -160,7 +169,9 @@ void Training::step_done() {
     if (state.round) {
         detail::RoundAccess::throw_if_broken(*state.round);
     }
-    if (finished() && state.engine.enabled()) {  // the loop now has more steps, so this resume gets a verdict after all
+    // The loaded snapshot was the end of a finished training, but the program now runs more steps. Start the resume
+    // check here, so that this resume is reported like any other.
+    if (finished() && state.engine.enabled()) {
         state.training->reach(state::SamplePoint::kResume, {});
     }
     state.training->on_step();
@@ -171,7 +182,9 @@ void Training::step_done() {
     if (state.engine.due(state.step)) {
         state.reach(state::SamplePoint::kSnapshot);
         if (state.observed_in_last_step > 0) {
-            state.training->lifecycle().delay_stop();  // so that the next launch has something to compare
+            // Delay a planned stop until the next step has made its observe() calls, so that the next launch has values
+            // to compare its own with.
+            state.training->lifecycle().delay_stop();
         }
         state.report_outputs();
         state.writer.take(*state.training, state.step, state.timing);
