@@ -1,4 +1,5 @@
-// The checkpoints of state.h: each function is one of state.hpp, with its exceptions turned into values.
+// Implements the checkpoint functions of ddlaunch/state.h. Each C function forwards to ddlaunch::Checkpoints, and
+// converts exceptions into status codes.
 #include "ddlaunch/state.h"
 #include "ddlaunch/state.hpp"
 #include "state/compat/comparison.hpp"

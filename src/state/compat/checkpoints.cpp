@@ -24,7 +24,8 @@ namespace {
 
 constexpr TaskCodec<Offer, LoadTask> kLoadCodec{encode_offer, decode_offer, encode_task, decode_task};
 
-// mpirun does not number its nodes.
+// Returns a number that identifies this rank's node. It is the node's index if the launcher provides one. mpirun does
+// not, so a hash of the host name is used there.
 std::uint64_t node_key(const ddlaunch::World& world) {
     std::array<char, 256> host{};
     if (world.nodes > 0 || ::gethostname(host.data(), host.size() - 1) != 0) {
@@ -33,7 +34,8 @@ std::uint64_t node_key(const ddlaunch::World& world) {
     return checksum_of(host.data());
 }
 
-// Only rank 0 numbers marks, so one clock orders all of a generation.
+// Returns the sequence number for a new CheckpointMark, the record of the job's progress. A local clock is enough to
+// order the marks of one generation, because they are all numbered by rank 0.
 std::uint64_t next_sequence() {
     return static_cast<std::uint64_t>(std::chrono::steady_clock::now().time_since_epoch().count());
 }
@@ -61,7 +63,7 @@ std::optional<Image> intact_copy(AgentMemory& memory, const WaitLimit& limit) {
 struct LoadAttempt {
     LoadTask task;
     std::optional<Image> image;
-    std::string damage;  // what is wrong with the file that the task names
+    std::string damage;  // describes the damage if the chosen checkpoint file could not be read
 };
 
 LoadAttempt try_to_load(const ddlaunch::World& world, CheckpointDirectory& directory, AgentMemory& memory,
@@ -71,7 +73,9 @@ LoadAttempt try_to_load(const ddlaunch::World& world, CheckpointDirectory& direc
     RankListener server(world, world.world_size > 1 ? worker::checkpoint_key() : "");
     Offer offer{node_key(world), {}, server.contact()};
     if (first_on_node) {
-        const auto mark = memory.get_mark(limit);  // first: a file is there before its mark
+        // Read the mark (the agent's record of the last save) before listing the directory. A file is written before
+        // its mark, so the listing then includes the file that the mark refers to.
+        const auto mark = memory.get_mark(limit);
         const Stamp on_disk = directory.note_earlier_files();
         offer.holdings = {image ? image->stamp() : Stamp(), on_disk, on_disk.run > 0 ? directory.training() : 0, mark};
     }
@@ -96,7 +100,8 @@ LoadAttempt try_to_load(const ddlaunch::World& world, CheckpointDirectory& direc
         image = std::move(*file);
     }
     if (first_on_node && !task.from_disk && offer.holdings.in_memory != task.newest) {
-        memory.put(image->fd(), limit);  // the next node to fail may be the source
+        // Give this node's agent a copy too, in case the node that the checkpoint came from fails next.
+        memory.put(image->fd(), limit);
     }
     serve_image(server, *image, task.receivers, limit);
     return {task, std::move(image), {}};
@@ -147,12 +152,15 @@ struct __attribute__((visibility("hidden"))) Checkpoints::State {
     state::AgentMemory memory;
     state::KeptState kept{world.generation};
     std::optional<Round> round{};
-    state::Stamp last{};  // its run is 0 until a load has succeeded
+    // The stamp of the most recent save or keep. `last.run` is 0 until a load has succeeded.
+    state::Stamp last{};
     ddl::wire::CheckpointMark mark{};
     bool may_start_over = false;
     bool warned = false;
-    std::optional<state::ShardExchange> shards{};  // of the last load
-    std::optional<Checkpoint> opened{};            // by load_shards(): a list of shards, or the only one
+    // Coordinates the ranks when they save or check shards. Each load replaces it.
+    std::optional<state::ShardExchange> shards{};
+    // The checkpoint that load_shards() found. It is a list of shards, or the state itself if it is not sharded.
+    std::optional<Checkpoint> opened{};
 
     enum class Wanted { kOwnState, kShardList };
     struct SinceLoad {
@@ -160,7 +168,7 @@ struct __attribute__((visibility("hidden"))) Checkpoints::State {
         state::Stamp loaded{};
         bool came_from_memory = false;
         bool has_copy_in_memory = false;
-        bool is_sharded = false;  // load() has to give each rank its own state
+        bool is_sharded = false;  // whether the ranks have different states, so that each must load its own shard
         state::StateComparison of_saves{""};
         state::StateComparison of_keeps{""};
     };
@@ -170,8 +178,8 @@ struct __attribute__((visibility("hidden"))) Checkpoints::State {
         return {round ? &*round : nullptr};
     }
 
-    // Under ddlaunch a single rank asks the store, too: the answer shows that no later round had begun when it listed
-    // the directory.
+    // Connects to the store for a load. A single rank needs no store, except under ddlaunch: there the store's answer
+    // proves that no later round had begun when the rank listed the directory.
     [[nodiscard]] std::optional<Store> connect(Store::Timeout timeout) {
         if (world.world_size == 1 && !(world.source == WorldSource::kDdlaunch && world.store_is_served)) {
             return std::nullopt;
@@ -206,7 +214,8 @@ struct __attribute__((visibility("hidden"))) Checkpoints::State {
         }
     }
 
-    // Returns the warning, which the first rank that finds a difference also prints. Empty: none was found.
+    // Checks that the ranks have passed the same bytes to `call`. Returns a warning if they differ, and "" otherwise.
+    // The first rank that finds a difference also prints the warning.
     std::string compare(state::StateComparison& comparison, const char* call, state::Parts parts, bool writes) const {
         const bool is_possible = world.world_size > 1 && world.store_is_served && memory.available();
         if (is_possible || writes) {
@@ -225,7 +234,8 @@ struct __attribute__((visibility("hidden"))) Checkpoints::State {
         return warning;
     }
 
-    // From now on a copy in memory, which is one rank's, must not win against the shards.
+    // Switches to sharded checkpoints at the first save_shard() after a load. It clears the copy in the agent's memory,
+    // because that copy holds only one rank's state, and a later load must not prefer it to the shards.
     void begin_shards() {
         if (world.world_size == 1 || since_load.wanted != Wanted::kOwnState ||
             std::exchange(since_load.is_sharded, true)) {
@@ -272,7 +282,8 @@ struct __attribute__((visibility("hidden"))) Checkpoints::State {
         }
     }
 
-    // Puts this rank's shard in place of the list, if that is wanted. Returns what is damaged; empty: nothing.
+    // Verifies the shards that `image` lists. For Wanted::kOwnState, it replaces `image` with this rank's shard.
+    // Returns a description of the damage, or "" if all shards are intact.
     std::string check_shards(state::Image& image, Wanted wanted, const state::WaitLimit& wait) {
         const int count = state::shard_count(image);
         if (wanted == Wanted::kOwnState && count != world.world_size) {
@@ -295,7 +306,9 @@ struct __attribute__((visibility("hidden"))) Checkpoints::State {
         kept.forget();
         opened.reset();
         state::LoadAgreement agreement(world, connect(wait.timeout), wait, "load");
-        std::uint64_t run = 0;  // above the damaged files, too
+        // The run number for later saves. It is the maximum over all attempts, so it also exceeds those of damaged
+        // files.
+        std::uint64_t run = 0;
         std::string last_damage;
         for (std::set<state::Stamp> damaged;;) {
             directory.ignore(damaged);
@@ -415,7 +428,8 @@ void Checkpoints::keep(std::uint64_t step, const std::vector<std::string_view>& 
         return;
     }
     const bool writes = state.world.local_rank == 0 && state.memory.available();
-    // First: after a load all ranks have the same state, so a difference that is stored unseen may never be found.
+    // Compare the ranks' states before storing one. A load gives all ranks the same state, so a difference that was
+    // stored without being noticed might never be found.
     if (const std::string warning = state.compare(state.since_load.of_keeps, "keep()", parts, writes);
         !warning.empty()) {
         state::leave_warning_for_load(state.world.generation, warning, state.limit());
@@ -429,7 +443,7 @@ void Checkpoints::keep(std::uint64_t step, const std::vector<std::string_view>& 
                 ddl::concat({"step ", std::to_string(step), " is not kept, and later ones may not be: ", why}));
         }
     }
-    // Without a launcher nothing restarts this process, so nothing is lost.
+    // Warn only under a launcher. Without one, nothing would restart this process, so a kept state would have no use.
     if (state.world.local_rank == 0 && state.world.launched && !state.memory.available()) {
         state.warn_once("keep() has no effect: no ddlaunch agent that holds state can be reached");
     }

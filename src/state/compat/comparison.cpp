@@ -11,15 +11,18 @@
 namespace ddl::state {
 namespace {
 
-// The one key holds the latest entries. Each is a topic, then the checksum and the number of its first rank.
+// This store key holds the most recent entries, newest first. An entry has three words: a topic, which identifies the
+// comparison, and then the checksum and the rank of the first process that reported on that topic.
 constexpr std::string_view kEntriesKey = "ddlaunch/compare2";
 constexpr std::size_t kEntryBytes = 3 * wire::kWordBytes;
 constexpr std::size_t kMaxEntries = 64;
 constexpr int kMaxTries = 4;
-// A warning is not worth holding up the training, or the save that follows a keep.
+// The timeout is short because the comparison only yields a warning. It should not delay the training, or a save() that
+// follows a keep().
 constexpr std::chrono::seconds kComparisonTimeout(2);
 
-// Returns the first entry on the topic of `own`. Among ranks that all have other topics, that may not get in.
+// Tries to add the entry `own` to the store, and returns the entry that was stored first for the same topic. If other
+// ranks keep writing other topics at the same time, all tries may fail, and the function then returns `own`.
 std::string first_entry(ddlaunch::Store& store, const std::string& own) {
     std::string entries;
     for (int tries = 0; tries < kMaxTries; ++tries) {
@@ -46,7 +49,7 @@ std::optional<StateComparison::Difference> StateComparison::compare(const ddlaun
     }
     const auto rank = static_cast<std::uint64_t>(world.rank);
     ddlaunch::Store store = world.connect_store({kComparisonTimeout, kComparisonTimeout});
-    // With the number of the call, because a step may be stored again with other data.
+    // The topic includes the number of the call, because a program may save the same step again with different data.
     const std::uint64_t topic = checksum_of(name_ + wire::encode_words({calls_, step}));
     const std::string first = first_entry(store, wire::encode_words({topic, checksum.value(), rank}));
     if (wire::word_at(first, 1) == checksum.value()) {
@@ -63,7 +66,8 @@ std::optional<StateComparison::Difference> StateComparison::compare(const ddlaun
 void leave_warning_for_load(std::uint64_t generation, const std::string& warning, const WaitLimit& limit) try {
     const std::string_view text = warning;
     AgentMemory(wire::StateRequest{wire::kLoadWarningName, generation}).put(Image::of({}, {&text, 1}).fd(), limit);
-} catch (const std::runtime_error&) {  // the round is over, or the agent is stopped: the call that follows will tell
+} catch (const std::runtime_error&) {
+    // The round is broken or the agent does not answer. The caller's next request to the agent reports that error.
 }
 
 std::string warning_for_load(std::uint64_t generation, const WaitLimit& limit) {

@@ -1,9 +1,9 @@
-// Finds out whether the ranks pass the same state to save() or keep(), which store one rank's state for all.
+// Detects whether the ranks pass different state to save() or keep(), which store a single rank's state for all.
 //
-// Equal states can have different bytes, so a difference only earns a warning. The ranks compare checksums through the
-// store in their 1st, 2nd, 4th, 8th… call. None waits for another, and a store that fails is no error: it only
-// ends the comparisons. All objects share one key, which holds the last 64 comparisons.
-// Owned by Checkpoints, from one load to the next.
+// Equal states can have different bytes, so a difference only causes a warning. The ranks compare checksums through the
+// store in their 1st, 2nd, 4th, 8th… call, and no rank waits for another. If the store fails, the comparisons stop
+// without an error. All StateComparison objects share one store key, which holds the last 64 comparisons. Checkpoints
+// owns these objects, and replaces them at each load.
 #pragma once
 
 #include <cstdint>
@@ -20,14 +20,15 @@ class StateComparison {
 public:
     struct Difference {
         int other_rank = 0;
-        bool is_first = false;  // no other rank has found one since the load
+        bool is_first = false;  // whether this rank is the first to find a difference since the load
     };
 
-    // `name` is the same on all ranks, and is never used again in this store.
+    // `name` identifies this series of comparisons. It must be the same on all ranks, and never reused in this store.
     explicit StateComparison(std::string name) : name_(std::move(name)) {
     }
 
-    // Reports at most one difference. A rank without bytes takes no part.
+    // Compares the checksum of `parts` with that of the first rank to make the same call. After it has returned a
+    // difference once, the object compares no more. A rank that passes no bytes is not compared.
     [[nodiscard]] std::optional<Difference> compare(const ddlaunch::World& world, std::uint64_t step, Parts parts);
 
 private:
@@ -39,8 +40,10 @@ private:
 inline constexpr char kOneStateForAll[] =
     "; load() gives every rank the same copy, so state that differs between ranks needs save_shard() instead";
 
-// A warning for the next load from memory, which the agent holds like a state. It has one for all directories.
+// Stores a warning in the node's agent, to be printed by the next load of a checkpoint from memory. The agent holds a
+// single such warning for all checkpoint directories.
 void leave_warning_for_load(std::uint64_t generation, const std::string& warning, const WaitLimit& limit = {});
-[[nodiscard]] std::string warning_for_load(std::uint64_t generation, const WaitLimit& limit);  // empty: none
+// Returns the warning that leave_warning_for_load() has stored, or "" if there is none.
+[[nodiscard]] std::string warning_for_load(std::uint64_t generation, const WaitLimit& limit);
 
 }  // namespace ddl::state

@@ -59,7 +59,9 @@ void make_directories(const std::string& path) {
     }
 }
 
-// Only the mark tells the remains of a save from a file that was damaged later.
+// Returns whether the file has no valid header or is shorter than its header says. That alone does not distinguish an
+// interrupted save from later damage, so callers also look for the marker file (os::kInPlaceMark) of an unfinished
+// save.
 bool is_cut_short(const std::string& path) {
     const os::Fd file(::open(path.c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC));
     std::array<char, kCheckpointHeaderBytes> start{};
@@ -69,7 +71,7 @@ bool is_cut_short(const std::string& path) {
            (!header || ::lseek(file.get(), 0, SEEK_END) < static_cast<off_t>(start.size() + header->size));
 }
 
-// For errors that leave the newest checkpoint usable.
+// Warns once if `error` is a nonzero errno. Use it for failures that leave the newest checkpoint usable.
 void warn_if_failed(int error, std::string_view action, std::string_view path) {
     if (error != 0) {
         warn_once_per_process(concat({"checkpoint: cannot ", action, " in ", path.substr(0, path.rfind('/')), ": ",
@@ -81,7 +83,8 @@ void remove_or_warn(const std::string& path) {
     warn_if_failed(os::remove_file(path), "remove old files", path);
 }
 
-// A mark stays for as long as the file that it disowns.
+// Removes a file that an interrupted save has left. If it is the marker of an unfinished in-place write, the truncated
+// checkpoint is removed first. If that fails, the marker stays, or the checkpoint would be taken for a damaged one.
 void remove_leftover(const std::string& path) {
     const std::string marked =
         path.ends_with(os::kInPlaceMark) ? path.substr(0, path.size() - os::kInPlaceMark.size()) : "";
@@ -90,7 +93,8 @@ void remove_leftover(const std::string& path) {
     }
 }
 
-// Sums each chunk while it is in the processor's cache, so the header is written last. Returns 0 or errno.
+// Writes the data in one pass, and checksums each chunk while it is in the CPU cache. The header contains the checksum,
+// so it is written last. Returns 0 or errno.
 int write_header_last(int file, CheckpointHeader header, Parts parts) {
     if (::lseek(file, kCheckpointHeaderBytes, SEEK_SET) < 0) {
         return errno;
@@ -110,7 +114,8 @@ int write_header_last(int file, CheckpointHeader header, Parts parts) {
     return ::lseek(file, 0, SEEK_SET) < 0 ? errno : os::write_all(file, encode_header(header));
 }
 
-// Reads the parts twice. Returns 0 or errno.
+// Writes the header and then the data, without seeking. This reads the parts twice, because the header needs their
+// checksum first. Returns 0 or errno.
 int write_in_order(int file, CheckpointHeader header, Parts parts) {
     Checksum checksum;
     for (const std::string_view part : parts) {
@@ -127,7 +132,8 @@ int write_in_order(int file, CheckpointHeader header, Parts parts) {
 
 }  // namespace
 
-// A broken round does not end it: the step is complete, and the disk may soon have its only copy.
+// Writes one checkpoint or shard file. The write continues even if the round breaks: the step is complete, and this
+// file may soon be the only copy of its state.
 void CheckpointDirectory::write_file(const std::string& path, const Stamp& stamp, Parts parts,
                                      std::uint64_t format) const {
     errno = writer_.write(path, [&stamp, parts, format](int file, bool in_order) {
@@ -211,7 +217,8 @@ void CheckpointDirectory::refuse_if_overtaken(const Stamp& stamp, const Stamp& f
     }
 }
 
-// Afterwards the directory has this training's label, or none.
+// Throws if the directory holds another training's checkpoints. Otherwise it removes a stale label, so that afterwards
+// the directory has this training's label or none.
 void CheckpointDirectory::refuse_if_foreign(const Stamp& stamp) const {
     const std::uint64_t label = training();
     if (label == training_) {
@@ -219,7 +226,8 @@ void CheckpointDirectory::refuse_if_foreign(const Stamp& stamp) const {
     }
     const Stamp found = newest();
     refuse_if_overtaken(stamp, found);
-    // Without agents, a round cannot know the id of an earlier one that had not saved when this one loaded.
+    // Without agents, nothing passes the training's id from one round to the next. If an earlier round of this job
+    // first saved after this round had loaded, its label has a different id, but its files are still this job's.
     const bool is_of_earlier_round = found.run == stamp.run && found.generation < stamp.generation && !has_agent_;
     if (const std::uint64_t owner = has_files() ? training() : 0;
         owner != 0 && owner != training_ && !is_of_earlier_round) {
@@ -232,8 +240,9 @@ void CheckpointDirectory::refuse_if_foreign(const Stamp& stamp) const {
     }
 }
 
-// Only a complete checkpoint gets a label, so the remains of a first save are in nobody's way. Several nodes may write
-// the same bytes at once. If it fails, the next save tries again.
+// The label is written only after a complete checkpoint, so that an interrupted first save does not reserve the
+// directory. Several nodes may write the label at once, which is safe because they write the same bytes. If the write
+// fails, the next save tries again.
 void CheckpointDirectory::write_label() const {
     if (training() != training_) {
         const std::string path = path_of(kLabelName);
@@ -275,8 +284,9 @@ void CheckpointDirectory::remove_shards(const Stamp& older_than) const {
     }
 }
 
-// Also those of later steps: a job that died in its first save has had the same run. But other ranks may be
-// writing their next shards.
+// Removes the unfinished checkpoint files of all runs and generations up to those of `up_to`, whatever their step.
+// Later steps are included because a job that died during its first save had the same run number as this job.
+// Unfinished shards are kept, because other ranks may already be writing their next ones.
 void CheckpointDirectory::remove_unfinished(const Stamp& up_to) const {
     for (const std::string& name : names_in(path_)) {
         const auto stamp = stamp_in_name(name);
@@ -291,7 +301,8 @@ Stamp CheckpointDirectory::note_earlier_files() {
     return newest_in(complete(earlier_files_.emplace(names_in(path_))));
 }
 
-// The file's name makes it a leftover, should its maker die.
+// The lock file's name ends in kUnfinished, so that a later cleanup removes it if the winner dies before
+// end_election().
 bool CheckpointDirectory::elect_cleaner(const Stamp& election) const {
     make_directories(path_);
     const os::Fd file(::open((path_of(election) + kUnfinished).c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0666));
@@ -325,7 +336,8 @@ void CheckpointDirectory::make_room(const Stamp& stamp, const Stamp& elsewhere) 
     for (const Stamp& one : damaged_) {
         listed[one] = std::nullopt;
     }
-    // There is one too many if a writer has died between its file and the removal of the oldest.
+    // Remove surplus checkpoints. One may remain if a writer died after writing its file, but before removing the
+    // oldest.
     static_cast<void>(keep_newest(stamp, files_));
     const std::set<Stamp> checkpoints = complete(names_in(path_));
     for (const std::string& name : names) {
@@ -340,7 +352,7 @@ void CheckpointDirectory::make_room(const Stamp& stamp, const Stamp& elsewhere) 
     }
 }
 
-// Of the checkpoints before that one. Returns those that stay.
+// Removes all but the newest `count` of the checkpoints that are older than `before`. Returns the ones that it kept.
 std::set<Stamp> CheckpointDirectory::keep_newest(const Stamp& before, std::size_t count) const {
     std::set<Stamp> older = complete(names_in(path_));
     older.erase(older.lower_bound(before), older.end());

@@ -14,7 +14,8 @@ namespace {
 
 constexpr std::uint64_t kWorthAWatchBytes = std::uint64_t{16} << 20U;
 
-// A checksum takes as long as a copy, so that of a large state is begun in a thread. The caller does what is left.
+// Computes the checksum of a large state in a background thread while the caller copies that state, since both take
+// about equally long. value() stops the thread, and checksums the remaining bytes in the calling thread.
 class ParallelChecksum {
 public:
     explicit ParallelChecksum(Parts parts) : rest_(parts) {
@@ -69,7 +70,7 @@ private:
     }
 
     Parts rest_;
-    std::size_t offset_ = 0;  // in the first of them
+    std::size_t offset_ = 0;  // how many bytes of rest_.front() are already in the checksum
     Checksum checksum_;
     std::atomic<bool> is_stopped_ = false;
     std::thread thread_;
@@ -120,7 +121,8 @@ std::string KeptState::keep(AgentMemory& agent, const Stamp& stamp, Parts parts,
     ParallelChecksum checksum(parts);
     for (const std::string_view part : is_drafted ? Parts() : parts) {
         for (std::size_t at = 0; at < part.size(); at += kChunkBytes) {
-            if (at > 0) {  // a small state is worth finishing
+            // Do not check before a part's first chunk, so that a small state is still kept if the round breaks.
+            if (at > 0) {
                 limit.check_round();
             }
             next_.append(part.substr(at, kChunkBytes));
@@ -130,7 +132,8 @@ std::string KeptState::keep(AgentMemory& agent, const Stamp& stamp, Parts parts,
     std::swap(next_, held_);
     try {
         agent.put(held_.fd(), limit);
-    } catch (const std::runtime_error&) {  // the agent may hold either
+    } catch (const std::runtime_error&) {
+        // It is unknown which of the two buffers the agent now holds, so neither may be overwritten.
         forget();
         throw;
     }

@@ -1,7 +1,8 @@
-// What Checkpoints::keep() hands to the agent: a replicated state in two buffers that take turns.
+// Manages the two memory buffers through which Checkpoints::keep() hands a copy of the state to the node's agent.
 //
-// Owned by Checkpoints. The agent holds the last one, and the next is drafted in the other. Too little memory costs
-// that copy, and never throws. Between two calls, a thread frees the unused buffer if the program needs its memory.
+// Checkpoints owns this object. The agent holds the buffer with the last state while the next state is written into the
+// other buffer, and then the two swap. If memory is short, that state is not kept, and nothing throws. Between two
+// calls, a background thread frees the unused buffer if the node runs low on memory.
 #pragma once
 
 #include <cstdint>
@@ -21,13 +22,16 @@ class KeptState {
 public:
     explicit KeptState(std::uint64_t generation);
 
-    // For a writer that wants a file. The draft is cut to `offset` if `bytes` is empty.
+    // Writes `bytes` at `offset` of the next buffer (the draft), for a serialiser that needs a file-like target. If
+    // `bytes` is empty, the draft is truncated to `offset`.
     void write_draft(std::uint64_t offset, std::string_view bytes);
     [[nodiscard]] std::string_view draft();
 
-    // `parts` may be the draft. Returns why it is not kept; empty: it is.
+    // Hands `parts` to the agent. If `parts` is just draft(), nothing is copied. Returns "" on success, and otherwise
+    // the reason why the state was not kept.
     [[nodiscard]] std::string keep(AgentMemory& agent, const Stamp& stamp, Parts parts, const WaitLimit& limit);
-    void forget();  // the agent's copy stays
+    // Drops this process's references to both buffers. The agent keeps the copy that it holds.
+    void forget();
 
 private:
     void set_next_unused(bool is_unused);
@@ -38,9 +42,10 @@ private:
     StateBuffer::Space space_;
     StateBuffer next_;
     StateBuffer held_;
-    std::string shortage_;  // of the draft
+    std::string shortage_;  // the out-of-memory error from writing the draft, or empty
     std::mutex mutex_;
-    bool is_next_unused_ = false;  // guarded by `mutex_`; while it is set, `next_` belongs to the watch
+    // While this is true, the MemoryWatch thread may free `next_`, and no other thread may use it. `mutex_` guards it.
+    bool is_next_unused_ = false;
     std::shared_ptr<MemoryWatch> watch_;
 };
 

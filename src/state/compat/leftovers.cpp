@@ -7,7 +7,8 @@ namespace ddl::state {
 
 std::vector<std::string> find_leftovers(const std::vector<std::string>& names, const ShardNames& listed,
                                         const Stamp& newest, std::size_t files) {
-    std::set<Stamp> listed_elsewhere;  // possibly
+    // The checkpoints whose list of shards may be on another node. Their shards must be kept.
+    std::set<Stamp> listed_elsewhere;
     for (const std::string& name : names) {
         if (const auto stamp = stamp_in_name(name); stamp && *stamp <= newest && !name.ends_with(kUnfinished)) {
             listed_elsewhere.insert(*stamp);

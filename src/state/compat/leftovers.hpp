@@ -1,6 +1,7 @@
 // Decides which files in a checkpoint directory are the remains of interrupted saves.
 //
-// Pure. A directory need not be shared: shards whose list is not beside them may be named by one on another node.
+// This code does no I/O. Nodes may have separate directories, so a shard without a list of shards in the same directory
+// is not necessarily a leftover: the list may be on another node.
 #pragma once
 
 #include <map>
@@ -13,10 +14,12 @@
 
 namespace ddl::state {
 
-// The checkpoints in a directory, each with the names of its shards; nullopt: it cannot be read.
+// Maps each checkpoint in a directory to the file names of its shards, or to nullopt if its list of shards is
+// unreadable.
 using ShardNames = std::map<Stamp, std::optional<std::set<std::string>>>;
 
-// `names`: files that no living writer has begun. `newest`: no node has a later checkpoint. `files`: how many stay.
+// Returns those of `names` that can be deleted. `names` must contain no file that a running process is still writing.
+// `newest` is the newest checkpoint on any node, and `files` is the number of checkpoints to keep.
 [[nodiscard]] std::vector<std::string> find_leftovers(const std::vector<std::string>& names, const ShardNames& listed,
                                                       const Stamp& newest, std::size_t files);
 

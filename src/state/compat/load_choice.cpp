@@ -17,7 +17,8 @@ bool has_file(const Holdings& one) {
     return one.on_disk.run > 0;
 }
 
-// Files without a label are the job's, unless they are newer than anything that it has seen or written.
+// Returns whether the node has a checkpoint file of the job's training. Files in a directory without a label count as
+// the job's, unless their run number is higher than any that the job has seen or written.
 bool has_file_of(const Holdings& one, const CheckpointMark& job) {
     return has_file(one) && (one.training == job.training || (one.training == 0 && one.on_disk.run <= job.run));
 }
@@ -30,15 +31,17 @@ void add_warning(LoadChoice& choice, const std::string& text) {
     choice.warning += choice.warning.empty() ? text : concat({"; ", text});
 }
 
-// Memory comes before a file of the same stamp. A state that has the job's last step comes before one that lacks it:
-// the stamps of two jobs that did not see each other's disks say little.
+// Chooses the newest checkpoint of the job's training. A copy in memory wins over a file with the same stamp. A
+// checkpoint that has reached the job's last step wins over one that has not, whatever their stamps: two jobs that
+// could not see each other's disks have numbered their runs independently.
 LoadChoice newest_of(std::span<const Holdings> holdings, const CheckpointMark& job) {
     LoadChoice choice;
     std::vector<Stamp> candidates;
     for (const bool from_disk : {false, true}) {
         for (const Holdings& one : holdings) {
             candidates.push_back(!from_disk ? one.in_memory : has_file_of(one, job) ? one.on_disk : Stamp());
-            // Only files raise it. Copies in memory can all be lost.
+            // The new run number must exceed that of every file. A copy in memory does not increment it, because all
+            // such copies can be lost, and a later job could then not see that the number was used.
             choice.mark.run = std::max(choice.mark.run, candidates.back().run + (from_disk ? 1 : 0));
         }
     }
@@ -51,7 +54,8 @@ LoadChoice newest_of(std::span<const Holdings> holdings, const CheckpointMark& j
     return choice;
 }
 
-// A job without a state takes up the training that it finds.
+// Chooses for a job that has no state yet. The job adopts the training whose checkpoints it finds, or else starts the
+// training `new_training`.
 LoadChoice choose_at_first(std::span<const Holdings> holdings, std::uint64_t new_training) {
     std::vector<FoundState> labelled;
     for (std::size_t rank = 0; rank < holdings.size(); ++rank) {
@@ -66,7 +70,7 @@ LoadChoice choose_at_first(std::span<const Holdings> holdings, std::uint64_t new
     return newest_of(holdings, {.training = *training, .run = UINT64_MAX});
 }
 
-// Not so if it has started over, and has neither saved nor kept since.
+// Returns whether the job has progress to lose. It has none if it started over and has not saved or kept a step since.
 bool has_progress(const CheckpointMark& job) {
     return job.durability == Durability::kDisk || job.step > 0;
 }
@@ -85,7 +89,8 @@ void explain_loss(LoadChoice& choice, const CheckpointMark& job, const LoadRules
     }
 }
 
-// Only the first of each kind is named.
+// Warns about checkpoint files that the load ignores: a file of another training, and a file with a higher step than
+// the chosen checkpoint. Only the first file of each kind is mentioned.
 void name_other_files(LoadChoice& choice, std::span<const Holdings> holdings, const CheckpointMark& job) {
     bool has_named_foreign = false;
     bool has_named_further = false;
@@ -112,7 +117,8 @@ LoadChoice choose_state(std::span<const Holdings> holdings, const LoadRules& rul
     LoadChoice choice = newest_of(holdings, job);
     const bool has_found_none = choice.newest.run == 0;
     const std::uint64_t last_run = job.run;
-    // Within a round no node goes, so the program itself has removed or replaced the files.
+    // The job saved a checkpoint in this round, and now there is none. No node leaves during a round, so the program
+    // itself must have removed or replaced the files.
     const bool is_emptied = has_found_none && has_progress(job) && job.generation == rules.generation;
     if (job.durability == Durability::kNoState || is_emptied) {
         choice = choose_at_first(holdings, job.training != 0 ? job.training : rules.new_training);
@@ -131,7 +137,9 @@ LoadChoice choose_state(std::span<const Holdings> holdings, const LoadRules& rul
     choice.mark.step = choice.newest.step;
     if (choice.newest.run > 0) {
         choice.mark.durability = std::max(job.durability, choice.from_disk ? Durability::kDisk : Durability::kMemory);
-    } else {  // a job that starts over stays with its training, but has no file to miss
+    } else {
+        // A job that starts over keeps its training id. It no longer claims to have a checkpoint on disk, so that the
+        // next load does not fail for lack of one.
         choice.mark.durability = std::min(job.durability, Durability::kMemory);
     }
     return choice;

@@ -1,7 +1,9 @@
-// Which state a round goes on from: the newest of the job's own training, and never an older one without a warning.
+// Chooses the checkpoint from which a round resumes. It is the newest one of the job's own training, and the user gets
+// a warning if it is older than the step that the job had reached.
 //
-// Pure; rank 0 decides for all. A training is a line of checkpoints, each made from the one before, through any number
-// of jobs. A directory's label says whose files it holds. The marks in the agents' memory say what this job has saved.
+// This code does no I/O, and rank 0 runs it for all ranks. A training is a chain of checkpoints, each made from the one
+// before, and may span many jobs. A directory's label file says which training owns its checkpoints. Each agent holds a
+// CheckpointMark, which records what the current job has saved.
 #pragma once
 
 #include <cstdint>
@@ -13,32 +15,37 @@
 
 namespace ddl::state {
 
-// What a rank can see. All but the first rank of a node leave it empty.
+// The checkpoints that one node has in memory and on disk. Only the first rank of each node fills this in.
 struct Holdings {
     Stamp in_memory;
-    Stamp on_disk;               // the newest that is not known to be damaged
-    std::uint64_t training = 0;  // of the file on disk; 0: its directory has no label
+    Stamp on_disk;               // the newest checkpoint file that is not known to be damaged
+    std::uint64_t training = 0;  // the training id in the directory's label, or 0 if there is no label
     wire::CheckpointMark mark{};
 };
 
 struct LoadRules {
     std::uint64_t generation = 0;
-    std::uint64_t sequence = 0;      // of the new mark
-    std::uint64_t new_training = 1;  // the id, should this job begin one
+    std::uint64_t sequence = 0;      // the sequence number for the new CheckpointMark
+    std::uint64_t new_training = 1;  // the id to use if this job starts a new training
     bool may_start_over = false;
-    bool has_found_damage = false;  // the caller then explains an older state itself
+    // Whether this load has already skipped a damaged file. The caller then warns about the older checkpoint itself.
+    bool has_found_damage = false;
 };
 
 struct LoadChoice {
-    Stamp newest;  // its run is 0 if there is none
+    // The chosen checkpoint. `newest.run` is 0 if there is none.
+    Stamp newest;
     bool from_disk = false;
-    std::size_t reader = 0;       // the first rank that has it
-    wire::CheckpointMark mark{};  // with the training and the run of what is saved from now on
-    std::string error{};          // if not empty, nothing else counts
+    // The lowest rank that has the chosen checkpoint.
+    std::size_t reader = 0;
+    // The job's new progress record. It has the training id and the run number for all later saves.
+    wire::CheckpointMark mark{};
+    // If this is not empty, the load fails with this message, and the other members are meaningless.
+    std::string error{};
     std::string warning{};
 };
 
-// `holdings`: by rank.
+// Chooses the checkpoint to load. `holdings` has one entry for each rank, in rank order.
 [[nodiscard]] LoadChoice choose_state(std::span<const Holdings> holdings, const LoadRules& rules);
 
 }  // namespace ddl::state

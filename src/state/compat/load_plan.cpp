@@ -13,8 +13,10 @@ namespace {
 using wire::encode_words;
 using wire::word_at;
 
-constexpr std::string_view kCurrent = "+";        // behind a record, where release 0.2.0 does not look
-constexpr std::string_view kNamedAddress = "+@";  // in its place, and followed by a text that 0.3.0 does not read
+// This suffix of an encoded offer or task marks a release after 0.2.0. Release 0.2.0 ignores trailing bytes.
+constexpr std::string_view kCurrent = "+";
+// This suffix replaces kCurrent if Contact::named_address follows. Release 0.3.0 reads only the "+".
+constexpr std::string_view kNamedAddress = "+@";
 
 LoadChoice choose_among(const std::vector<Offer>& offers, const LoadRules& rules) {
     std::vector<Holdings> holdings(offers.size());
@@ -35,12 +37,13 @@ std::optional<Contact> contact_at(std::string_view bytes, std::size_t index) {
                    std::string(bytes.substr(address, word_at(bytes, index + 3)))};
 }
 
-// `bytes`: of an offer or a task, from the end of the mark on.
+// Returns the bytes that follow the contact in an encoded offer or task. `bytes` must start right after the record's
+// CheckpointMark.
 std::string_view behind(const Contact& contact, std::string_view bytes) {
     return bytes.substr(8 * wire::kWordBytes + encode_contact(contact).size());
 }
 
-// What later releases have added to the records of 0.2.0.
+// Encodes the optional fields at the end of an offer or task, which release 0.2.0 neither writes nor reads.
 std::string encode_additions(bool is_current, const Contact& contact) {
     if (!is_current) {
         return {};
@@ -61,7 +64,7 @@ Contact with_named_address(Contact contact, std::string_view additions) {
 std::vector<LoadTask> plan_load(const std::vector<Offer>& offers, const LoadRules& rules) {
     const LoadChoice choice = choose_among(offers, rules);
     std::vector<std::size_t> senders;
-    std::map<std::uint64_t, std::size_t> sender_on;  // by node
+    std::map<std::uint64_t, std::size_t> sender_on;  // maps each node to the rank that supplies its other ranks
     for (std::size_t rank = 0; rank < offers.size(); ++rank) {
         const Offer& offer = offers[rank];
         const bool has_it = rank == choice.reader || (!choice.from_disk && offer.holdings.in_memory == choice.newest);
@@ -73,7 +76,9 @@ std::vector<LoadTask> plan_load(const std::vector<Offer>& offers, const LoadRule
     std::vector<LoadTask> tasks(
         offers.size(), {0, choice.newest, choice.from_disk, 0, 0, {}, choice.mark, choice.error, {}, are_all_current});
     tasks.front().warning = choice.warning;
-    std::size_t idle = senders.size();  // of those who had it when this wave of transfers began
+    // The transfers between nodes happen in waves. In each wave, every node that has the checkpoint sends it to one
+    // more node. `idle` counts the senders that have no receiver yet in the current wave.
+    std::size_t idle = senders.size();
     for (std::size_t rank = 0; rank < offers.size(); ++rank) {
         const auto [local, first_on_node] = sender_on.emplace(offers[rank].node, rank);
         std::size_t source = local->second;

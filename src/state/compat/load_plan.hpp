@@ -1,7 +1,8 @@
-// Who gets the chosen checkpoint from whom.
+// Plans how the chosen checkpoint is distributed: which rank receives it from which other rank.
 //
-// Pure. Each rank makes an Offer, and rank 0 turns them into a LoadTask for each. One rank at most reads the disk, a
-// node receives at most once, and the senders double with each transfer.
+// This code does no I/O. Each rank sends an Offer, and rank 0 turns the offers into one LoadTask for each rank. At most
+// one rank reads the disk, and each node receives the checkpoint over the network at most once. A node that has
+// received it sends it on, so the number of senders doubles with each wave of transfers.
 #pragma once
 
 #include <cstdint>
@@ -19,26 +20,31 @@ struct Offer {
     std::uint64_t node = 0;
     Holdings holdings;
     Contact contact;
-    bool is_current = true;  // false: from release 0.2.0
+    bool is_current = true;  // false if the rank runs the library of release 0.2.0
 };
 
 struct LoadTask {
-    std::uint64_t secret = 0;  // of the offer that this answers
+    // The secret from the Offer that this task answers.
+    std::uint64_t secret = 0;
     Stamp newest;
     bool from_disk = false;
-    std::uint64_t source = 0;     // a rank; its own: it has the checkpoint, or reads it
-    std::uint64_t receivers = 0;  // the number of other ranks whose source it is
-    Contact contact;              // the source's
+    // The rank from which to fetch the checkpoint. If it is this rank, it has the checkpoint in memory or reads the
+    // file.
+    std::uint64_t source = 0;
+    // The number of other ranks that fetch the checkpoint from this rank.
+    std::uint64_t receivers = 0;
+    // How to connect to the rank `source`.
+    Contact contact;
     wire::CheckpointMark mark;
-    std::string error;    // why the load fails
-    std::string warning;  // only for rank 0
+    std::string error;    // if not empty, the load fails with this message
+    std::string warning;  // a warning to print; only rank 0's task has one
     bool are_all_current = true;
 };
 
-// Both by rank.
+// Chooses the checkpoint, and returns each rank's task. `offers` and the result are both indexed by rank.
 [[nodiscard]] std::vector<LoadTask> plan_load(const std::vector<Offer>& offers, const LoadRules& rules);
 
-// Decoding ignores what follows the record.
+// These functions convert offers and tasks to and from bytes. The decoders ignore unknown bytes at the end.
 [[nodiscard]] std::string encode_offer(const Offer& offer);
 [[nodiscard]] std::optional<Offer> decode_offer(std::string_view bytes);
 [[nodiscard]] std::string encode_task(const LoadTask& task);

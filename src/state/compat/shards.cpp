@@ -11,9 +11,11 @@ namespace {
 
 constexpr worker::CollectiveCall kFromAll{worker::CollectiveKind::kAllGatherAnySize, 1};
 constexpr worker::CollectiveCall kFromRankZero{worker::CollectiveKind::kBroadcastAnySize, 1};
-constexpr std::size_t kMaxRecordBytes = 1024;  // rank 0 reads those of all ranks in one reply
+// The limit on one rank's result. It is small because rank 0 reads the results of all ranks in a single reply.
+constexpr std::size_t kMaxRecordBytes = 1024;
 
-// The other ranks must hear of a failure, or they would wait for this one. Empty: there was none.
+// Runs `action`, and returns the message of its CheckpointError, or "" on success. The caller sends the message to the
+// other ranks, which would wait in vain for this rank if it simply threw.
 template <class Action>
 std::string failure_of(Action&& action) {
     try {
@@ -21,11 +23,12 @@ std::string failure_of(Action&& action) {
         return {};
     } catch (const ddlaunch::CheckpointError& error) {
         const std::string_view text = error.what();
-        return std::string(text.substr(text.find(' ') + 1));  // without "checkpoint: "
+        return std::string(text.substr(text.find(' ') + 1));  // strips the prefix "checkpoint: "
     }
 }
 
-// An outcome is `words` numbers, followed by the text of a failure if there was one.
+// Throws if `outcome`, the result that `rank` has sent, reports a failure. An outcome consists of `words` 64-bit
+// numbers, followed by an error message if the rank has failed.
 void throw_if_failed(std::string_view outcome, std::size_t words, std::size_t rank, std::uint64_t step) {
     const std::size_t size = words * wire::kWordBytes;
     if (outcome.size() != size) {
@@ -76,10 +79,11 @@ ShardExchange::ShardExchange(ddlaunch::World world, std::int64_t attempt, const 
       is_cleaner_(is_first_on_node(world_)) {
 }
 
-// No rank writes before the remains of interrupted saves are gone from every directory.
+// Removes the leftovers of interrupted saves from the directories of all nodes. It ends with a barrier, so that no rank
+// writes a shard before the cleanup is done.
 void ShardExchange::make_room(CheckpointDirectory& directory, const Stamp& stamp) {
     Stamp newest;
-    // What fails here fails again in write_shard(), whose error all ranks hear of.
+    // Errors are ignored here. The same problem makes write_shard() fail, and that failure is reported to all ranks.
     failure_of([&] {
         is_cleaner_ = is_cleaner_ && directory.elect_cleaner(election_);
         newest = is_cleaner_ ? directory.newest_with_damaged() : Stamp();
@@ -92,7 +96,8 @@ void ShardExchange::make_room(CheckpointDirectory& directory, const Stamp& stamp
     static_cast<void>(decide("", first_text));
 }
 
-// Has rank 0 write the list. Returns the oldest checkpoint that stays.
+// Completes the checkpoint: rank 0 collects each rank's result (`own`) and writes the list of shards. Returns the stamp
+// of the oldest checkpoint that is kept.
 Stamp ShardExchange::commit(CheckpointDirectory& directory, const Stamp& stamp, const std::string& own) {
     Stamp oldest;
     const auto write = [&](std::string_view list) {
@@ -128,14 +133,16 @@ void ShardExchange::save(CheckpointDirectory& directory, const Stamp& stamp, Par
     try {
         oldest = commit(directory, stamp, wire::encode_words({stamp.step, own.id}) + failure);
     } catch (const ddlaunch::CheckpointError&) {
-        // Unlike after a StoreError, it is known that the shard does not count.
+        // The checkpoint has certainly failed, so remove the shard. After a StoreError the outcome would be unknown,
+        // and the shard would have to stay.
         directory.remove_shard(stamp, own);
         throw;
     }
     if (const auto replaced = std::exchange(last_saved_, std::pair(stamp, own)); replaced && replaced->first == stamp) {
         directory.remove_shard(stamp, replaced->second);
     }
-    if (is_cleaner_ && world_.rank != 0) {  // its disk may not be rank 0's
+    // Rank 0 has labelled and cleaned its own directory in commit(), but this node may have a different disk.
+    if (is_cleaner_ && world_.rank != 0) {
         directory.write_label();
         directory.remove_shards(oldest);
     }

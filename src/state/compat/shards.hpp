@@ -1,10 +1,13 @@
-// Saving and checking a checkpoint of which each rank has its own part.
+// Saves and verifies a sharded checkpoint, in which each rank has its own file.
 //
-// Each rank writes a shard under a new name. Rank 0 then writes the list of those names as the checkpoint's own file.
-// So shards count only when all are durable, and the checkpoint is found, ordered and removed like any other.
-// Only rank 0 gets the ranks' records, and of the nodes that share a directory one is elected to clean it. With a rank
-// of release 0.2.0 in the job, all do as that did: each rank gets all records, and each node cleans.
-// Owned by Checkpoints, from one load to the next. All ranks make each call, and all get the same outcome.
+// Each rank writes its shard under a new name. Rank 0 then writes the list of those names as the checkpoint's main
+// file. The checkpoint therefore exists only once all shards are durable, and it is found, ordered and removed like any
+// other.
+//
+// Only rank 0 collects the ranks' results, and the nodes that share a directory elect one of them to clean it. If any
+// rank runs release 0.2.0, all use that release's protocol: every rank gets all results, and every node cleans.
+//
+// Checkpoints owns this object, and replaces it at each load. All ranks make each call, and all get the same outcome.
 #pragma once
 
 #include <optional>
@@ -24,8 +27,8 @@ public:
     ShardExchange(ddlaunch::World world, std::int64_t attempt, const LoadTask& task, std::chrono::milliseconds timeout);
 
     void save(CheckpointDirectory& directory, const Stamp& stamp, Parts parts);
-    // The ranks read every shard once between them. Returns the one with this rank's number, if there is one.
-    // Error: a shard is damaged or gone.
+    // Verifies all shards in `list`. The ranks divide the work, so that each shard is read once. Returns the shard
+    // whose index is this rank, if there is one. Returns an error on all ranks if any shard is damaged or missing.
     [[nodiscard]] Result<std::optional<Image>> check(const CheckpointDirectory& directory, const Image& list,
                                                      const WaitLimit& limit);
 
@@ -38,11 +41,14 @@ private:
 
     ddlaunch::World world_;
     std::int64_t attempt_;
-    Stamp election_;  // names this load among all jobs that use the directory
+    // Names the lock file with which the nodes elect a cleaner. It is unique to this load among all jobs.
+    Stamp election_;
     bool are_all_current_;
     std::chrono::milliseconds timeout_;
-    std::optional<worker::CollectiveChannel> channel_;  // with a connection of its own, made at the first call
-    bool is_cleaner_;                                   // of this node's directory
+    // The channel for collectives. It is created on first use, with its own connection to the store.
+    std::optional<worker::CollectiveChannel> channel_;
+    // Whether this rank removes old files from its node's checkpoint directory.
+    bool is_cleaner_;
     bool has_made_room_ = false;
     std::optional<std::pair<Stamp, Shard>> last_saved_;
 };
