@@ -16,7 +16,7 @@ bool boxes_overlap(const Box& one, const Box& other) {
     return true;
 }
 
-// Returns the first `count` layers of `box` along an axis, and leaves the others in it.
+// Splits `box` along `axis`. Returns the part with the first `count` indices, and shrinks `box` to the remainder.
 Box cut_front(Box& box, std::size_t axis, std::uint64_t count) {
     Box front = box;
     front.shape[axis] = count;
@@ -35,7 +35,8 @@ Extents strides_of(const DenseLayout& layout) {
     return strides;
 }
 
-// The nested loops that visit the runs of a region.
+// Describes the copy of a region between two layouts as nested loops. Each iteration handles one run, which is `length`
+// elements that are contiguous in both layouts.
 struct RunLoops {
     struct Loop {
         std::uint64_t count = 0;
@@ -46,7 +47,7 @@ struct RunLoops {
     std::uint64_t first_from = 0;
     std::uint64_t first_to = 0;
     std::uint64_t length = 1;
-    std::vector<Loop> loops;  // the innermost first
+    std::vector<Loop> loops;  // the innermost loop comes first
 
     RunLoops(const Box& region, const DenseLayout& from, const DenseLayout& to) {
         const Extents from_strides = strides_of(from);

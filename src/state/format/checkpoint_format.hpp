@@ -1,7 +1,9 @@
-// A checkpoint's header, its file's name and its directory's label (../compat/README.md). Pure.
+// Encodes and decodes a checkpoint's header, its file name and the label file of its directory (../compat/README.md).
+// This code does no I/O.
 //
-// The bytes are the same on disk, in memory and on the network: the header, then the user's data. Every later format
-// keeps the places of the magic, the format's number and the header's checksum, so that it is not taken for damage.
+// A checkpoint has the same bytes on disk, in memory and on the network: the header, then the user's data. Every later
+// format must keep the magic, the format number and the header's checksum at the same offsets, so that an older release
+// does not mistake a newer file for a damaged one.
 #pragma once
 
 #include <compare>
@@ -14,11 +16,15 @@ namespace ddl::state {
 
 inline constexpr std::size_t kCheckpointHeaderBytes = 64;
 inline constexpr std::uint64_t kCheckpointFormat = 1;
-inline constexpr std::uint64_t kShardListFormat = 2;  // the data is the id of each shard
+// In a file of this format, the data is the list of the ids of a checkpoint's shards.
+inline constexpr std::uint64_t kShardListFormat = 2;
 
-// The greater one is the newer checkpoint. Generations start again in each job, so the run comes first.
+// Identifies a checkpoint and orders it among others: a greater stamp is newer. `run` is compared first, because the
+// generation (the number of the round) starts again in each job.
 struct Stamp {
-    std::uint64_t run = 0;  // above that of every file that was there when its writer loaded; 0: no checkpoint
+    // The run number exceeds that of every file that existed when the writer loaded. 0 means that there is no
+    // checkpoint.
+    std::uint64_t run = 0;
     std::uint64_t generation = 0;
     std::uint64_t step = 0;
 
@@ -28,36 +34,43 @@ struct Stamp {
 struct CheckpointHeader {
     std::uint64_t format = kCheckpointFormat;
     Stamp stamp;
-    std::uint64_t size = 0;      // of the data
-    std::uint64_t checksum = 0;  // of the data
+    std::uint64_t size = 0;      // the number of data bytes after the header
+    std::uint64_t checksum = 0;  // the checksum of those data bytes
 };
 
-// One rank's part of a checkpoint: a file in kCheckpointFormat, with the same stamp.
+// Identifies one rank's file of a sharded checkpoint. The file has kCheckpointFormat and the checkpoint's stamp.
 struct Shard {
     int index = 0;
-    std::uint64_t id = 0;  // random, so that saving a step again replaces no shard that still counts
+    // A random number in the file name, so that saving the same step again does not overwrite a shard that is in use.
+    std::uint64_t id = 0;
 };
 
 [[nodiscard]] bool has_known_format(const CheckpointHeader& header);
 [[nodiscard]] std::string encode_header(const CheckpointHeader& header);
-// Of the first bytes; nullopt: too few, or damaged.
+// Decodes the header at the start of `bytes`. Returns nullopt if `bytes` is too short or the header is damaged.
 [[nodiscard]] std::optional<CheckpointHeader> decode_header(std::string_view bytes);
 
 inline constexpr std::size_t kStampWords = 3;
 [[nodiscard]] std::string encode_stamp(const Stamp& stamp);
-[[nodiscard]] Stamp stamp_at(std::string_view bytes, std::size_t index);  // `index` counts words
+// Decodes the stamp that starts at the 64-bit word number `index` of `bytes`.
+[[nodiscard]] Stamp stamp_at(std::string_view bytes, std::size_t index);
 
-[[nodiscard]] std::string file_name_of(const Stamp& stamp);                      // "run2-gen5-step1000.ckpt"
-[[nodiscard]] std::string file_name_of(const Stamp& stamp, const Shard& shard);  // "…step1000.ckpt.shard3-12345"
-inline constexpr char kUnfinished[] = ".partial";  // ends the name of a file until it is durable
-// Also of an unfinished one.
+// Returns the name of a checkpoint's file, such as "run2-gen5-step1000.ckpt".
+[[nodiscard]] std::string file_name_of(const Stamp& stamp);
+// Returns the name of a shard's file, such as "run2-gen5-step1000.ckpt.shard3-12345".
+[[nodiscard]] std::string file_name_of(const Stamp& stamp, const Shard& shard);
+// A file's name has this suffix until the file is complete and durable.
+inline constexpr char kUnfinished[] = ".partial";
+// Returns whether `name` is the file name of a shard, finished or unfinished.
 [[nodiscard]] bool is_shard_name(std::string_view name);
-// Of a name that begins with a file_name_of().
+// Returns the stamp in a file name. Returns nullopt unless `name` starts with a name that file_name_of() produces.
 [[nodiscard]] std::optional<Stamp> stamp_in_name(std::string_view name);
 
-// The text of the file that names a directory's training. Releases without labels ignore that file.
+// The label is the file that says which training owns a directory's checkpoints. Releases that predate labels ignore
+// it.
 inline constexpr char kLabelName[] = ".training";
 [[nodiscard]] std::string encode_label(std::uint64_t training);
-[[nodiscard]] std::uint64_t training_in_label(std::string_view text);  // 0: it names none, or is cut short
+// Returns the training id in the text of a label file, or 0 if the text has none or is truncated.
+[[nodiscard]] std::uint64_t training_in_label(std::string_view text);
 
 }  // namespace ddl::state

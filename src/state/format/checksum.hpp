@@ -1,6 +1,7 @@
-// XXH64 with the seed 0, of bytes that come in pieces.
+// Computes the XXH64 hash, with seed 0, of data that may arrive in several chunks.
 //
-// Pure. It finds damage at about the speed of memory, and is no defence against forgery.
+// This code does no I/O. The hash detects accidental corruption at about the speed of memory. It is not cryptographic,
+// so it does not protect against forgery.
 #pragma once
 
 #include <array>
@@ -20,7 +21,7 @@ private:
     void add_stripes(std::string_view stripes);
 
     std::array<std::uint64_t, 4> lanes_;
-    std::string rest_;  // less than a stripe
+    std::string rest_;  // buffers the input that does not yet fill a 32-byte stripe
     std::uint64_t size_ = 0;
 };
 

@@ -1,7 +1,8 @@
-// Which training a job takes up, and which of its states it goes on from: for checkpoints, kept states and snapshots.
+// Chooses which training a job continues, and from which of that training's saved states it resumes. Checkpoints on
+// disk, checkpoints in memory and snapshots all use these rules.
 //
-// Pure. load_choice.cpp and ../engine/resume_plan.cpp turn what the nodes have into candidates, and explain the
-// result in their own terms.
+// This code does no I/O. Its callers, ../compat/load_choice.cpp and ../engine/resume_plan.cpp, collect the candidates
+// from the nodes and explain the result to the user.
 #pragma once
 
 #include <cstdint>
@@ -15,14 +16,15 @@
 
 namespace ddl::state {
 
-// A whole state that the job has found.
+// A complete checkpoint or snapshot that the job has found, with the id of its training.
 struct FoundState {
     std::uint64_t training = 0;
-    std::string name;  // for the error
+    std::string name;  // describes this state in error messages
 };
 
-// For a job that has no state of its own yet. Returns the training of the found states, or `new_training` if there are
-// none. States of two trainings are an error, since either might be the wanted one.
+// Chooses the training for a job that has saved nothing yet. Returns the training to which the `found` states belong,
+// or `new_training` if there are none. It fails if they belong to different trainings, since the user might want
+// either.
 [[nodiscard]] inline Result<std::uint64_t> take_up_training(std::span<const FoundState> found,
                                                             std::uint64_t new_training) {
     for (const FoundState& state : found) {
@@ -34,8 +36,8 @@ struct FoundState {
     return found.empty() ? new_training : found.front().training;
 }
 
-// Returns the index of the most recently written candidate, and of equal ones the first. An empty stamp stands for one
-// that cannot be used. Candidates with at least `preferred_step` come before all others.
+// Returns the index of the most recently written candidate, or of the first in a tie. Candidates that have reached
+// `preferred_step` win over all others. An empty stamp marks an unusable candidate; if all are, the result is nullopt.
 [[nodiscard]] inline std::optional<std::size_t> choose_newest(std::span<const Stamp> candidates,
                                                               std::uint64_t preferred_step = 0) {
     const auto rating = [candidates, preferred_step](std::size_t index) {

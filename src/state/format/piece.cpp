@@ -19,7 +19,7 @@ bool is_c_text(const std::string& text) {
     return !text.empty() && text.find('\0') == std::string::npos;
 }
 
-// Returns null for a valid piece.
+// Returns what is wrong with the piece, as text to follow its name in an error message. Returns null for a valid piece.
 const char* fault_of_piece(const Piece& piece) {
     const std::size_t dimensions = piece.global_shape.size();
     if (!is_c_text(piece.name) || !is_c_text(piece.type) || piece.element_bytes == 0 || piece.kind > PieceKind::kOwn) {
@@ -45,7 +45,8 @@ const char* fault_of_piece(const Piece& piece) {
     return room == 0 || piece.position > kMaxTensorBytes ? "is too large" : nullptr;
 }
 
-// Only such pieces may have the same name in one table.
+// Returns whether both pieces are shards with the same type and global shape. Only then may they share a name in a
+// table.
 bool are_shards_of_one_tensor(const Piece& one, const Piece& other) {
     return one.kind == PieceKind::kShard && other.kind == PieceKind::kShard && have_same_type_and_shape(one, other);
 }

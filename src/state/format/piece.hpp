@@ -1,7 +1,8 @@
-// A named piece of a training's state, and the table of pieces that describes the bytes of a part.
+// Defines a Piece, which is a named tensor or shard in a snapshot, and the table of pieces that describes the bytes of
+// one snapshot part.
 //
-// Pure. <ddlaunch/detail/pieces.h> explains the members. A table that has been decoded is valid, so that arithmetic on
-// its pieces cannot overflow or leave the part.
+// This code does no I/O. <ddlaunch/detail/pieces.h> explains the members of a piece. Decoding validates a table, so
+// arithmetic on its pieces cannot overflow or reach outside the part.
 #pragma once
 
 #include <array>
@@ -41,18 +42,22 @@ struct Piece {
     friend bool operator==(const Piece&, const Piece&) = default;
 };
 
-// The error names the piece, and says which of its members contradict each other.
+// Checks that the piece's members are consistent. The error names the piece and the problem.
 [[nodiscard]] Result<void> validate_piece(const Piece& piece);
 [[nodiscard]] bool have_same_type_and_shape(const Piece& one, const Piece& other);
-[[nodiscard]] std::string type_and_shape_text(const Piece& piece);  // "F32 [8, 3]"
-[[nodiscard]] std::string extents_text(const Extents& extents);     // "[8, 3]"
+// Formats the piece's type and global shape for a message, as in "F32 [8, 3]".
+[[nodiscard]] std::string type_and_shape_text(const Piece& piece);
+// Formats a shape for a message, as in "[8, 3]".
+[[nodiscard]] std::string extents_text(const Extents& extents);
 
-// The table of a part that is being taken. Its sections are encoded once, and copies of the object share them.
+// Builds the table of pieces for a snapshot part that is being written. The table has four sections that are set
+// separately. Each section is encoded once when it is set, and copies of this object share the encoded sections.
 class TableSections {
 public:
     [[nodiscard]] Result<void> set(unsigned index, std::span<const Piece> pieces);
     [[nodiscard]] bool empty() const;
-    // Fails if a piece ends behind the part's bytes, or if two sections have the same name.
+    // Returns the encoded table. Fails if a piece extends past `part_bytes`, or if a piece's name occurs in two
+    // sections.
     [[nodiscard]] Result<std::string> encode(std::uint64_t part_bytes) const;
 
 private:
@@ -60,14 +65,14 @@ private:
         std::string encoded;
         std::set<std::string> names;
         std::uint64_t count = 0;
-        std::uint64_t end = 0;  // the position behind the piece that ends last
-        std::string last_name;  // the name of that piece
+        std::uint64_t end = 0;  // the highest end offset of any piece in this section
+        std::string last_name;  // the name of the piece that ends at `end`
     };
 
-    std::array<std::shared_ptr<const Section>, 4> sections_;  // null: the section has no pieces
+    std::array<std::shared_ptr<const Section>, 4> sections_;  // an entry is null if its section has no pieces
 };
 
-// The table of a stored part.
+// The decoded table of a stored snapshot part. It lists the part's tensors (pieces) and where their bytes are.
 class PieceTable {
 public:
     // Returns nullopt unless all pieces are valid and lie inside the part's bytes, and only shards share a name.
@@ -76,7 +81,8 @@ public:
     [[nodiscard]] const std::vector<Piece>& pieces() const {
         return pieces_;
     }
-    // Several results are shards of one tensor, with the same type and global shape.
+    // Returns all pieces with this name. If there are several, they are shards of one tensor, with the same type and
+    // global shape.
     [[nodiscard]] std::vector<const Piece*> find(std::string_view name) const;
 
 private:

@@ -21,7 +21,7 @@ constexpr std::string_view kRecordHeading = "ddlaunch training record, format ";
 constexpr std::uint64_t kRecordFormat = 1;
 constexpr std::string_view kRecordChecksum = "checksum=";
 
-// A value stays on its line.
+// Escapes backslashes and line breaks, so that the value fits on one line of the record.
 std::string escape_value(std::string_view value) {
     std::string text;
     for (const char c : value) {
@@ -43,7 +43,8 @@ std::string unescape_value(std::string_view text) {
     return value;
 }
 
-// Writes a line "name=value" for each member. A vector's line has its size, and its elements follow.
+// Serialises a struct as one line "name=value" for each member. A vector is written as a line with its size, followed
+// by the lines of its elements.
 class RecordLineWriter {
 public:
     template <class Field>
@@ -65,7 +66,8 @@ public:
     std::string text;
 };
 
-// Gives each member the next line of its name. Lines that no member asks for are ignored, so a format may gain some.
+// Parses the lines that RecordLineWriter writes. Each member takes the next unused line with its name. Lines with
+// unknown names are ignored, so later releases can add members without changing the format number.
 class RecordLineReader {
 public:
     explicit RecordLineReader(std::string_view text) {
@@ -110,7 +112,7 @@ private:
         return number;
     }
 
-    std::multimap<std::string_view, std::string_view> values_;  // equal names keep the order of the file
+    std::multimap<std::string_view, std::string_view> values_;  // lines with the same name stay in file order
 };
 
 template <class Archive>

@@ -1,6 +1,8 @@
-// The record that says which training some snapshots belong to, and its text in a file (../training/README.md).
+// Defines the training record, which identifies the training that a set of snapshots belongs to, and converts it to and
+// from the text of its file (../training/README.md).
 //
-// Pure. Rank 0 writes the record at a launch's first snapshot and when it changes, and `ddlaunch snapshots` reads it.
+// This code does no I/O. Rank 0 writes the record at a launch's first snapshot and whenever it changes. The command
+// `ddlaunch snapshots` reads it.
 #pragma once
 
 #include <cstdint>
@@ -14,53 +16,74 @@
 
 namespace ddl::state {
 
-// What must be equal for a new launch to continue a training.
+// Says what identifies a training, and must therefore be unchanged for a new launch to continue it.
 enum class NamedBy : std::uint8_t {
-    kCommand,    // the arguments, and the content of the files
-    kIdentity,   // the text that the program gives
-    kDirectory,  // nothing else: the rule of the class Snapshots without an identity
+    // The command's arguments, and the contents of the program and settings files.
+    kCommand,
+    // The identity text that the program passes.
+    kIdentity,
+    // Only the snapshot directory. This applies to the class Snapshots if it is given no identity.
+    kDirectory,
 };
 
-// The program, one of its own modules, or a settings file.
+// A file whose contents help to identify a training: the program, one of its own modules, or a settings file.
 struct SourceFile {
-    std::string path{};    // relative to the working directory if it lies below it
-    std::string module{};  // the name under which it was imported; empty: it is no module
-    std::string digest{};  // of its content; empty: unknown, which equals no other digest
+    // The path is relative to the working directory if the file is inside that directory.
+    std::string path{};
+    // The name under which the file was imported, or empty if the file is not a module.
+    std::string module{};
+    // A digest of the file's contents. If it is empty, the contents are unknown, and match no other digest.
+    std::string digest{};
 
     friend bool operator==(const SourceFile&, const SourceFile&) = default;
 };
 
-// A training as one launch sees it.
+// Describes how one launch has started a training. A later launch compares its own description with this one.
 struct Description {
     NamedBy named_by = NamedBy::kDirectory;
     std::string identity{};
-    std::string model{};       // a digest of the state's names and shapes; a snapshot of another model cannot be loaded
-    std::uint64_t call = 0;    // only in records of 0.4.0: the process's earlier trainings in this directory
-    std::string checkpoint{};  // that the program was told to start from
+    // A digest of the state's names and shapes. A snapshot with a different digest cannot be loaded.
+    std::string model{};
+    // How many trainings the process had opened in this directory before this one. It only serves to match records that
+    // release 0.4.0 has written.
+    std::uint64_t call = 0;
+    // The path of the checkpoint that the user told the program to start from.
+    std::string checkpoint{};
     std::vector<std::string> arguments{};  // the program and its arguments, without flags such as --local-rank
     std::vector<SourceFile> files{};
-    std::vector<std::string> outputs{};  // files that the training has written, as output_pattern() gives them
-    std::string job{};                   // the scheduler's id, which a requeue keeps
-    std::uint64_t requeues = 0;          // of that job so far
-    std::string array_task{};            // the index in a job array; empty: the job is in none
+    // The files that the training has written, with numbers in their paths replaced by output_pattern().
+    std::vector<std::string> outputs{};
+    // The batch scheduler's job id, which stays the same when the job is requeued.
+    std::string job{};
+    // How often the scheduler has requeued that job so far.
+    std::uint64_t requeues = 0;
+    // The job's index in a job array, or empty if the job is not part of an array.
+    std::string array_task{};
 
     friend bool operator==(const Description&, const Description&) = default;
 };
 
-// What has happened to a training.
+// Records which launch last used a training, and how the training has ended or been resumed.
 struct TrainingHistory {
-    wire::TrainingKey key{};     // in the names of all its files
-    wire::LaunchId launch{};     // a random id of the launch that has used it last
-    std::uint64_t used_at = 0;   // the start of that launch's last round, in milliseconds of the Unix time
-    bool has_twin = false;       // it was started although another unfinished training had the same description
-    bool has_ended = false;      // the program has called finish(), but the job may have failed afterwards
-    bool has_successor = false;  // the program has then gone on to another training
-    // The user has gone back to the snapshot of `went_back_run` and `went_back_to`. Of the runs up to `abandoned_run`,
-    // whatever is later than that snapshot no longer counts. 0: that never happened.
+    // The training's key, which appears in the names of all its files.
+    wire::TrainingKey key{};
+    // The random id of the launch that last used the training.
+    wire::LaunchId launch{};
+    // When that launch's last round started, in milliseconds since the Unix epoch.
+    std::uint64_t used_at = 0;
+    // Whether the training was started although another unfinished training had the same description.
+    bool has_twin = false;
+    // Whether the program has called finish(). The job may still have failed afterwards.
+    bool has_ended = false;
+    // Whether the program went on to another training after it had finished this one.
+    bool has_successor = false;
+    // These record that the user has resumed from an older snapshot: the one of run `went_back_run` and step
+    // `went_back_to`. Snapshots that are newer than it and belong to runs up to `abandoned_run` are ignored from then
+    // on. `abandoned_run` is 0 if the user has never gone back.
     std::uint64_t abandoned_run = 0;
     std::uint64_t went_back_run = 0;
     std::uint64_t went_back_to = 0;
-    // The last `resumes` rounds have all started from the snapshot of this step.
+    // The last `resumes` rounds have all resumed from the snapshot of step `resumed_step`.
     std::uint64_t resumed_step = 0;
     std::uint64_t resumes = 0;
 
@@ -69,20 +92,28 @@ struct TrainingHistory {
 DDL_FIELDS(TrainingHistory, key, launch, used_at, has_twin, has_ended, has_successor, abandoned_run, went_back_run,
            went_back_to, resumed_step, resumes)
 
-// What can be seen of a training when a call opens it. Records store these numbers. The first two describe the freshly
-// built state, which an unseeded program fills anew at each start.
+// The properties that can be observed when a program opens a training, and that may distinguish it from the program's
+// other trainings. Records store the enum's numbers, so they must not change. kTensors and kValues describe the freshly
+// initialised state, which differs at each start if the program sets no seed.
 enum class Trait : std::uint8_t { kTensors, kValues, kArguments, kDirectory, kData, kSettings, kShapes };
 inline constexpr std::size_t kTraitCount = 7;
-using TraitSet = std::uint64_t;  // bit n stands for the trait with the number n
+using TraitSet = std::uint64_t;  // a bit set in which bit n stands for the Trait with the value n
 
-// What tells a training from its siblings, the other trainings of its launch that have the same identity or none.
+// Holds what distinguishes a training from its siblings. Siblings are the other trainings of the same launch that have
+// the same identity or none, such as the folds of a cross-validation.
 struct Profile {
-    std::vector<std::uint64_t> traits{};  // a digest for each Trait; empty: the record is of 0.4.0
-    std::uint64_t world_size = 0;         // the traits were seen at this size
-    // For each sibling, the traits in which it differs. Equal sets are listed once. A sole training has none.
+    // One digest for each Trait. The vector is empty in records from release 0.4.0.
+    std::vector<std::uint64_t> traits{};
+    // The world size at which the traits were observed.
+    std::uint64_t world_size = 0;
+    // For each sibling, the set of traits in which it differs from this training. Equal sets are listed once. The
+    // vector is empty if the training has no siblings.
     std::vector<TraitSet> distinctions{};
-    bool was_left = false;            // the program has left the training unfinished, without an error
-    bool was_taken_on_trust = false;  // a call with other fresh state has continued it, since it had no siblings
+    // Whether the program has left the training unfinished, without an error.
+    bool was_left = false;
+    // Whether the training was resumed although the program's freshly initialised state differed from the recorded one.
+    // That is allowed if the training has no siblings.
+    bool was_taken_on_trust = false;
 
     friend bool operator==(const Profile&, const Profile&) = default;
 };
@@ -90,17 +121,20 @@ DDL_FIELDS(Profile, traits, world_size, distinctions, was_left, was_taken_on_tru
 
 struct Variable {
     std::string name{};
-    std::uint64_t value_digest = 0;  // 0: it is unset
+    std::uint64_t value_digest = 0;  // a digest of the environment variable's value, or 0 if it is unset
 
     friend bool operator==(const Variable&, const Variable&) = default;
 };
 
-// What shows whether a launch with other environment variables is the same training. It is empty in records of 0.4.0,
-// and unless the command names the training.
+// Holds the data that decides whether a launch with different environment variables continues the same training. It is
+// filled in only for trainings that are identified by their command, and is empty in records from release 0.4.0.
 struct Origin {
-    std::vector<Variable> variables{};  // those that the program's own code has read, as the last launch had them
-    std::uint64_t fresh_state = 0;      // a digest of the state, settings and data at the training's first start
-    std::uint64_t late_state = 0;       // the same for what a trainer builds only after the choice; 0: unknown
+    // The environment variables that the program's own code has read, with their values in the last launch.
+    std::vector<Variable> variables{};
+    // A digest of the state, the settings and the data at the training's first start.
+    std::uint64_t fresh_state = 0;
+    // A digest of the state that a trainer builds only after the training has been chosen, or 0 if it is unknown.
+    std::uint64_t late_state = 0;
 
     friend bool operator==(const Origin&, const Origin&) = default;
 };
@@ -116,13 +150,15 @@ struct TrainingRecord {
 };
 
 [[nodiscard]] std::string encode_training_record(TrainingRecord record);
-// The error completes a sentence that begins with the file's name: "is damaged".
+// Parses the text of a record file. The error message, such as "is damaged", is meant to follow the file's name.
 [[nodiscard]] Result<TrainingRecord> decode_training_record(std::string_view text);
 
-// The path with "#" for each number, so that one entry stands for the same file in all checkpoints.
+// Returns `path` with each number replaced by "#", so that one pattern matches the same file in all numbered
+// checkpoints.
 [[nodiscard]] std::string output_pattern(std::string_view path);
 
-// The arguments on one line for people. An argument with a blank is quoted.
+// Joins the arguments into one line for display. An argument that is empty or has blanks or shell metacharacters is
+// quoted.
 [[nodiscard]] std::string command_text(const std::vector<std::string>& arguments);
 
 }  // namespace ddl::state
