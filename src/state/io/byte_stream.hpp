@@ -1,7 +1,8 @@
-// A file or a connection through which a state travels, encrypted where there is a cipher.
+// ByteStream transfers the bytes of a checkpoint or snapshot through a file or a socket. It encrypts them if it is
+// given a cipher.
 //
-// Calls block within their WaitLimit. A peer that has gone is a lost store's error, so that the failure report does not
-// blame this rank.
+// Calls block for as long as their WaitLimit allows. A peer that has disconnected is reported like a lost connection to
+// the store (StoreError, kConnection), so that the job's failure report does not blame this rank.
 #pragma once
 
 #include <memory>
@@ -19,14 +20,17 @@ namespace ddl::state {
 
 class ByteStream {
 public:
-    // `name` is for errors. `arrived`: what has been received already.
+    // `name` describes the file or the peer in error messages. `arrived` holds any bytes that the caller has already
+    // received from `fd`, and is read first.
     ByteStream(os::Fd fd, std::string name, std::unique_ptr<wire::Cipher> cipher = nullptr, std::string arrived = {})
         : fd_(std::move(fd)), name_(std::move(name)), cipher_(std::move(cipher)), arrived_(std::move(arrived)) {
     }
 
-    [[nodiscard]] bool fill(std::span<char> buffer, const WaitLimit& limit);  // false: the end came first
+    // Reads until `buffer` is full. Returns false if the stream ends first.
+    [[nodiscard]] bool fill(std::span<char> buffer, const WaitLimit& limit);
     void send(std::string_view bytes, const WaitLimit& limit);
-    [[nodiscard]] bool has_input();  // bytes or the end have arrived on a connection; does not block
+    // Returns whether the socket has bytes to read or was closed by the peer. It does not block.
+    [[nodiscard]] bool has_input();
 
     [[nodiscard]] int fd() const {
         return fd_.get();

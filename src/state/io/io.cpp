@@ -35,7 +35,7 @@ void warn_of_checkpoint(const std::string& what) {
     worker::tell_user(LogLevel::kWarning, "checkpoint: " + what);
 }
 
-// The set is never destroyed, since a program's static destructors may still save.
+// The set of printed lines is leaked on purpose, because a program may still save, and warn, in its static destructors.
 void warn_once_per_process(const std::string& line) {
     static std::mutex mutex;
     static auto* const lines = new std::set<std::string>;
@@ -77,7 +77,8 @@ Result<std::string> read_start_of_file(const std::string& path, std::size_t max_
     return text;
 }
 
-// A rank that does not write is not refused, but its call also shows how the program uses results.
+// A rank that does not write is never refused. It still reports the save to ResultWatch, which tracks how the program
+// uses the results of NCCL collectives.
 void refuse_aborted_results(std::uint64_t step, bool writes) {
     const worker::ResultWatch results;
     results->on_save(step);
