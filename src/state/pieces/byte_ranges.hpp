@@ -1,7 +1,8 @@
-// Ranges of a part's file: how a rank asks another for them, and how they are read from the file.
+// Encodes the request with which one rank asks another for byte ranges of a snapshot part's file, and reads such ranges
+// from the file.
 //
-// A request is the number of ranges, and then the offset and the size of each. The answer is their bytes. It ends early
-// if the file lacks one of them.
+// A request holds the number of ranges, and then the offset and size of each. The answer is the bytes of the ranges, in
+// order. The answer ends early if a range is not in the file.
 #pragma once
 
 #include <cstdint>
@@ -16,25 +17,29 @@
 
 namespace ddl::state {
 
-inline constexpr std::uint64_t kMaxRangeBytes = std::uint64_t{256} << 10U;  // so that a range stays in the cache
+// The maximum size of one range. It is small enough for a range to stay in the CPU cache.
+inline constexpr std::uint64_t kMaxRangeBytes = std::uint64_t{256} << 10U;
 inline constexpr std::size_t kMaxRangesPerRequest = 4096;
 
 struct ByteRange {
-    static constexpr std::uint64_t kAtEnd = UINT64_MAX;  // as the offset: the last bytes of the file
+    // An offset with this value selects the last `size` bytes of the file.
+    static constexpr std::uint64_t kAtEnd = UINT64_MAX;
 
     std::uint64_t offset = 0;
     std::uint64_t size = 0;
 };
 
-// Gets the bytes of each range in turn. Its error ends the reading.
+// A callback that receives the bytes of each range in turn. If it returns an error, the reading stops.
 using RangeConsumer = std::function<Result<void>(std::string_view bytes)>;
 
 [[nodiscard]] std::string encode_range_request(std::span<const ByteRange> ranges);
-// Returns how many bytes follow the first word of a request. Both return nullopt for a request beyond the limits.
+// Returns how many more bytes a request has, given its first 64-bit word. This function and decode_range_request()
+// return nullopt for a request that exceeds the limits above.
 [[nodiscard]] std::optional<std::size_t> range_request_bytes(std::string_view first_word);
 [[nodiscard]] std::optional<std::vector<ByteRange>> decode_range_request(std::string_view request);
 
-// Blocks. The file is not mapped, because its owner may empty it at any time.
+// Reads each range from `file` with blocking calls, and passes it to `consume`. It does not use mmap, because the
+// file's owner may truncate the file at any time, which would raise SIGBUS.
 [[nodiscard]] Result<void> read_file_ranges(int file, std::span<const ByteRange> ranges, const RangeConsumer& consume);
 
 }  // namespace ddl::state

@@ -40,7 +40,8 @@ MeshFit::ByDimension MeshFit::steps_to(std::int64_t rank) const {
     return {static_cast<double>(inner), static_cast<double>(outer)};
 }
 
-// Solves the two normal equations by Cramer's rule. The damping keeps them solvable when the shards say too little.
+// Estimates by least squares how far a shard shifts along `axis` for one step in each mesh dimension. It solves the two
+// normal equations by Cramer's rule. kDamping keeps them solvable if the known shards do not determine both shifts.
 MeshFit::Axis MeshFit::fit_axis(std::size_t axis, std::span<const SeenShard> shards) const {
     constexpr double kDamping = 1e-6;
     ByDimension squares{kDamping, kDamping};

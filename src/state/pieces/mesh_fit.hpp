@@ -1,7 +1,8 @@
-// Predicts which rank has an element of a tensor, from the shards that some ranks were seen to have.
+// Predicts which rank has saved a given element of a sharded tensor, from the known shards of a few other ranks.
 //
-// Pure, and used by ShardSearch. It assumes that a group of consecutive ranks forms a mesh of two dimensions, and that
-// each step along a dimension moves the box by the same amount. Other groups are replicas, or stages of a pipeline.
+// This class does no I/O, and ShardSearch uses it. It assumes that a group of consecutive ranks forms a two-dimensional
+// mesh, and that each step along a mesh dimension shifts the shard's offsets by a constant amount. The other groups of
+// ranks are taken to be replicas or other pipeline stages.
 #pragma once
 
 #include <cstdint>
@@ -14,24 +15,26 @@ namespace ddl::state {
 
 struct SeenShard {
     std::int64_t rank = 0;
-    const Box* box = nullptr;  // has elements
+    const Box* box = nullptr;  // the region of the tensor that the rank has saved; it is not empty
 };
 
-// Returns the distance to the element in lengths of the box, summed over the axes; 0 if the box contains it.
+// Returns how far the index `element` is from `box`, or 0 if the box contains it. Along each axis, the distance is
+// measured in multiples of the box's length, and the axes are summed.
 [[nodiscard]] double distance_in_boxes(const Box& box, const Extents& element);
 
 class MeshFit {
 public:
-    // The mesh has `group_size` ranks, and `inner_size` of them along its inner dimension. The moves are fitted by
-    // least squares, relative to the first shard.
+    // Fits a mesh of `group_size` ranks, with `inner_size` ranks along its inner dimension, to the known `shards`. The
+    // shift per step in each dimension is estimated by least squares, relative to the first shard.
     MeshFit(std::int64_t group_size, std::int64_t inner_size, std::span<const SeenShard> shards);
 
-    // Is 0 if this mesh explains the shards.
+    // Returns how far the shards' real offsets are from the predicted ones. It is 0 if the mesh fits them exactly.
     [[nodiscard]] double error() const {
         return error_;
     }
-    // Returns the rank of the first shard's group whose box should be closest. If several should have the element, it
-    // prefers one whose table has not been read. It considers only every `spacing`th rank from the first shard's.
+    // Returns the rank whose predicted shard is closest to `element`. The candidates are the ranks in the first shard's
+    // group whose distance from that shard's rank is a multiple of `spacing`. If several are predicted to have the
+    // element, it prefers a rank whose table has not been read yet.
     [[nodiscard]] std::int64_t closest_rank(const Extents& element, const std::vector<bool>& is_read,
                                             std::int64_t spacing) const;
 
@@ -42,7 +45,7 @@ private:
     };
     struct Axis {
         ByDimension move;
-        double extent = 1;  // the greatest of all shards
+        double extent = 1;  // the greatest length that any known shard has along this axis
     };
 
     [[nodiscard]] ByDimension steps_to(std::int64_t rank) const;

@@ -1,6 +1,6 @@
-// Checks the file of a snapshot's part, for `ddlaunch snapshots verify` and for a resume.
+// Verifies the file of one snapshot part, for the command `ddlaunch snapshots verify` and before a resume.
 //
-// Blocks while it reads the whole file, and needs little memory.
+// The call blocks while it reads the whole file, and needs little memory.
 #pragma once
 
 #include <string>
@@ -10,7 +10,8 @@
 
 namespace ddl::state {
 
-// The error says what is wrong, without the file's name.
+// Checks the file's header, checksum and table, and that it holds the part `name`. The error says what is wrong, but
+// does not include the file's name.
 [[nodiscard]] Result<void> verify_part_file(const std::string& path, const wire::PartName& name);
 [[nodiscard]] Result<void> verify_part_file(int file, const wire::PartName& name);
 

@@ -13,10 +13,11 @@
 namespace ddl::state {
 namespace {
 
-// Returns the ranges of the file that hold the blocks of these sorted stretches.
+// Returns the file ranges to read for `stretches`, which must be sorted. The ranges consist of whole blocks, because
+// only a whole block can be verified against its checksum.
 std::vector<ByteRange> blocks_under(const std::vector<PartStretch>& stretches, std::uint64_t part_bytes) {
     std::vector<ByteRange> ranges;
-    std::uint64_t next = 0;  // the position of the first block that no range has
+    std::uint64_t next = 0;  // the position of the first block that is not yet in `ranges`
     for (const PartStretch& stretch : stretches) {
         next = std::max(next, stretch.position - stretch.position % kPartBlockBytes);
         for (; next < stretch.position + stretch.size; next += kPartBlockBytes) {
@@ -75,7 +76,8 @@ Result<void> PartReader::try_copies(const std::function<Result<void>(const PartC
     return unexpected(all);
 }
 
-// A failed copy is tried again once another has made progress. So a part is readable if each range is intact somewhere.
+// Reads the ranges in order, and switches to another copy of the part when one fails. A failed copy is tried again once
+// another copy has made progress, so the read succeeds as long as each range is intact in some copy.
 Result<void> PartReader::read_ranges(std::span<const ByteRange> ranges, const IndexedConsumer& consume) {
     std::size_t done = 0;
     const RangeConsumer consume_next = [&done, &consume](std::string_view bytes) {

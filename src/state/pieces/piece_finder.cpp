@@ -9,17 +9,19 @@
 namespace ddl::state {
 namespace {
 
-// The search for a name that no rank has reads all tables. Beyond this number, those without the name are not kept.
+// Limits memory use, since searching for a name that no rank has reads the tables of all ranks. Once this many tables
+// are cached, a newly read table is dropped again if it lacks the name.
 constexpr std::size_t kMaxUnusedTables = 64;
 
-// Programs that were compiled with 0.4.0 store CUDA's narrow floating-point types as plain bytes.
+// Returns whether `stored` is `wanted` saved as raw bytes. Programs that were compiled with release 0.4.0 store CUDA's
+// 16-bit and 8-bit floating-point types that way.
 bool is_untyped_form_of(const Piece& stored, const Piece& wanted) {
     const bool is_narrow = wanted.type == "F16" || wanted.type == "BF16" || wanted.type.starts_with("F8_");
     return is_narrow && stored.type.starts_with("BYTES") && stored.element_bytes == wanted.element_bytes &&
            stored.global_shape == wanted.global_shape;
 }
 
-// Returns the smallest box around the pieces that have elements, or an empty one.
+// Returns the bounding box of the non-empty pieces, or an empty box if all pieces are empty.
 Box box_around(const std::vector<const Piece*>& pieces) {
     Box around = pieces.front()->box;
     for (const Piece* const piece : pieces) {
@@ -37,20 +39,21 @@ Box box_around(const std::vector<const Piece*>& pieces) {
 
 }  // namespace
 
-// What has been found of one wanted piece.
+// The state of the search for one requested piece: the regions that have been found, and those that are still missing.
 struct PieceFinder::Assembly {
     const Piece& wanted;
     std::vector<Box> missing{};
     std::vector<PieceSource> sources{};
     std::string misfit{};
     bool has_seen_name = false;
-    std::deque<Box> seen_boxes{};  // a ShardSearch points to these
+    std::deque<Box> seen_boxes{};  // owns the boxes to which a ShardSearch holds pointers
 
     [[nodiscard]] bool is_open() const {
         return misfit.empty() && !missing.empty();
     }
 
-    // Takes what the table has of the missing boxes. Returns the box around its shards, or null if none fits.
+    // Moves the missing regions that this part's shards cover into `sources`. Returns the bounding box of those shards,
+    // or null if the table lacks the tensor or has it with a different type, shape or kind.
     const Box* take_from(std::uint64_t part, const PieceTable& table) {
         const std::vector<const Piece*> shards = table.find(wanted.name);
         if (shards.empty()) {

@@ -77,7 +77,7 @@ void PieceReader::load(int owner, std::span<const Piece> wanted, std::span<void*
     }
 }
 
-// Goes part by part, so that many tensors share a request.
+// Reads the data of all targets. The reads are grouped by snapshot part, so that one request serves many tensors.
 void PieceReader::fill_targets(std::span<const Target> targets, const PartReader::Fill& fill) {
     std::map<std::uint64_t, std::vector<PartStretch>> by_part;
     std::size_t pending = 0;
@@ -104,7 +104,8 @@ void PieceReader::fill_targets(std::span<const Target> targets, const PartReader
     read_pending();
 }
 
-// Assembles the piece in slabs on the host, because one small copy to the device for each row would be far slower.
+// Loads a device tensor whose data is not contiguous in the snapshot. It assembles large slabs in host memory and
+// copies each to the device, because one small copy for each row would be far slower.
 void PieceReader::fill_through_host(int owner, const Target& target, DeviceMemory& device) {
     const Piece& whole = *target.piece;
     Piece slab = whole;

@@ -1,7 +1,8 @@
-// Checks wanted pieces against a snapshot, and loads them into the memory of the host or of a CUDA device.
+// Checks that a snapshot contains the requested tensors (pieces), and loads them into host or CUDA device memory.
 //
-// A Snapshot of format 2 owns it. Calls block, and are not collective. They throw Misfit, std::invalid_argument for a
-// piece that is not valid, and what the PartAccess throws. Beside the tables they need under 64 MiB of host memory.
+// Each loaded snapshot of format 2 owns a PieceReader. Its calls block, and are not collective. They throw Misfit if
+// the snapshot does not match, std::invalid_argument for an invalid piece, and whatever PartAccess throws. Apart from
+// the tables, they need less than 64 MiB of host memory.
 #pragma once
 
 #include "ddlaunch/state.hpp"
@@ -17,23 +18,27 @@ struct Misfit : ddlaunch::CheckpointError {
     using CheckpointError::CheckpointError;
 };
 
-// The parts of one snapshot, wherever they are. Its calls throw if a part cannot be read.
+// An interface that reads the parts of one snapshot, wherever they are stored. Its calls throw if a part cannot be
+// read.
 class PartAccess {
 public:
     virtual ~PartAccess() = default;
 
-    [[nodiscard]] virtual PieceTable read_table(std::uint64_t part) = 0;  // empty if the snapshot has no such part
+    // Returns the part's table of pieces, or an empty table if the snapshot has no such part.
+    [[nodiscard]] virtual PieceTable read_table(std::uint64_t part) = 0;
     virtual void read(std::uint64_t part, const std::vector<PartStretch>& stretches, const PartReader::Fill& fill) = 0;
 };
 
 class PieceReader {
 public:
-    // `world_size` is the snapshot's, and `start` the rank there that most likely has this rank's shards.
+    // `world_size` is the world size at which the snapshot was taken. `start` is the rank of that world that most
+    // likely saved the shards which this rank needs.
     PieceReader(std::unique_ptr<PartAccess> parts, std::uint64_t world_size, std::uint64_t start);
 
-    [[nodiscard]] const PieceTable& table(int rank);  // -1: that of the replicated part
+    // Returns the table of the pieces that `rank` has saved. If `rank` is -1, it returns the replicated part's table.
+    [[nodiscard]] const PieceTable& table(int rank);
     void check(int owner, std::span<const Piece> wanted);
-    // Changes no target unless all pieces fit.
+    // Copies each wanted[i] from the snapshot to targets[i]. It changes no target unless all pieces match the snapshot.
     void load(int owner, std::span<const Piece> wanted, std::span<void* const> targets);
 
 private:

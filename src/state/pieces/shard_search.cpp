@@ -9,7 +9,8 @@ namespace ddl::state {
 namespace {
 
 constexpr std::size_t kShardsToLearnFrom = 16;
-// A search that has seen so many shards needs most of the others too, or they follow no mesh.
+// Beyond this many known shards, the search stops fitting meshes and reads neighbouring ranks. By then it either needs
+// most shards anyway, or the shards follow no regular mesh.
 constexpr std::size_t kMaxShardsToExtrapolate = 256;
 
 }  // namespace
@@ -62,7 +63,8 @@ std::vector<std::int64_t> ShardSearch::mesh_sizes() const {
     return sizes;
 }
 
-// Of the meshes that fit equally well, the simplest comes first.
+// Fits every possible mesh of ranks to the closest known shards, and returns the first unread rank that a mesh predicts
+// for `element`. The meshes are tried from the best fit to the worst, and the simpler mesh first in a tie.
 ShardSearch::Rank ShardSearch::extrapolate(const Extents& element) const {
     const auto closest = std::span(shards_).first(std::min(shards_.size(), kShardsToLearnFrom));
     const std::vector<std::int64_t> sizes = mesh_sizes();
@@ -75,7 +77,9 @@ ShardSearch::Rank ShardSearch::extrapolate(const Extents& element) const {
         }
     }
     std::ranges::stable_sort(meshes, {}, &MeshFit::error);
-    std::int64_t spacing = 0;  // a tensor of one tensor-parallel rank is only on every 2nd, 4th or 8th rank
+    // The greatest common divisor of the distances between the ranks that are known to have the tensor. With tensor
+    // parallelism, a tensor may exist only on every 2nd, 4th or 8th rank.
+    std::int64_t spacing = 0;
     for (const SeenShard& shard : shards_) {
         spacing = std::gcd(spacing, shard.rank - shards_.front().rank);
     }
@@ -96,10 +100,10 @@ ShardSearch::Rank ShardSearch::nearest_unread(std::int64_t rank) const {
     return std::nullopt;
 }
 
-// Chooses a rank while no shard with elements is known. An uneven split leaves the last ranks of a group empty, so
-// after an empty shard it tries the first rank of each possible group. Otherwise it alternates between two guesses.
-// The tensor may belong to another tensor-parallel rank, which is near. Or it belongs to another pipeline stage, for
-// which it probes the ranks at a spacing that halves with each pass.
+// Chooses the next rank while no non-empty shard is known yet. An uneven split leaves the last ranks of a group empty,
+// so after an empty shard it tries the first rank of each group that could contain that rank. Otherwise it alternates
+// between two guesses. The tensor may belong to another tensor-parallel rank, so it tries the nearest ranks. Or the
+// tensor may belong to another pipeline stage, so it probes distant ranks, at a spacing that halves with each pass.
 ShardSearch::Rank ShardSearch::look_for_any_shard() const {
     if (empty_rank_) {
         const std::vector<std::int64_t> sizes = mesh_sizes();

@@ -1,7 +1,8 @@
-// Chooses which rank's table to read next in the search for an element of one tensor.
+// Chooses which rank's table of shards to read next, when searching a snapshot for an element of a sharded tensor.
 //
-// Pure, and used by PieceFinder. It asks the meshes that best explain the boxes seen so far. That only orders
-// the search: it names every rank in the end.
+// This class does no I/O, and PieceFinder uses it. It fits regular layouts of ranks (MeshFit) to the shards seen so
+// far, and follows the prediction of the best fit. A wrong prediction only costs time, because every rank is tried
+// eventually.
 #pragma once
 
 #include <cstdint>
@@ -16,9 +17,10 @@ class ShardSearch {
 public:
     ShardSearch(std::uint64_t world_size, std::uint64_t start);
 
-    // Records what a rank's table says. `box` is null if it lacks the tensor, and otherwise outlives this object.
+    // Records that the table of `rank` has been read. `box` is the region of the tensor that the rank has saved, and
+    // must outlive this object. It is null if the rank lacks the tensor.
     void on_table(std::uint64_t rank, const Box* box);
-    // Returns nullopt when all tables are read.
+    // Returns the unread rank that most likely has `element`, or nullopt if the tables of all ranks have been read.
     [[nodiscard]] std::optional<std::uint64_t> next_rank(const Extents& element);
 
 private:
@@ -33,8 +35,10 @@ private:
 
     std::int64_t start_;
     std::size_t tables_read_ = 0;
-    std::vector<bool> is_read_;               // by rank
-    std::vector<SeenShard> shards_;           // those with elements; next_rank() puts the closest first
+    // For each rank, whether its table has been read.
+    std::vector<bool> is_read_;
+    // The non-empty shards seen so far. next_rank() sorts them by their distance from the wanted element.
+    std::vector<SeenShard> shards_;
     std::optional<std::int64_t> empty_rank_;  // the first rank that was seen to have an empty shard
 };
 
