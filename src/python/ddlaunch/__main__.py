@@ -1,4 +1,7 @@
-"""`python -m ddlaunch`: the launcher, with this Python for the workers. `--cmakedir` prints where the library is."""
+"""Implements `python -m ddlaunch`, which runs the launcher program and lets the workers use this Python by default.
+
+With `--cmakedir` it only prints the directory in which CMake finds the library.
+"""
 from __future__ import annotations
 
 import os
@@ -10,7 +13,10 @@ from ._torchrun import call, is_launcher
 
 
 def find_launcher() -> str:
-    """That of this installation comes first: below the package's prefix, or in the build tree."""
+    """Returns the path of the `ddlaunch` executable, or exits with an error if there is none.
+
+    The executable that belongs to this package, in its install prefix or build tree, is preferred to one in PATH.
+    """
     parents = list(Path(__file__).resolve().parents)
     folders = [*parents[2:3], *(prefix / "bin" for prefix in parents[2:5]), Path(sys.executable).parent]
     for folder in [*folders, *os.get_exec_path()]:
@@ -30,7 +36,8 @@ def main() -> None:
         frame = frame.f_back
     if frame.f_locals.get("mod_name") == "ddlaunch.__main__":
         os.execv(command[0], command)
-    sys.exit(call(command)[1])  # a profiler or a debugger runs this module, and has to outlive it
+    # A profiler or a debugger is running this module. exec would replace that tool, so the launcher runs as a child.
+    sys.exit(call(command)[1])
 
 
 if __name__ == "__main__":

@@ -1,4 +1,5 @@
-"""Python's data as the library's buffers, and the library's memory as files."""
+"""Passes Python's bytes-like objects to the C library as raw buffers, and wraps the library's memory in file objects.
+"""
 from __future__ import annotations
 
 import array
@@ -14,7 +15,7 @@ from ._library import RawPart
 
 
 class _Buffer(ctypes.Structure):
-    """Py_buffer. ctypes itself gives only the address of writable data."""
+    """Mirrors CPython's Py_buffer struct. It is needed because ctypes cannot take the address of read-only data."""
 
     _fields_ = [("buf", ctypes.c_void_p), ("obj", ctypes.c_void_p), ("len", ctypes.c_ssize_t),
                 ("rest", ctypes.c_void_p * 8)]
@@ -25,7 +26,8 @@ def borrowed(data: Any) -> Iterator[RawPart]:
     if getattr(getattr(data, "dtype", None), "hasobject", False):
         raise TypeError("an array of objects holds only their addresses: pickle it")
     buffer = _Buffer()
-    ctypes.pythonapi["PyObject_GetBuffer"](ctypes.py_object(data), ctypes.byref(buffer), 0)  # raises if it is none
+    # This call raises an exception if `data` is not a contiguous bytes-like object.
+    ctypes.pythonapi["PyObject_GetBuffer"](ctypes.py_object(data), ctypes.byref(buffer), 0)
     try:
         yield RawPart(buffer.buf, buffer.len)
     finally:
@@ -33,13 +35,13 @@ def borrowed(data: Any) -> Iterator[RawPart]:
 
 
 def raw_buffers(buffers: Sequence[tuple[int, int]]) -> ctypes.Array[RawPart]:
-    """Of addresses and sizes."""
+    """Converts a list of (address, size) pairs to a C array of RawPart."""
     words = array.array("L", itertools.chain.from_iterable(buffers))
     return (RawPart * len(buffers)).from_buffer(words)
 
 
 class Sink(io.RawIOBase):
-    """A file that passes on what is written to it, without a copy."""
+    """A write-only file that passes the address and size of the written data to `append`, without copying the data."""
 
     def __init__(self, append: Callable[[ctypes.Array[RawPart]], None]) -> None:
         self._append, self._size = append, 0
@@ -56,13 +58,13 @@ class Sink(io.RawIOBase):
             return int(raw.size)
 
     def write_memory(self, buffers: Sequence[tuple[int, int]]) -> None:
-        """Appends memory of the host or a CUDA device, given as addresses and sizes."""
+        """Appends blocks of host or CUDA device memory, which are given as (address, size) pairs."""
         self._append(raw_buffers(buffers))
         self._size += sum(size for _, size in buffers)
 
 
 class MemoryFile(io.RawIOBase):
-    """io.BytesIO would copy the data."""
+    """A read-only, seekable file over a memoryview. Unlike io.BytesIO, it does not copy the data."""
 
     def __init__(self, data: memoryview) -> None:
         self._data, self._offset = data, 0

@@ -1,9 +1,8 @@
-"""Broadcast, all-gather, all-reduce and barrier of small values. <ddlaunch/collectives.h> has the rules.
+"""Broadcast, all-gather, all-reduce and barrier for small values. <ddlaunch/collectives.h> documents the rules.
 
-Each call blocks at most `timeout` seconds (None: 300), and then raises Timeout, which names the missing ranks.
-
-Each rank sends the store a few requests and receives only the result, and calls do not grow the store. Ranks with the
-library of release 0.2.0 can take part.
+Each call blocks for at most `timeout` seconds (300 if None), and then raises Timeout, which names the missing ranks.
+The calls go through the job's key-value store. Each rank sends it a few requests and receives only the result, and
+repeated calls do not make the store grow. Ranks that use the library of release 0.2.0 can take part.
 """
 from __future__ import annotations
 
@@ -17,7 +16,8 @@ from ._library import OK, RawBytes, error_of, library, milliseconds
 
 _REDUCTIONS = {"sum": 1, "product": 2, "min": 3, "max": 4}
 _INT64, _DOUBLE = 19, 25
-_HEADER = struct.Struct("<?Q")  # whether the value is JSON, and its size
+# This header precedes each encoded value. It says whether the value is JSON, and gives its size in bytes.
+_HEADER = struct.Struct("<?Q")
 
 
 def barrier(timeout: float | None = None) -> None:
@@ -81,14 +81,17 @@ def _check(status: int) -> None:
 
 
 def _plain(value: Any) -> Any:
-    """An array, a tensor or one of their scalars as lists and numbers."""
+    """Converts an array, a tensor or a NumPy scalar to Python lists and numbers. Raises TypeError for other objects."""
     if not hasattr(value, "tolist"):
         raise TypeError(f"a value is bytes, or anything that JSON can hold, not {type(value).__name__}")
     return value.tolist()
 
 
 def _encode(value: Any) -> bytes:
-    """Pickle would let whoever reaches the store run code in the workers."""
+    """Serializes a value as a header followed by raw bytes or JSON.
+
+    Pickle is avoided, because anyone who can connect to the store could then run code in the workers.
+    """
     is_json = not isinstance(value, (bytes, bytearray, memoryview))
     data = json.dumps(value, default=_plain).encode() if is_json else bytes(value)
     return _HEADER.pack(is_json, len(data)) + data

@@ -1,4 +1,4 @@
-"""Shows the library when a KeyboardInterrupt is pending, so that Ctrl-C ends its waits.
+"""Gives the C library callbacks that detect a pending KeyboardInterrupt, so that Ctrl-C ends its blocking calls.
 
 The callbacks are made of built-in functions alone. Any Python code would run the program's signal handlers in the
 middle of the library's call, and ctypes would swallow their exceptions.
@@ -16,14 +16,15 @@ def _register() -> None:
     with_global_lock = ctypes.CFUNCTYPE(ctypes.c_int)
     handlers = map(_signal.getsignal, repeat(_signal.SIGINT))
     are_default = map(operator.is_, handlers, repeat(_signal.default_int_handler))
-    functions = [  # the fields of ddl_python_signals
+    functions = [  # The entries are in the order of the fields of the C struct ddl_python_signals.
         python.Py_IsInitialized,
         with_global_lock(are_default.__next__),
         with_global_lock(python.PyOS_InterruptOccurred),
         python.PyErr_SetInterrupt,
     ]
     table = (ctypes.c_void_p * len(functions))(*(ctypes.cast(function, ctypes.c_void_p) for function in functions))
-    python["Py_IncRef"](ctypes.py_object((table, functions)))  # the library outlives this module
+    # The extra reference keeps the callbacks alive forever, since the library may call them after this module is freed.
+    python["Py_IncRef"](ctypes.py_object((table, functions)))
     library.ddl_use_python_signals(table)
 
 

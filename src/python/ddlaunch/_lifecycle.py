@@ -1,6 +1,6 @@
-"""Reports the facts about a training to the library, and passes on its orders.
+"""Tells the C library about a training and its progress, and returns the library's decisions, such as whether to load.
 
-The library decides, by the same rules for all languages (docs/reference/trainings.md).
+The decisions are made in the library so that all languages follow the same rules (docs/reference/trainings.md).
 """
 from __future__ import annotations
 
@@ -19,30 +19,39 @@ from ._snapshots import Fact, Snapshots, _check
 
 
 class CheckpointKind(enum.IntEnum):
-    """As ddl_checkpoint_kind."""
+    """How completely the program's own checkpoint restores a training. Mirrors the C enum ddl_checkpoint_kind."""
 
     EXACT, INEXACT, PARTIAL = range(3)
 
 
 class Lifecycle:
-    """How a training starts and ends. <ddlaunch/detail/training.h> has the contracts."""
+    """Wraps the library calls that decide how a training starts and ends. <ddlaunch/detail/training.h> has them."""
 
     def __init__(self, snapshots: Snapshots) -> None:
         self._snapshots = snapshots
 
     def start(self, is_last_snapshot: bool = False, checkpoint_lead: int = 0) -> RawLifecycleOrder:
-        """All ranks call it after Snapshots.resume(), also if there is no snapshot."""
+        """Returns the library's decision on how to start, such as whether to load the snapshot.
+
+        All ranks must call this after Snapshots.resume(), even if no snapshot was found.
+        """
         order = RawLifecycleOrder()
         _check(library.ddl_lifecycle_start(self._snapshots._handle, bool(is_last_snapshot), checkpoint_lead, order))
         return order
 
     def on_state_built(self, describe: Callable[[], str]) -> None:
-        """A trainer builds some state only after the opening. Call it then, before any of that is loaded."""
+        """Reports the initial state that a trainer has built after open_training(), as the text from `describe`.
+
+        Call this once that state exists, and before a snapshot is loaded into it.
+        """
         if os.environ.get("RANK", "0") == "0":
             _describe_fresh_state(self._snapshots, describe)
 
     def before_first_step(self) -> None:
-        """A trainer's hooks may have read further variables since the opening."""
+        """Reports again which environment variables the program has read.
+
+        A trainer's hooks may have read more variables since open_training() reported them.
+        """
         if os.environ.get("RANK", "0") == "0":
             _describe_variables(self._snapshots, _program_files.own_modules())
 
@@ -60,7 +69,7 @@ class Lifecycle:
 
 
 def oldest_step(step: int, kind: CheckpointKind) -> int:
-    """The oldest snapshot that is preferred to the program's own checkpoint of `step`."""
+    """Returns the lowest step that a snapshot must have to be preferred to the program's own checkpoint at `step`."""
     return int(library.ddl_lifecycle_oldest_step(unsigned("the step", step), kind))
 
 
@@ -71,9 +80,12 @@ def digest(*values: Any) -> str:
 def open_training(directory: str | os.PathLike, identity: str | None, model: str,
                   traits: Callable[[], Mapping[str, str | None]] = dict, fresh_state: Callable[[], str] = str,
                   **options: Any) -> Snapshots:
-    """`model` describes the names and shapes of the state. Without an `identity`, the command names the training.
+    """Opens the snapshots in `directory`, and tells the library the facts by which it recognizes this training.
 
-    Only rank 0 calls `traits` and `fresh_state`. A trait that is None could not be seen."""
+    `model` describes the names and shapes of the state. Without an `identity`, the command line identifies the
+    training. `traits` returns named texts that distinguish this training from others in the same launch, with None for
+    a trait that is unknown. `fresh_state` describes the initial state. Only rank 0 calls these two functions.
+    """
     snapshots = Snapshots(directory, identity=identity or "", **options)
     snapshots._describe(Fact.MODEL, digest(model))
     if os.environ.get("RANK", "0") == "0":
@@ -96,7 +108,8 @@ def _describe_variables(snapshots: Snapshots, modules: dict[str, str]) -> None:
 def _describe_fresh_state(snapshots: Snapshots, describe: Callable[[], str]) -> None:
     try:
         text = describe() if snapshots.enabled else ""
-    except Exception:  # the program's objects may raise anything, and an unknown state must equal no other
+    # The program's objects may raise anything. A random text keeps the unknown state from matching any other state.
+    except Exception:
         text = os.urandom(8).hex()
     snapshots._describe(Fact.FRESH_STATE, digest(text))
 
@@ -114,7 +127,8 @@ def _describe_files(snapshots: Snapshots, modules: dict[str, str]) -> None:
     def describe_later(fact: Fact, value: str) -> None:
         still_open = reference()
         if still_open and still_open._handle and (os.getpid(), threading.get_ident()) == thread:
-            still_open._describe(fact, value)  # the library serves one thread
+            # Only the thread that opened the snapshots may call the library, so other threads and forks skip this.
+            still_open._describe(fact, value)
 
     named = [argument.rpartition("=")[2] for argument in sys.argv[1:]]
     _program_files.when_written(named, lambda path: describe_later(Fact.OUTPUT, path))

@@ -1,4 +1,4 @@
-"""The package's lines for the user. The agent prints them, and writes them to --events."""
+"""Sends the package's messages about snapshots to the agent, which prints them and writes them to the --events file."""
 from __future__ import annotations
 
 import functools
@@ -7,11 +7,11 @@ from collections.abc import Iterable
 
 from ._library import library
 
-MAX_NAMES = 8  # a line lists at most this many
+MAX_NAMES = 8  # A message lists at most this many names.
 
 
 def say(line: str) -> None:
-    """Only rank 0's lines are printed, here and below."""
+    """Prints an informational message. Like warn(), this does nothing on ranks other than 0."""
     _tell(line, is_warning=False)
 
 

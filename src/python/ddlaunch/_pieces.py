@@ -1,4 +1,7 @@
-"""A snapshot's parts as tables of named pieces. <ddlaunch/detail/pieces.h> has the contracts."""
+"""Describes the data in a snapshot as a table of pieces, which are named tensors or blocks of tensors, and loads them.
+
+This module wraps the C functions that <ddlaunch/detail/pieces.h> documents.
+"""
 from __future__ import annotations
 
 import array
@@ -12,18 +15,21 @@ from ._snapshots import PartWriter, Snapshot, Snapshots, _check, _reason
 
 
 class Misfit(Error):
-    """The program's state and the snapshot do not fit each other. The snapshot is not at fault."""
+    """Raised when a snapshot is intact, but does not match the program's state, for example in a tensor's shape."""
 
 
 class Kind(enum.IntEnum):
-    """Whether a piece is equal on all ranks, a block of a larger tensor, or one rank's own. Mirrors ddl_piece_kind."""
+    """Says whether a piece is equal on all ranks, is a block of a larger tensor, or belongs to one rank only.
+
+    The values mirror the C enum ddl_piece_kind.
+    """
 
     REPLICATED, SHARD, OWN = range(3)
 
 
 @dataclasses.dataclass
 class Piece:
-    """Describes a named tensor, or one block of it, in a part. The fields are those of ddl_piece."""
+    """Describes a named tensor in a snapshot, or one block of that tensor. The fields mirror the C struct ddl_piece."""
 
     name: str
     type: str
@@ -37,7 +43,7 @@ class Piece:
 
 
 class _RawTable:
-    """An array of ddl_piece, with the memory that it points to."""
+    """Converts Pieces to a C array of ddl_piece, and keeps alive the memory that the array points to."""
 
     def __init__(self, pieces: Sequence[Piece]) -> None:
         self._extents: dict[tuple[int, ...], array.array[int]] = {}
@@ -87,7 +93,10 @@ def bytes_piece(name: str, size: int, position: int = 0) -> Piece:
 
 
 def load_bytes(snapshot: Snapshot, owner: int, prefix: str) -> dict[str, bytes]:
-    """Reads each bytes_piece() of a rank whose name begins with `prefix`. The keys are the rest of the names."""
+    """Loads the byte strings that the rank `owner` saved with bytes_piece() under names that begin with `prefix`.
+
+    The keys of the result are the names without the prefix.
+    """
     table, count = ctypes.POINTER(RawPiece)(), ctypes.c_size_t()
     _check(library.ddl_snapshot_pieces(snapshot._handle, owner, table, count))
     start, wanted = _encoded(prefix), []

@@ -1,8 +1,8 @@
-"""The files that make up the running program: its own modules, and the settings files that it reads.
+"""Finds the files that make up the running program: its own modules, and the settings files that it reads.
 
-A training's record has their digests, so that a launch after an edit is not taken for the same training. Settings, and
-code that is run without an import, are known by an audit hook, from the import of ddlaunch on. The hook also sees which
-files the program writes. Those are its output, and may change.
+The library stores digests of these files with a training, so that a launch after an edit is not mistaken for the same
+training. An audit hook, installed when ddlaunch is imported, detects settings files and code that is run without an
+import. The hook also notes the files that the program writes. Those count as output, and may change between launches.
 """
 from __future__ import annotations
 
@@ -14,24 +14,30 @@ from typing import Any
 
 _SETTINGS_SUFFIXES = (".json", ".yaml", ".yml", ".toml", ".ini", ".cfg", ".conf", ".gin", ".jsonnet")
 _MAX_SETTINGS_BYTES = 1 << 20
-_MAX_FILES = 2000  # the limit of each set below; a program that opens more is working through its data
+# _read, _code and _written each hold at most this many paths. A program that opens more files is reading its data.
+_MAX_FILES = 2000
 _SYSTEM_FOLDERS = ("/proc/", "/sys/", "/etc/", "/dev/")
-# A fork has run files of this package in its preloader, before they appear in sys.modules.
+# Python's standard library and this package are not the program's own code. This package is listed by folder because a
+# worker that is forked from the preloader has run some of its files before they appear in sys.modules.
 _LIBRARY_FOLDERS = (os.path.dirname(os.__file__) + "/", os.path.dirname(os.path.abspath(__file__)) + "/")
-# The files of an agent or of release 0.3.0.
+# Matches the names of files and folders that a ddlaunch agent or release 0.3.0 creates. They are not the program's.
 _FOREIGN_NAME = re.compile(r"ddlaunch-[0-9a-f]{16}.*|training-[0-9a-f]{16}\.json")
-_GENERATED_FOLDERS = ("tmp", "torchinductor")  # the prefixes of generated folders in TMPDIR
+# A folder in TMPDIR whose name has one of these prefixes holds generated files.
+_GENERATED_FOLDERS = ("tmp", "torchinductor")
 
 _read: set[str] = set()
-_code: set[str] = set()  # the Python files outside installed packages that were read or run
+_code: set[str] = set()  # The Python files outside installed packages that the program has read or run.
 _written: set[str] = set()
-_named: set[str] = set()  # the paths that the program's arguments name
-_write_listeners: list[Callable[[str], None]] = []  # holds the present training's listener, if there is one
-_run_listeners: list[Callable[[str], None]] = []  # holds the present training's listener, if there is one
+_named: set[str] = set()  # The paths that appear in the program's command-line arguments.
+_write_listeners: list[Callable[[str], None]] = []  # Holds the listener from the last call of when_written().
+_run_listeners: list[Callable[[str], None]] = []  # Holds the listener from the last call of when_run().
 
 
 def own_modules() -> dict[str, str]:
-    """Their paths by their names. The package that `python -m` runs counts even if it is installed."""
+    """Returns the paths of the program's own modules, keyed by module name.
+
+    Installed packages are left out, except for the package that `python -m` runs.
+    """
     main_package = (getattr(sys.modules.get("__main__"), "__package__", None) or "").partition(".")[0]
     files = {name: _file_of(module) for name, module in sys.modules.copy().items()}
     modules = {}
@@ -45,17 +51,17 @@ def own_modules() -> dict[str, str]:
 
 
 def name_of_code(path: str) -> str:
-    """Stands in for a module's name, where a file is run by runpy or exec() or has not been imported yet."""
+    """Returns a substitute module name for a file that is run by runpy or exec(), or has not been imported yet."""
     return os.path.relpath(path).replace("=", "-")
 
 
 def watched_code() -> set[str]:
-    """The Python files that were read or run since this module was imported."""
+    """Returns the paths of the Python files that were read or run since this module was imported."""
     return _code.copy()
 
 
 def source_of(path: str) -> str:
-    """Empty for a compiled module, or if the file cannot be read."""
+    """Returns the text of a source file, or an empty string if the file is a compiled module or cannot be read."""
     try:
         with open(path, encoding="latin-1") as file:
             return "" if path.endswith((".so", ".pyc")) else file.read()
@@ -64,7 +70,7 @@ def source_of(path: str) -> str:
 
 
 def settings_files() -> list[str]:
-    """Those that the program has read so far."""
+    """Returns the paths of the settings files, such as JSON or YAML files, that the program has read so far."""
     present = [path for path in sorted(_read) if _is_own(path) and os.path.isfile(path)]
     return [path for path in present if os.path.getsize(path) <= _MAX_SETTINGS_BYTES]
 
@@ -74,13 +80,19 @@ def written_files() -> list[str]:
 
 
 def when_written(named: list[str], listener: Callable[[str], None]) -> None:
-    """Calls `listener` before each write of a file that could be taken for settings. It replaces an earlier one."""
+    """Calls `listener` whenever the program is about to write a file that could be mistaken for a settings file.
+
+    Such a file has the suffix of a settings file, or is listed in `named`. The listener replaces any earlier listener.
+    """
     _named.update(map(os.path.abspath, named))
     _write_listeners[:] = [listener]
 
 
 def when_run(folders: set[str], listener: Callable[[str], None]) -> None:
-    """Calls `listener` for each further Python file of the program below `folders`. It replaces an earlier one."""
+    """Calls `listener` when the program first reads or runs one of its own Python files below `folders`.
+
+    The listener replaces any earlier listener.
+    """
     starts = tuple(os.path.join(folder, "") for folder in folders)
 
     def on_code(path: str) -> None:
@@ -91,7 +103,10 @@ def when_run(folders: set[str], listener: Callable[[str], None]) -> None:
 
 
 def _file_of(module: Any) -> str:
-    """Without getattr(), which makes a lazy module import its parts."""
+    """Returns the absolute path of a module's file, or an empty string if it has none.
+
+    getattr() is avoided, because it would make a lazy module import its submodules.
+    """
     try:
         path = object.__getattribute__(module, "__dict__").get("__file__")
     except AttributeError:
@@ -99,7 +114,8 @@ def _file_of(module: Any) -> str:
     if not isinstance(path, str):
         return ""
     is_normal = path.startswith("/") and "./" not in path and "//" not in path
-    return path if is_normal else os.path.abspath(path)  # which is slow for a framework's thousands of modules
+    # abspath() is skipped where possible, because it is slow for the thousands of modules of a framework.
+    return path if is_normal else os.path.abspath(path)
 
 
 def is_library(path: str) -> bool:
@@ -108,7 +124,7 @@ def is_library(path: str) -> bool:
 
 
 def _is_own(path: str) -> bool:
-    """False for libraries, caches and generated code."""
+    """Whether a file belongs to the program itself, and not to a library, the system, a cache or generated code."""
     if is_library(path) or any(map(_FOREIGN_NAME.fullmatch, path.split(os.sep))):
         return False
     homes = [os.getcwd(), os.path.dirname(_file_of(sys.modules.get("__main__")))]
@@ -145,16 +161,21 @@ def _note_code(path: str) -> None:
 
 
 def _on_audit_event(event: str, arguments: tuple[Any, ...]) -> None:
-    """An exception would make the program's own call fail."""
+    """Notes each file that the program opens, renames or executes.
+
+    This audit hook must never raise, because the exception would make the program's own call fail.
+    """
     if event in {"open", "os.rename", "exec"}:
         try:
             if event == "open":
                 _note_file(arguments[0], is_written=bool(arguments[2] & (os.O_WRONLY | os.O_RDWR)))
-            elif event == "exec":  # a module that was compiled earlier is run without opening its source
+            elif event == "exec":  # A module with cached bytecode is run without opening its source file.
                 _note_file(arguments[0].co_filename, is_written=False)
             else:
                 _note_file(arguments[1], is_written=True)
-        except Exception:  # a descriptor in place of a name, a working directory that is gone, or Python's shutdown
+        # The event may carry a descriptor instead of a path, the working directory may be gone, or Python may be
+        # exiting.
+        except Exception:
             return
 
 

@@ -1,7 +1,8 @@
-"""The names of the environment variables that the program's own code has read.
+"""Collects the names of the environment variables that the program's own code has read.
 
-From the import of this module on, `os.environ` reports each name that is looked up, and who asks. Code that has run
-earlier is searched for names instead. A copy of the whole environment is no read. No value passes through here.
+Importing this module patches `os.environ` to record each name that is looked up, and the file that looks it up. For
+code that ran before the import, the source text is searched for names instead. Copying the whole environment does not
+count as reading a variable. This module never sees the variables' values.
 """
 from __future__ import annotations
 
@@ -12,8 +13,8 @@ from collections.abc import Callable
 from types import FrameType
 from typing import Any
 
-_MAX_NAMES = 512  # for each file
-# These functions only pass a lookup on. The last one is the preloader's.
+_MAX_NAMES = 512  # At most this many variable names are recorded for each source file.
+# These functions only forward a lookup, so the lookup is attributed to their caller. `observed` is in the preloader.
 _READERS = {"__getitem__", "__contains__", "get", "getenv", "pop", "setdefault", "expandvars", "observed"}
 _READERS_MODULES = {"os", "collections.abc", "posixpath", "_ddl_preload.watch"}
 _LOOKUP = r"(?:environ\[|environ\.(?:get|pop|setdefault)\(|getenv\()\s*"
@@ -21,14 +22,20 @@ _LITERAL_READS = (_LOOKUP + r"""["'](\w+)["'](?!\] *=[^=])""", r"""["'](\w+)["']
 _INDIRECT_READ = _LOOKUP + r"""[^\s"']|= os\.(?:environ|environ\.get|getenv)\s"""
 _TEXT_IN_CAPITALS = r"""["']([A-Z][A-Z0-9_]+)["']"""
 
-_read: dict[str, set[str]] = {}  # the names that each module has asked for, by its __file__
+_read: dict[str, set[str]] = {}  # Maps each module's __file__ to the variable names that it has looked up.
 _found_in_source: set[str] = set()
-_listed: dict[str, str] = {}  # the very objects that the last iteration over os.environ has yielded
+# The string objects that iterating over os.environ has yielded. A lookup with such an object is part of a copy of the
+# environment, and is not recorded.
+_listed: dict[str, str] = {}
 _encode, _decode = os.environ.encodekey, os.environ.decodekey
 
 
 def names_read_by(modules: dict[str, str], watched: set[str], source_of: Callable[[str], str]) -> list[str]:
-    """`modules` has the paths by name. `watched` has the files that this process has run, and not its preloader."""
+    """Returns the sorted names of the environment variables that `modules` have read.
+
+    `modules` maps module names to paths. `watched` holds the files that this process has run itself. Other files may
+    have run unobserved in the preloader, so their source text is searched instead.
+    """
     unwatched = []
     last_lines = {os.path.abspath(file): line for file, line in _running_at_import.items()}
     for name, path in modules.items():
@@ -40,7 +47,11 @@ def names_read_by(modules: dict[str, str], watched: set[str], source_of: Callabl
 
 
 def _search(sources: list[str]) -> None:
-    """Beside a helper such as `setting(name)`, any text in capitals may be a name, and elsewhere a first argument."""
+    """Searches source texts for the names of environment variables, and adds them to _found_in_source.
+
+    If a file reads variables through a helper such as `setting(name)`, every upper-case string in that file counts as a
+    name. So does every upper-case string that is the first argument of a call in any of the other files.
+    """
     readers = [one for one in sources if "environ" in one or "getenv" in one]
     with_helper = [one for one in readers if re.search(_INDIRECT_READ, one)]
     for pattern in _LITERAL_READS:
@@ -54,7 +65,8 @@ def _note(key: str, frame: Any) -> None:
     while frame.f_code.co_name in _READERS and frame.f_globals.get("__name__") in _READERS_MODULES:
         frame = frame.f_back
     names = _read.setdefault(str(frame.f_globals.get("__file__")), set())
-    is_from_iteration = _listed.get(key) is key and len(key) > 1  # Python has only one object for each letter
+    # Python shares one object among all equal one-letter strings, so the identity test proves nothing for those.
+    is_from_iteration = _listed.get(key) is key and len(key) > 1
     if not is_from_iteration and len(names) < _MAX_NAMES:
         names.add(key)
 
@@ -63,7 +75,7 @@ def _encode_and_note(key: str) -> Any:
     encoded = _encode(key)
     try:
         _note(key, sys._getframe(1))
-    except Exception:  # the call has come from C, or Python is shutting down
+    except Exception:  # There is no calling frame if the call came from C, and Python may be shutting down.
         return encoded
     return encoded
 
@@ -75,7 +87,7 @@ def _decode_and_note(key: Any) -> str:
 
 
 def _running_modules() -> dict[str, int]:
-    """The line that each of them has reached, by its __file__."""
+    """Maps the __file__ of each module whose top-level code is running to the line that the module has reached."""
     lines = {}
     frame: FrameType | None = sys._getframe()
     while frame:
@@ -85,7 +97,8 @@ def _running_modules() -> dict[str, int]:
     return lines
 
 
-# torch.compile traces through os.environ, and cannot follow frames. It traces these plain functions instead.
+# torch.compile traces through os.environ, but cannot trace code that inspects stack frames. This attribute makes it
+# trace the original functions instead of the recording wrappers.
 vars(_encode_and_note)["_torchdynamo_inline"] = lambda key: _encode(key)
 vars(_decode_and_note)["_torchdynamo_inline"] = lambda key: _decode(key)
 _running_at_import = _running_modules()

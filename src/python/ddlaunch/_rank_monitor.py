@@ -1,7 +1,8 @@
-"""The interface of NVIDIA's RankMonitorClient on ddlaunch's sections and heartbeats. The import hook hands it out.
+"""Implements the interface of NVIDIA's RankMonitorClient with ddlaunch's sections and heartbeats.
 
-`ddlaunch ft_launcher` passes the timeouts of its line in DDLAUNCH_FT_TIMEOUTS. Without them nothing has a limit, and
---hang-timeout watches the steps.
+The import hook in _trainer_hook.py substitutes this class for NVIDIA's. `ddlaunch ft_launcher` passes the timeouts from
+its command line in DDLAUNCH_FT_TIMEOUTS. Without that variable, sections and heartbeats have no time limit, and only
+--hang-timeout monitors the steps.
 """
 from __future__ import annotations
 
@@ -14,15 +15,15 @@ from ._library import library
 from ._progress import expect_heartbeats, heartbeat, section
 from ._report import do_not_retry, exclude_this_node
 
-_DEFAULT_WARMUP_STEPS = 5  # as in NVIDIA's FaultToleranceConfig
+_DEFAULT_WARMUP_STEPS = 5  # This is the default in NVIDIA's FaultToleranceConfig.
 
 
 class RankMonitorClient:
-    """One thread calls it. Its public names are NVIDIA's."""
+    """Replaces NVIDIA's class of the same name, and has the same public members. Use it from one thread only."""
 
     def __init__(self) -> None:
         self._limits: dict[str, Any] = json.loads(os.environ.get("DDLAUNCH_FT_TIMEOUTS", "{}"))
-        self._open: list[str] = []  # the open sections, the innermost last
+        self._open: list[str] = []  # The names of the open sections, with the innermost last.
         self._saved_state: Any = {"current_timeouts": {}}
         self._warmup_steps, self._steps = _DEFAULT_WARMUP_STEPS, 0
         self._has_sent_heartbeat = self._has_explained_timeouts = False
@@ -60,7 +61,11 @@ class RankMonitorClient:
         self._enter(section)
 
     def end_section(self, section: str) -> None:
-        """NVIDIA's sections may overlap, while ours nest. So those that began later are left, and entered again."""
+        """Ends the named section.
+
+        NVIDIA's sections may overlap, but ddlaunch's must nest. So any sections that began later are left first, and
+        are then entered again.
+        """
         later = []
         while section in self._open:
             later.append(self._leave())
@@ -72,7 +77,7 @@ class RankMonitorClient:
             self._leave()
 
     def calculate_and_set_section_timeouts(self, *_: Any, **__: Any) -> bool:
-        """Returns False, which means that the limits are unchanged."""
+        """Calculates nothing, and returns False to tell the caller that the timeouts are unchanged."""
         if not self._has_explained_timeouts and os.environ.get("RANK", "0") == "0":
             library.ddl_tell_user(False, b"RankMonitorClient calculates no timeouts here; pass --hang-timeout=auto")
         self._has_explained_timeouts = True
@@ -81,7 +86,10 @@ class RankMonitorClient:
     calculate_and_set_hb_timeouts = calculate_and_set_section_timeouts
 
     def state_dict(self) -> Any:
-        """Returns what was loaded, so that a program which saves it does not lose what ft_launcher has calculated."""
+        """Returns the state that load_state_dict() was given, unchanged.
+
+        The program's next checkpoint thus keeps any timeouts that NVIDIA's ft_launcher calculated in an earlier run.
+        """
         return self._saved_state
 
     def load_state_dict(self, state: Any) -> None:
@@ -103,10 +111,15 @@ class RankMonitorClient:
         return self._open.pop()
 
     def _limit_time_outside_sections(self) -> None:
-        """As under ft_launcher, a start with sections but without a limit for "warmup" may take any time."""
+        """Sets the longest time that may pass outside any section, from the heartbeat and out-of-section timeouts.
+
+        If there are section timeouts but none for "warmup", the out-of-section timeout applies only from the first step
+        on. NVIDIA's ft_launcher does the same.
+        """
         sections = self.section_timeouts.section
         limits = [self.hb_timeouts.subsequent if self._has_sent_heartbeat else self.hb_timeouts.initial]
         if self._steps or not sections or "warmup" in sections:
             limits.append(self.section_timeouts.out_of_section)
-        if self._limits:  # otherwise the program may have set a limit of its own
+        # Without timeouts from the launcher, any heartbeat timeout that the program has set itself must stay.
+        if self._limits:
             expect_heartbeats(min(filter(None, limits), default=None))

@@ -1,4 +1,4 @@
-"""Sampler: every sample once in each epoch, however often the number of ranks changes."""
+"""Provides Sampler, which yields every sample once per epoch, however often the number of ranks changes."""
 from __future__ import annotations
 
 import copy
@@ -10,7 +10,9 @@ from ._world import World
 
 
 class Sampler:
-    """`batch_size` counts the samples of all ranks in one step. The whole state is `position`.
+    """Shuffles the indices of a data set, and divides each batch among the ranks at any world size.
+
+    `batch_size` counts the samples of all ranks in one step. The sampler's only state is `position`.
 
     The order depends only on the number of samples, the seed and the epoch. Use `position` as the step of your own
     checkpoint, and seek() to go on from it. Only advance() moves the position, so a DataLoader may prefetch.
@@ -35,7 +37,10 @@ class Sampler:
                                unsigned("the seed", seed), 0)
 
     def indices(self, world: World) -> list[int]:
-        """This rank's share of the current batch; it can be empty. Of `world`, only rank and world_size are read."""
+        """Returns the sample indices of this rank's share of the current batch. The list can be empty.
+
+        Only the attributes rank and world_size of `world` are read.
+        """
         if not 0 <= world.rank < world.world_size:
             raise ValueError("the rank must be at least 0 and below the world size")
         place = (self._raw, world.rank, world.world_size)
@@ -44,11 +49,14 @@ class Sampler:
         return list(share)
 
     def batches(self, world: World) -> Batches:
-        """A DataLoader's batch_sampler. Each pass gives this rank's shares of the rest of the current epoch."""
+        """Returns a batch_sampler for a DataLoader.
+
+        Each iteration over it yields this rank's share of every remaining batch of the current epoch.
+        """
         return Batches(self, world)
 
     def advance(self) -> bool:
-        """Moves to the next batch. True if that has ended an epoch."""
+        """Moves to the next batch. Returns True if the previous batch was the last of its epoch."""
         self._raw.position += self.batch_size
         return self._raw.position % self._raw.samples == 0
 
@@ -56,7 +64,10 @@ class Sampler:
         self._raw.position = unsigned("the position", position)
 
     def position_after(self, position: int, samples: int | None = None) -> int:
-        """The position so many samples after `position`, but at most the end of that epoch. None: that end."""
+        """Returns the position that lies `samples` samples after `position`, but not beyond the end of that epoch.
+
+        If `samples` is None, it returns the end of the epoch.
+        """
         left = self._raw.samples - position % self._raw.samples
         return position + (left if samples is None else min(samples, left))
 
@@ -66,7 +77,7 @@ class Sampler:
     def load_state_dict(self, state: dict[str, int]) -> None:
         self.seek(state["position"])
 
-    load_resized = load_state_dict  # the position holds at any world size
+    load_resized = load_state_dict  # The position is valid at any world size, so loading needs no conversion.
 
     @property
     def full_batch_size(self) -> int:
@@ -74,7 +85,7 @@ class Sampler:
 
     @property
     def batch_size(self) -> int:
-        """Of the current batch, on all ranks together. The last batch of an epoch can be smaller than the others."""
+        """The number of samples in the current batch, over all ranks. An epoch's last batch can be smaller."""
         return library.ddl_sampler_batch_size(self._raw)
 
     @property
@@ -83,12 +94,15 @@ class Sampler:
 
     @property
     def position(self) -> int:
-        """The samples done, in all epochs."""
+        """The number of samples that all ranks have processed, counted over all epochs."""
         return self._raw.position
 
 
 class Batches:
-    """Runs ahead on a copy of the sampler, so that what is only prefetched does not count as done."""
+    """The batch_sampler that Sampler.batches() returns.
+
+    It iterates over a copy of the sampler, so batches that a DataLoader only prefetches do not move the position.
+    """
 
     def __init__(self, sampler: Sampler, world: World) -> None:
         self._sampler, self._world = sampler, world

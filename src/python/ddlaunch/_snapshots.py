@@ -1,4 +1,7 @@
-"""Snapshots: a training's state, seconds old, that outlives a worker and a node. <ddlaunch/snapshots.hpp> says more."""
+"""The Python API for snapshots, which are frequent copies of a training's state that survive a failed worker or node.
+
+<ddlaunch/snapshots.hpp> documents the behaviour in detail.
+"""
 from __future__ import annotations
 
 import contextlib
@@ -37,14 +40,17 @@ _CHILD_COMMAND = re.compile(r"(-[WX] ?\S+ )*(-c (import sys; )?from multiprocess
 
 
 class Fact(enum.IntEnum):
-    """As ddl_training_fact in <ddlaunch/detail/training.h>."""
+    """The kinds of information about a training that Snapshots._describe() can pass to the library.
+
+    The values mirror ddl_training_fact in <ddlaunch/detail/training.h>.
+    """
 
     ARGUMENT, MODEL, CALL, MODULE, SETTINGS, OUTPUT, CHECKPOINT, LEGACY_IDENTITY, REMARKS, TRAIT = range(10)
     VARIABLE, FRESH_STATE = range(10, 12)
 
 
 def identity_text(identity: str) -> str:
-    """As the library gets it."""
+    """Returns the identity in the form that is passed to the library, with non-ASCII characters escaped."""
     return ascii(identity)[1:-1]
 
 
@@ -53,7 +59,7 @@ def _reason() -> str:
 
 
 def is_debugging() -> bool:
-    """Whether the user has named a snapshot to start from. The training's files must then stay as they are."""
+    """Whether the user has chosen a snapshot to debug from. Such a run must not change the training's files."""
     return bool(os.environ.get("DDLAUNCH_DEBUG_SNAPSHOT"))
 
 
@@ -63,7 +69,10 @@ def _check(status: int) -> None:
 
 
 class _Handle:
-    """Frees a snapshot when neither it, nor a part, nor a view of its data is in use."""
+    """Owns the library's handle of a loaded snapshot.
+
+    The handle is freed once no Snapshot, PartReader or memoryview of the data refers to this object.
+    """
 
     def __init__(self, raw: ctypes.c_void_p) -> None:
         self._as_parameter_ = raw
@@ -71,7 +80,7 @@ class _Handle:
 
 
 class PartReader:
-    """One part of a snapshot. `data` is a memoryview of what was written, and needs no copy."""
+    """Reads one part of a snapshot. `data` is a memoryview of the saved bytes, which are not copied."""
 
     def __init__(self, handle: _Handle, part: int) -> None:
         self._handle, self._part = handle, part
@@ -81,16 +90,19 @@ class PartReader:
         self.data = memoryview(memory).cast("B")
 
     def open(self) -> io.BufferedReader:
-        """The data as a file, for torch.load or pickle.load."""
+        """Returns the data as a read-only file, for torch.load or pickle.load."""
         return io.BufferedReader(MemoryFile(self.data))
 
     def read_memory(self, offset: int, buffers: Sequence[tuple[int, int]]) -> None:
-        """Fills memory of the host or a CUDA device, given as addresses and sizes."""
+        """Copies the data from `offset` on into host or CUDA device buffers, given as (address, size) pairs."""
         raw = raw_buffers(buffers)
         _check(library.ddl_snapshot_read(self._handle, self._part, unsigned("the offset", offset), raw, len(raw)))
 
     def folder(self) -> str:
-        """The files that were left in the writer's folder. They are removed with the snapshot's last reference."""
+        """Returns the path of a folder with the files that the program wrote into PartWriter.folder().
+
+        The files are removed when the last reference to the snapshot is dropped.
+        """
         path = library.ddl_snapshot_folder(self._handle, self._part)
         if path is None:
             raise Error(_reason())
@@ -98,7 +110,11 @@ class PartReader:
 
 
 class Snapshot:
-    """What resume() has found: `step`, `world_size`, `from_memory`, and the parts `own` and `replicated`."""
+    """A snapshot that Snapshots.resume() has found.
+
+    It has the attributes `step`, `world_size` and `from_memory`. The part `own` holds this rank's data, and the part
+    `replicated` holds the data that is equal on all ranks.
+    """
 
     def __init__(self, raw: ctypes.c_void_p) -> None:
         self._handle = handle = _Handle(raw)
@@ -118,48 +134,62 @@ class PartWriter(Sink):
         self.is_wanted: bool = library.ddl_snapshots_writes(snapshots._handle, part) != 0
 
     def write_async(self, data: Any) -> None:
-        """As write(), but the data is copied after the snapshot's block, and must stay as it is until wait_copied().
+        """Appends `data` like write(), but copies it in the background once the `with` block of taking() has ended.
 
-        All ranks may call it for the replicated part, with equal data. The ranks of a node then share the copying."""
+        The data must not change until wait_copied(). For the replicated part, all ranks may call this with equal data.
+        The ranks of a node then share the copying.
+        """
         raw = self._snapshots._borrowed.enter_context(borrowed(data))
         self.write_memory_async([(raw.data or 0, raw.size)])
 
     def write_memory_async(self, buffers: Sequence[tuple[int, int]]) -> None:
-        """The same for memory of the host or a CUDA device, given as addresses and sizes. The caller keeps it alive."""
+        """Appends blocks of host or CUDA device memory, given as (address, size) pairs, and copies them later.
+
+        The caller must keep the memory allocated and unchanged until wait_copied().
+        """
         raw = raw_buffers(buffers)
         _check(library.ddl_snapshots_write_async(self._snapshots._handle, self._part, raw, len(raw)))
         self._size += sum(size for _, size in buffers)
 
     def folder(self) -> str:
-        """An empty folder for a writer that wants a path. What it leaves there becomes part of the snapshot."""
+        """Returns an empty folder, for saving code that needs a path. Files left there become part of the snapshot."""
         path = library.ddl_snapshots_folder(self._snapshots._handle, self._part)
         if path is None:
             raise OSError(errno.ENOSPC, _reason())
         return os.fsdecode(path)
 
     def _expect_sums(self, sums: Sequence[tuple[int, int, int]]) -> None:
-        """Takes offsets, sizes and sums; <ddlaunch/detail/training.h> has the contract."""
+        """Gives the library checksums of ranges of this part, as (offset, size, sum) tuples.
+
+        The snapshot fails if the background copy yields other sums. <ddlaunch/detail/training.h> has the details.
+        """
         raw = (RawExpectedSum * len(sums))(*itertools.starmap(RawExpectedSum, sums))
         _check(library.ddl_snapshots_expect_sums(self._snapshots._handle, self._part, raw, len(raw)))
 
 
 class SnapshotWriter:
-    """The parts `own` and `replicated`. The second is written by one rank of each node, where it `is_wanted`."""
+    """Holds the writers of a snapshot's two parts: `own` for this rank's data, and `replicated` for shared data.
+
+    Only one rank of each node writes the replicated part. On that rank, `replicated.is_wanted` is true.
+    """
 
     def __init__(self, snapshots: Snapshots) -> None:
         self.own, self.replicated = PartWriter(snapshots, OWN), PartWriter(snapshots, REPLICATED)
 
 
 class Snapshots:
-    """For one round. The arguments are the same on all ranks; `place` is a Round under run_elastic.
+    """Takes snapshots of a training's state, and finds the snapshot to resume from.
 
-    Snapshots of another `identity` are left alone. With `any_world_size`, a snapshot of another world size is loaded
-    too, and rank r gets the own part of rank r % snapshot.world_size. Without ddlaunch, `enabled` is false.
+    All ranks must pass the same arguments. Under run_elastic, pass the Round as `place`, and create a new object in
+    each round. If the process was not started by ddlaunch, `enabled` is false.
 
-    Put the program's settings into `identity`: without one, a launch resumes whatever is in the directory.
-    `stall_budget` is the share of the time that snapshots may cost; with None their pace follows the job's faults.
-    `disk_interval` is the least number of seconds between two writes to disk. The calls are those of
-    <ddlaunch/snapshots.hpp>.
+    Put the program's settings into `identity`. Snapshots with another identity are left alone, while a launch without
+    an identity resumes whatever is in the directory. With `any_world_size`, a snapshot of another world size is loaded
+    too, and rank r gets the own part of rank r % snapshot.world_size.
+
+    `stall_budget` is the fraction of the time that snapshots may cost. With None, their frequency adapts to how often
+    the job fails. `disk_interval` is the least number of seconds between two writes to disk. The methods correspond to
+    those in <ddlaunch/snapshots.hpp>.
     """
 
     def __init__(self, directory: str | os.PathLike, place: Round | World | None = None, *, identity: str = "",
@@ -173,22 +203,26 @@ class Snapshots:
                                      max(1, round(disk_interval)), any_world_size)
         if isinstance(place, Round):
             self._handle = library.ddl_round_open_snapshots(place._live(), path, options)
-        else:  # another launcher's variables may be incomplete, and do not matter
+        # Under another launcher the rank variables may be incomplete. No snapshots are taken then, so they are not
+        # read.
+        else:
             needs_world = "DDLAUNCH_GENERATION" in os.environ or is_debugging()
             world = place or (World.from_environment() if needs_world else None)
             self._handle = library.ddl_world_open_snapshots(world._raw if world else _alone(), path, options)
         if not self._handle:
             raise Error(_reason())
         self.enabled: bool = library.ddl_snapshots_enabled(self._handle) != 0
-        self._borrowed = contextlib.ExitStack()  # keeps the data alive that is being copied
+        self._borrowed = contextlib.ExitStack()  # Keeps Python buffers alive during a background copy.
         self._close = weakref.finalize(self, library.ddl_snapshots_close, self._handle)
         for argument in _arguments():
             self._describe(Fact.ARGUMENT, argument)
 
     def resume(self, at_least: int = 0, timeout: float | None = None) -> Snapshot | None:
-        """The newest complete snapshot, unless it is older than `at_least`. All ranks call it, once and first.
+        """Returns the newest complete snapshot, or None if there is none whose step is `at_least` or higher.
 
-        Under --resume=latest it raises SystemExit(0) if the training has finished in an earlier launch."""
+        All ranks must call this once, before they take snapshots. Under --resume=latest it raises SystemExit(0) if the
+        training has finished in an earlier launch.
+        """
         if unsigned("at_least", at_least):
             self._describe(Fact.CHECKPOINT, "")
         self._choose(timeout)
@@ -197,7 +231,10 @@ class Snapshots:
         return Snapshot(newest) if newest else None
 
     def mark_loaded(self) -> None:
-        """A failure from here on is not held against the snapshot. The first due() says so too."""
+        """Reports that the snapshot is loaded, so that a later failure of the worker is not blamed on the snapshot.
+
+        The first call of due() has the same effect.
+        """
         library.ddl_snapshots_mark_loaded(self._handle)
 
     def due(self, step: int) -> bool:
@@ -205,18 +242,23 @@ class Snapshots:
         return bool(library.ddl_snapshots_due(self._handle, unsigned("the step", step)))
 
     def take(self, step: int, *values: Any) -> None:
-        """Each value is contiguous bytes-like data, or a function that writes to the file it is given."""
+        """Takes a snapshot of this rank's `values`. All ranks must call it with the same step.
+
+        Each value is contiguous bytes-like data, or a function that writes to the file it is given.
+        """
         with self.taking(step) as writer:
             _write_all(writer.own, values, writer.own.write)
 
     def take_replicated(self, step: int, *values: Any) -> None:
-        """The same for state that is equal on all ranks. It loads at any world size."""
+        """Takes a snapshot like take(), of state that is equal on all ranks. It can be loaded at any world size."""
         with self.taking(step) as writer:
             if writer.replicated.is_wanted:
                 _write_all(writer.replicated, values, writer.replicated.write)
 
     def take_async(self, step: int, *values: Any) -> None:
-        """As take(), but data is copied while the program goes on. What a function writes is copied at once.
+        """Takes a snapshot like take(), but copies bytes-like values in the background until wait_copied().
+
+        If a value is a function, its output is copied at once.
 
             if snapshots.due(step):
                 snapshots.take_async(step, weights)
@@ -228,25 +270,33 @@ class Snapshots:
             _write_all(writer.own, values, writer.own.write_async)
 
     def take_replicated_async(self, step: int, *values: Any) -> None:
-        """The same for state that is equal on all ranks. The ranks of a node share the copying."""
+        """Works like take_async(), for state that is equal on all ranks. The ranks of a node share the copying."""
         with self.taking(step) as writer:
             if not writer.replicated.is_wanted:
                 values = tuple(itertools.filterfalse(callable, values))
             _write_all(writer.replicated, values, writer.replicated.write_async)
 
     def wait_copied(self) -> None:
-        """Waits for the copy, and confirms that its data has not changed. Without this call the snapshot fails."""
+        """Waits for the background copy, and confirms that the program has not changed the data meanwhile.
+
+        A snapshot with a background copy fails unless this method is called.
+        """
         with self._borrowed:
             _check(library.ddl_snapshots_wait_copied(self._handle))
 
     def abandon(self, reason: str) -> None:
-        """In place of wait_copied(), if the data has changed: stops the copy, and makes its snapshot fail."""
+        """Stops the background copy and fails its snapshot. Call it instead of wait_copied() if the data has changed.
+        """
         with self._borrowed:
             library.ddl_snapshots_abandon(self._handle, reason.encode(errors="replace"))
 
     @contextlib.contextmanager
     def taking(self, step: int) -> Iterator[SnapshotWriter]:
-        """take() in steps. An exception makes the snapshot fail on all ranks; one for lack of space ends there."""
+        """Takes a snapshot of whatever the `with` block writes to the yielded SnapshotWriter.
+
+        An exception in the block makes the snapshot fail on all ranks. The exception is raised again, unless it is an
+        OSError for lack of space or quota.
+        """
         _check(library.ddl_snapshots_begin(self._handle, unsigned("the step", step)))
         self._borrowed.close()
         try:
@@ -260,22 +310,22 @@ class Snapshots:
             _check(library.ddl_snapshots_done(self._handle))
 
     def wait(self) -> bool:
-        """Until the last snapshot counts (True) or has failed."""
+        """Blocks until the last snapshot is safely stored or has failed. Returns True if it is stored."""
         counts = ctypes.c_int()
         _check(library.ddl_snapshots_wait(self._handle, counts))
         return bool(counts.value)
 
     def finish(self) -> None:
-        """The training is over: if the job now succeeds, its snapshots are removed."""
+        """Marks the training as finished. If the job then succeeds, the training's snapshots are removed."""
         _check(library.ddl_snapshots_finish(self._handle))
 
     def close(self) -> None:
-        """Waits for the last snapshot, and ends the library's threads. The end of the program does that too."""
+        """Waits for the last snapshot, and stops the library's threads. This also happens when the program exits."""
         self._handle = None
         self._close()
         self._borrowed.close()
 
-    # For the package's adapters; <ddlaunch/detail/training.h> has the contracts.
+    # The methods below are only for this package's PyTorch code. <ddlaunch/detail/training.h> documents the C calls.
 
     def _describe(self, fact: Fact, value: str) -> None:
         _check(library.ddl_snapshots_describe(self._handle, fact, os.fsencode(value)))
@@ -295,11 +345,14 @@ class Snapshots:
 
 
 def _arguments() -> list[str]:
-    """The command line behind the interpreter and its switches. The program may have taken arguments out of sys.argv,
-    or have put others in."""
+    """Returns the command line without the Python interpreter and its switches.
+
+    The program may have edited sys.argv, so the result is the original command line plus any arguments that were added.
+    """
     present = [str(argument) for argument in sys.argv]
     typed = list(itertools.dropwhile(_INTERPRETER_SWITCH.fullmatch, getattr(sys, "orig_argv", [])[1:])) or present
-    if _CHILD_COMMAND.match(" ".join(typed)):  # it has the numbers of pipes, while sys.argv is the parent's
+    # A multiprocessing child has pipe numbers in its command line, which vary. Its sys.argv is that of its parent.
+    if _CHILD_COMMAND.match(" ".join(typed)):
         return present
     return typed + [argument for argument in present[1:] if argument not in typed]
 

@@ -1,4 +1,7 @@
-"""Checkpoints: a training's state on disk and in the agents' memory. <ddlaunch/state.hpp> says more."""
+"""The Python API for checkpoints, which keep a training's state on disk and in the memory of each node's agent.
+
+<ddlaunch/state.hpp> documents the behaviour in detail.
+"""
 from __future__ import annotations
 
 import contextlib
@@ -16,23 +19,26 @@ from ._world import World
 
 
 class Checkpoint:
-    """What load() has found: `step`, `from_memory`, and `data`, a memoryview that needs no copy."""
+    """A loaded checkpoint. It has the attributes `step`, `from_memory`, and `data`, a memoryview of the saved bytes."""
 
     def __init__(self, handle: ctypes.c_void_p) -> None:
         part = library.ddl_checkpoint_bytes(handle)
         memory = (ctypes.c_char * part.size).from_address(part.data)
-        weakref.finalize(memory, library.ddl_checkpoint_free, handle).atexit = False  # views may outlive this object
+        # The checkpoint is freed with `memory` and not with `self`, because views of the data may outlive this object.
+        weakref.finalize(memory, library.ddl_checkpoint_free, handle).atexit = False
         self.data = memoryview(memory).cast("B")
         self.step: int = library.ddl_checkpoint_step(handle)
         self.from_memory: bool = library.ddl_checkpoint_from_memory(handle) != 0
 
     def open(self) -> io.BufferedReader:
-        """The data as a file, for torch.load or pickle.load."""
+        """Returns the data as a read-only file, for torch.load or pickle.load."""
         return io.BufferedReader(MemoryFile(self.data))
 
 
 class Checkpoints:
-    """For one round. The newest `files` checkpoints stay in `directory`; "" means memory only.
+    """Saves and loads checkpoints. Under run_elastic, create a new object in each round.
+
+    The newest `files` checkpoints stay in `directory`. If `directory` is "", checkpoints are kept only in memory.
 
     A part of the state is contiguous bytes-like data, or a function that writes to the file it is given. The function
     is called only on the ranks that write.
@@ -60,11 +66,14 @@ class Checkpoints:
         weakref.finalize(self, library.ddl_checkpoints_close, self._handle).atexit = False
 
     def allow_starting_over(self) -> None:
-        """Otherwise load() raises if the job has saved and none of its present nodes has a checkpoint."""
+        """Lets load() return None if the job has saved a checkpoint, but none of its present nodes has one.
+
+        Without this call, load() raises an error in that case.
+        """
         library.ddl_checkpoints_allow_starting_over(self._handle)
 
     def load(self, timeout: float | None = None) -> Checkpoint | None:
-        """The newest checkpoint that any node has. All ranks call it, before they save or keep.
+        """Returns the newest checkpoint that any node has, or None. All ranks must call it before save() or keep().
 
         One rank reads the file, and the others receive it. The result keeps its memory alive, so drop it once the state
         is restored. A job never goes back silently, and never touches another training's files:
@@ -85,15 +94,18 @@ class Checkpoints:
         return Checkpoint(newest) if newest else None
 
     def save(self, step: int, *parts: Any) -> None:
-        """Rank 0 writes a file, and returns when it is durable."""
+        """Saves a checkpoint to disk. Only rank 0 writes the file, and its call returns when the file is durable."""
         self._write(library.ddl_checkpoints_save, step, parts, self._world.rank == 0)
 
     def keep(self, step: int, *parts: Any) -> None:
-        """Local rank 0 of each node hands a copy to its agent. All ranks load that copy, so it is not for shards.
+        """Keeps a checkpoint in memory: local rank 0 of each node hands a copy of `parts` to the node's agent.
 
-        A node holds two copies, which are written in turn, also by a function. They do not count towards /dev/shm, and
-        are freed when the job ends. The call warns and does nothing under another launcher, if less than a tenth of the
-        memory would stay free, and once the program has called save_shard() or has got shards from load().
+        All ranks later load that same copy, so do not use this method for sharded state.
+
+        A node holds two copies, which are overwritten in turn; a part that is a function writes directly into them.
+        They do not count towards /dev/shm, and are freed when the job ends. The call warns and does nothing under
+        another launcher, if less than a tenth of the memory would stay free, and once the program has called
+        save_shard() or has got shards from load().
 
         If the ranks pass different bytes, a load from memory repeats the warning. If they pass a function, that load
         warns that they were not compared. If their states are equal, avoid this by calling keep() only where local_rank
@@ -105,16 +117,18 @@ class Checkpoints:
         self._write(library.ddl_checkpoints_keep, step, parts, self._world.local_rank == 0)
 
     def save_shard(self, step: int, *parts: Any) -> None:
-        """Every rank writes its own part of the state, and load() gives it back. Returns when all are durable.
+        """Saves each rank's own shard of the state, which load() gives back. Returns when all shards are durable.
 
-        The disk needs room for one checkpoint more than stay, since a save first removes what an interrupted one has
-        left. More than 131,072 ranks are refused. If load() had returned one rank's copy, a warning says that the job
-        is wrong if the ranks' states had differed.
+        The disk needs room for only one checkpoint more than the number that is kept, since a save first removes what
+        an interrupted save has left. More than 131,072 ranks are refused. If load() had given all ranks one rank's
+        copy, a warning says that the job's results are wrong if the ranks' states had differed.
         """
         self._write(library.ddl_checkpoints_save_shard, step, parts, True)
 
     def load_shards(self, timeout: float | None = None) -> int:
-        """In place of load(), for any world size: the number of shards in the newest checkpoint, or 0.
+        """Opens the newest checkpoint at any world size, and returns its number of shards, or 0 if there is none.
+
+        Call it instead of load(), and then read the shards with read_shard():
 
             count = checkpoints.load_shards()
             state = b"".join(checkpoints.read_shard(index).data for index in range(count))
@@ -124,7 +138,7 @@ class Checkpoints:
         return count.value
 
     def read_shard(self, index: int) -> Checkpoint:
-        """What rank `index` had saved. Call it after load_shards(), and before the next save or keep."""
+        """Returns the shard that rank `index` saved. Call it after load_shards(), and before the next save or keep."""
         shard = ctypes.c_void_p()
         self._call(library.ddl_checkpoints_read_shard, max(-1, min(index, 2**31 - 1)), shard)
         return Checkpoint(shard)
@@ -149,7 +163,10 @@ class Checkpoints:
 
 
 class _Draft(io.BufferedIOBase):
-    """A file for one function that is passed to keep: the memory that the agent is going to hold, from `start` on."""
+    """The file that keep() gives to a part that is a function.
+
+    It writes directly into the memory that the agent is going to hold, beginning at the offset `start`.
+    """
 
     def __init__(self, handle: int, start: int) -> None:
         self._handle, self._start, self._offset, self.size = handle, start, 0, 0
@@ -229,7 +246,10 @@ def _borrowed(part: Any) -> contextlib.AbstractContextManager[RawPart]:
 
 
 def _for_comparing(parts: tuple, stack: contextlib.ExitStack) -> list[RawPart]:
-    """The parts of a rank that does not write. It may pass anything, and its functions are not called."""
+    """Returns the buffers of a rank that does not write the checkpoint, so that their checksum can be compared.
+
+    Such a rank may pass anything. If a part is a function or is not bytes-like, the result is empty.
+    """
     if not any(map(callable, parts)):
         with contextlib.suppress(TypeError, ValueError, BufferError):
             return [stack.enter_context(_borrowed(part)) for part in parts]

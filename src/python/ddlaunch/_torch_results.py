@@ -1,8 +1,9 @@
-"""Tells the library what torch.distributed does with NCCL, so that it can judge whether an abort has touched the state.
+"""Reports torch.distributed's use of NCCL, so that the library can tell if an aborted collective corrupted the state.
 
-The library trusts a program that calls check(). Here are the uses of unchecked results that PyTorch lets us see: an
-optimizer's step, and DistributedDataParallel's broadcasts into the model. Imports nothing of PyTorch, and changes
-nothing that it does.
+An aborted NCCL collective leaves invalid results without raising an error. The library assumes that a program which
+calls check() does so before it uses any result. This module reports the uses of unchecked results that PyTorch's hooks
+reveal: optimizer steps, and DistributedDataParallel's broadcasts into the model. It does not import PyTorch, and does
+not change PyTorch's behaviour.
 """
 from __future__ import annotations
 
@@ -22,18 +23,19 @@ _BEFORE_THE_OPTIMIZER = b"synchronise and call check() between backward() and th
 
 
 def _device_backends() -> list[Any]:
-    """The backends of this process's groups, but for Gloo's, whose aborted collectives raise."""
+    """Returns the backends of this process's groups. Gloo is left out, because its aborted collectives raise errors."""
     c10d = sys.modules.get("torch.distributed.distributed_c10d")
     found = []
     for group, (name, _) in list(getattr(getattr(c10d, "_world", None), "pg_map", {}).items()):
         if name != "gloo":
-            with contextlib.suppress(AttributeError, RuntimeError):  # a group of the program's own class
+            # A process group of a class that the program defines may lack these private members.
+            with contextlib.suppress(AttributeError, RuntimeError):
                 found += [group._get_backend(device) for device in group._device_types]
     return [backend for backend in found if "Gloo" not in type(backend).__name__]
 
 
 def _ask(backend: Any, method: str) -> int:
-    """0 where this release or this backend has no answer."""
+    """Calls a method of a backend and returns the result as an integer, or 0 if the method is missing or fails."""
     try:
         answer = getattr(backend, method)()
         return int(getattr(answer, "value", answer))
@@ -42,16 +44,18 @@ def _ask(backend: Any, method: str) -> int:
 
 
 class _Results:
-    """One for the process. Any thread may call it."""
+    """Tracks the NCCL collectives of torch.distributed. The process has one instance, which any thread may call."""
 
     def __init__(self) -> None:
         self._lock = threading.RLock()
         self._in_round = False
         self._hooks: list[Any] = []
         self._wrappers: weakref.WeakSet = weakref.WeakSet()
-        self._aborted: list[Any] = []  # PyTorch forgets them, but collectives can still be launched on them
+        # The backends that were aborted. PyTorch drops them from its tables, but collectives can still be launched on
+        # them, so they are kept here.
+        self._aborted: list[Any] = []
         self._launches = 0
-        self._before_last_update: Any = None  # a CUDA event
+        self._before_last_update: Any = None  # A CUDA event that was recorded just before the last optimizer step.
 
     def begin_round(self) -> None:
         self._in_round = True
@@ -66,7 +70,10 @@ class _Results:
             self._aborted, self._launches, self._before_last_update = [], 0, None
 
     def report(self) -> bool:
-        """Call it before the library judges anything. Returns whether the process uses NCCL."""
+        """Tells the library about new and aborted NCCL collectives, and returns whether the process uses NCCL.
+
+        Call it before any library call that decides whether the state is intact, such as saving a checkpoint.
+        """
         with self._lock:
             self._add_hooks()
             backends = self._aborted or _device_backends()
@@ -92,14 +99,18 @@ class _Results:
     def _has_queued_update(self) -> bool:
         try:
             return self._before_last_update is not None and not self._before_last_update.query()
-        except RuntimeError:  # the device has failed
+        except RuntimeError:  # The query raises an error if the GPU has failed.
             return True
 
     def _add_hooks(self) -> None:
-        """A program may import PyTorch inside its function."""
+        """Installs the PyTorch hooks once per round, if PyTorch has been imported.
+
+        Each report() tries again, because a program may import PyTorch only after the round has begun.
+        """
         if self._hooks or not self._in_round:
             return
-        with contextlib.suppress(KeyError, AttributeError):  # not imported yet, or older than 2.0
+        # PyTorch may not be imported yet, and releases before 2.0 lack these hooks.
+        with contextlib.suppress(KeyError, AttributeError):
             on_step = sys.modules["torch.optim.optimizer"].register_optimizer_step_pre_hook
             on_module = sys.modules["torch.nn.modules.module"].register_module_module_registration_hook
             self._hooks = [on_step(_before_optimizer_step), on_module(self._on_submodule)]
@@ -109,7 +120,8 @@ class _Results:
         if not self.report():
             return
         library.ddl_foreign_nccl_results_used()
-        if self._aborted:  # during its abort PyTorch drops collectives without counting them
+        # After an abort, PyTorch drops collectives without counting them, so this step may use invalid gradients.
+        if self._aborted:
             library.ddl_foreign_nccl_state_at_risk(_BEFORE_THE_OPTIMIZER)
         cuda = sys.modules["torch"].cuda
         if cuda.is_initialized() and not cuda.is_current_stream_capturing():
@@ -118,7 +130,10 @@ class _Results:
             self._before_last_update = event
 
     def _on_submodule(self, parent: Any, _name: str, _child: Any) -> None:
-        """DistributedDataParallel's constructor then overwrites the model with rank 0's."""
+        """Detects a new DistributedDataParallel when it registers the model as its submodule.
+
+        Its constructor then broadcasts rank 0's weights into the model, which an abort could leave corrupted.
+        """
         if isinstance(parent, sys.modules["torch"].nn.parallel.DistributedDataParallel) and self.report():
             with self._lock:
                 self._wrappers.add(parent)

@@ -1,7 +1,8 @@
-"""--snapshots: wraps the trainers' methods when their modules are imported, and serves NVIDIA's RankMonitorClient.
+"""The import hook behind --snapshots, which wraps the training methods of Hugging Face, Lightning and Megatron.
 
-_hook/sitecustomize.py loads this module without the rest of the package, also in wrappers, tools and the preloader.
-So nothing here reads a rank or talks to the agent before a trainer is called.
+The hook also replaces NVIDIA's RankMonitorClient with ddlaunch's. _hook/sitecustomize.py loads this module without the
+rest of the package, even in processes that are not ranks, such as wrapper scripts, tools and the preloader. So nothing
+here may read the rank or talk to the agent before a trainer is called.
 """
 from __future__ import annotations
 
@@ -15,28 +16,34 @@ from importlib.machinery import ModuleSpec
 from importlib.util import find_spec, spec_from_file_location
 from typing import Any
 
-# The modules that define a class Trainer, and its method that trains.
+# Maps each module that defines a class Trainer to the name of the method that runs the training.
 _METHODS = {"transformers.trainer": "train", "lightning.pytorch.trainer.trainer": "fit",
             "pytorch_lightning.trainer.trainer": "fit"}
 _MEGATRON = "megatron.training.training"
 _RESILIENCY = "nvidia_resiliency_ext"
 _MONITOR = f"{_RESILIENCY}.fault_tolerance.rank_monitor_client"
-# `ddlaunch ft_launcher` without --snapshots sets this variable.
+# These modules are patched when they are imported. `ddlaunch ft_launcher` without --snapshots sets DDLAUNCH_FT_CLIENT
+# to "only", so that the trainers are left alone.
 _PATCHED = {_MONITOR} if os.environ.get("DDLAUNCH_FT_CLIENT") == "only" else {_MONITOR, _MEGATRON, *_METHODS}
 _HOOK_VARIABLE = "DDLAUNCH_HOOK"
-_WARN, _PUT = 1, 2  # NoteRequest::Action in wire/job_note.hpp
-_TRAINER_NOTE = "trainer"  # kTrainerNote in core/agent/flag_wait.hpp
+_WARN, _PUT = 1, 2  # These values must match NoteRequest::Action in wire/job_note.hpp.
+_TRAINER_NOTE = "trainer"  # This key must equal kTrainerNote in core/agent/flag_wait.hpp.
 _AGENT_TIMEOUT_SECONDS = 5
 
 
 class _Finder:
-    """Patches the usual loader of a trainer's module. A new loader would confuse the preloader and other hooks."""
+    """An import finder that arranges for the modules in _PATCHED to be patched right after they are loaded.
+
+    It wraps a method of the module's usual loader, since a new loader would confuse the preloader and other hooks.
+    """
 
     def __init__(self) -> None:
-        self._searched: set[str] = set()  # searches in progress, since asking all finders calls this one again
+        # The modules that are being searched for. find_spec() asks all finders, including itself, and must not recurse.
+        self._searched: set[str] = set()
 
     def find_spec(self, name: str, path: Any = None, target: Any = None) -> ModuleSpec | None:
-        if name == __package__:  # this Python may have no such package, or that of another release
+        # Load ddlaunch from this file's folder, since this Python may lack the package or have another release of it.
+        if name == __package__:
             return spec_from_file_location(name, os.path.join(os.path.dirname(__file__), "__init__.py"))
         if name not in _PATCHED or name in self._searched:
             return None
@@ -47,7 +54,8 @@ class _Finder:
         finally:
             self._searched.remove(name)
         if spec:
-            with contextlib.suppress(AttributeError):  # the agent will say that no trainer has turned up
+            # If the loader cannot be wrapped, the import goes on, and the agent later reports that no trainer was seen.
+            with contextlib.suppress(AttributeError):
                 _wrap_after_loading(spec.loader)
         return spec
 
@@ -63,7 +71,7 @@ def _wrap_after_loading(loader: Any) -> None:
 
     def exec_module(module: Any) -> None:
         plain(module)
-        if module.__name__ in _PATCHED:  # an archive has one loader for many modules
+        if module.__name__ in _PATCHED:  # One loader may serve many modules, as that of a zip archive does.
             _patch(module)
 
     loader.exec_module = exec_module
@@ -111,7 +119,10 @@ def _wrap_megatron(module: Any) -> None:
 
 
 def _replace_monitor(module: Any) -> None:
-    """NVIDIA's client needs the socket of its own launcher, so it stays only where that launcher runs below ours."""
+    """Makes NVIDIA's class RankMonitorClient create instances of ddlaunch's replacement.
+
+    NVIDIA's client needs a socket of NVIDIA's launcher, so it is kept only if that launcher runs under ddlaunch.
+    """
     if "FT_RANK_MONITOR_IPC_SOCKET" not in os.environ and hasattr(module, "RankMonitorClient"):
         module.RankMonitorClient.__new__ = staticmethod(_make_monitor)
 
@@ -122,7 +133,10 @@ def _make_monitor(*_: Any) -> Any:
 
 
 class _NoLocalCheckpoints:
-    """Stands in for NVIDIA's LocalCheckpointManager and its replication. The adapter brings a manager of its own."""
+    """A stub for NVIDIA's LocalCheckpointManager and its replication strategy, which never finds a checkpoint.
+
+    It lets Megatron start without NVIDIA's package. ddlaunch's Megatron adapter supplies the real manager.
+    """
 
     is_stand_in = True
 
@@ -138,9 +152,10 @@ class _NoLocalCheckpoints:
 
 
 def _stand_in_for_resiliency() -> None:
-    """Provides just the modules that Megatron imports by name.
+    """Registers stubs for the modules of nvidia-resiliency-ext that Megatron imports.
 
-    Their packages stay missing, so any code that asks whether nvidia-resiliency-ext is installed learns the truth."""
+    Their parent packages are not registered, so code that tests for nvidia-resiliency-ext still finds it missing.
+    """
     members: dict[str, dict[str, Any]] = {
         "fault_tolerance": {"RankMonitorClient": _make_monitor},
         "checkpointing.local.ckpt_managers.local_manager": {"LocalCheckpointManager": _NoLocalCheckpoints},
@@ -153,7 +168,10 @@ def _stand_in_for_resiliency() -> None:
 
 @functools.lru_cache(maxsize=1)
 def _load_entry() -> Any:
-    """None if this Python cannot load the package."""
+    """Tells the agent that a trainer was called, and imports the module that runs trainers with snapshots.
+
+    If this Python cannot import that module, it warns and returns None.
+    """
     _tell_agent(_PUT, key=_TRAINER_NOTE)
     try:
         from .pytorch.trainers import entry
@@ -165,7 +183,10 @@ def _load_entry() -> Any:
 
 @contextlib.contextmanager
 def _no_hook_in_children() -> Iterator[None]:
-    """A process that a training starts is not a rank, although it inherits a rank's variables."""
+    """Disables the import hook for child processes that are started inside the `with` block.
+
+    Such a child inherits a rank's environment variables, but is not a rank and must not take snapshots.
+    """
     folder = os.environ.pop(_HOOK_VARIABLE, None)
     try:
         yield
@@ -175,7 +196,10 @@ def _no_hook_in_children() -> Iterator[None]:
 
 
 def _tell_agent(action: int, key: str = "", text: str = "") -> None:
-    """Sends rank 0's NoteRequest without the worker library, which may be what does not load."""
+    """Sends a NoteRequest message to the agent. Does nothing on ranks other than 0.
+
+    The message is encoded here, because it may have to report that the C library cannot be loaded.
+    """
     import socket
     import struct
 
@@ -184,7 +208,8 @@ def _tell_agent(action: int, key: str = "", text: str = "") -> None:
     request = b"DDLNOTE1" + struct.pack("<Q", action)
     for field in (key.encode(), text.encode(errors="replace")[:1000]):
         request += struct.pack("<Q", len(field)) + field
-    request += struct.pack("<QQ", 0, 0)  # the note's generation and sequence
+    # These are the note's generation and sequence number, which are both left at 0.
+    request += struct.pack("<QQ", 0, 0)
     path = os.environ.get("DDLAUNCH_AGENT_SOCKET", "")
     for address in (path, "\0" + path) if path else ():
         with contextlib.suppress(OSError), socket.socket(socket.AF_UNIX) as agent:

@@ -1,8 +1,9 @@
-"""Tells the agent when an exception has ended the main thread, and shortens Python's exit afterwards.
+"""Tells the agent when an uncaught exception has ended the main thread, and then speeds up Python's exit.
 
-Python calls threading._shutdown() first when it exits. By then any sys.excepthook and its debugger have returned, and
-no thread has been joined yet. The agent decides whether this process is a rank. Python still exits by itself, so the
-exit code is the real one, and the exit handlers of native libraries run.
+This module wraps threading._shutdown(), which is the first function that Python calls when it exits. By then
+sys.excepthook and any debugger that it started have returned, and no thread has been joined yet. The agent decides
+whether this process is a rank. Python still exits by itself, so the exit code is unchanged, and the exit handlers of
+native libraries run.
 """
 from __future__ import annotations
 
@@ -20,17 +21,23 @@ import types
 
 from ._program_files import is_library
 
-_MAGIC = b"uncaught\n"  # begins the report, and must equal kUncaughtMagic in run/workers/worker_channel.cpp
+# The report to the agent begins with these bytes. They must equal kUncaughtMagic in run/workers/worker_channel.cpp.
+_MAGIC = b"uncaught\n"
 _MAX_TEXT_BYTES = 2000
 _AGENT_TIMEOUT_SECONDS = 1
 _BUFFERED_FILES = (io.TextIOWrapper, io.BufferedWriter, io.BufferedRandom)
 
 _join_threads = vars(threading)["_shutdown"]
-shortens_exit = False  # the preloader reads this, and leaves its objects frozen
+# Set after an uncaught exception was reported. The preloader's exit code then skips its garbage collection, and leaves
+# the objects that it froze with gc.freeze() alone.
+shortens_exit = False
 
 
 def _uncaught_error() -> BaseException | None:
-    """Consoles and test runners also set sys.last_value, but their tracebacks do not begin at the outermost frame."""
+    """Returns the exception that ended the main thread, or None if there is none or an interactive prompt follows.
+
+    Consoles and test runners also set sys.last_value, but their tracebacks do not begin at the outermost frame.
+    """
     traceback = getattr(sys, "last_traceback", None)
     if traceback is None or sys.flags.inspect or os.environ.get("PYTHONINSPECT"):
         return None
@@ -40,7 +47,10 @@ def _uncaught_error() -> BaseException | None:
 
 
 def _tell_agent(path: str, error: BaseException) -> None:
-    """The report holds while its connection is open, so an exit handler that calls exec withdraws it."""
+    """Sends the exception's type and message to the agent's socket at `path`, and leaves the connection open.
+
+    The agent discards the report when the connection closes, as it does if an exit handler calls exec.
+    """
     text = type(error).__name__
     with contextlib.suppress(Exception):
         text += f": {error}"
@@ -52,7 +62,11 @@ def _tell_agent(path: str, error: BaseException) -> None:
 
 
 def _may_save_when_deleted(kind: type) -> bool:
-    """Whether this is a class of files that Python code implements, or has a __del__ of the program's own."""
+    """Whether objects of this class may write data when they are destroyed.
+
+    That is assumed for file classes that are implemented in Python, and for classes with a __del__ that belongs to the
+    program, tempfile, shelve or dbm.dumb.
+    """
     if io.IOBase.__base__ in kind.__mro__:
         return kind.__module__ not in ("_io", "socket", "http.client", "urllib3.response")
     finalizers = [vars(base).get("__del__") for base in kind.__mro__]
@@ -63,7 +77,7 @@ def _may_save_when_deleted(kind: type) -> bool:
 
 
 def _is_open_generator(value: object) -> bool:
-    """Whether this is a generator of the program's own that may still have a `finally` to run."""
+    """Whether `value` is an unfinished generator from the program's own code, which may have a `finally` to run."""
     return type(value) is types.GeneratorType and bool(value.gi_frame) and not is_library(value.gi_code.co_filename)
 
 
@@ -78,13 +92,16 @@ def _descriptors_of_written_files() -> set[int]:
 
 
 def _flush_files() -> bool:
-    """Returns whether that completes the program's output. A binary file may lack an end that a destructor writes."""
+    """Flushes the open files, and returns whether all output is complete even if no destructor runs.
+
+    That is not certain if a binary file is open for writing, since a destructor may still have to write its trailer.
+    """
     objects = gc.get_objects()
     if any(map(_may_save_when_deleted, set(map(type, objects)))) or any(map(_is_open_generator, objects)):
         return False
     complete = {0, 1, 2}
     for file in [one for one in objects if type(one) in _BUFFERED_FILES]:
-        with contextlib.suppress(ValueError):  # it is closed, or has no descriptor
+        with contextlib.suppress(ValueError):  # ValueError means that the file is closed or has no descriptor.
             if file.writable():
                 file.flush()
             if isinstance(file, io.TextIOWrapper):
@@ -93,17 +110,22 @@ def _flush_files() -> bool:
 
 
 def _drop_leak_reports() -> None:
-    """nanobind lists unfreed objects on C's stderr at the end of Python's teardown, which would bury the traceback.
+    """Redirects C's `stderr` stream to /dev/null. Descriptor 2, sys.stderr and std::cerr still work.
 
-    Only that stream is silenced. Descriptor 2, sys.stderr and std::cerr still work."""
+    nanobind lists all unfreed objects on that stream when Python exits, and the list would bury the traceback.
+    """
     libc = ctypes.CDLL(None)
     libc.fopen.restype = ctypes.c_void_p
-    if hasattr(libc, "gnu_get_libc_version") and (sink := libc.fopen(b"/dev/null", b"w")):  # elsewhere it is constant
+    # Only glibc lets a program assign `stderr`. In other C libraries it is a constant.
+    if hasattr(libc, "gnu_get_libc_version") and (sink := libc.fopen(b"/dev/null", b"w")):
         ctypes.c_void_p.in_dll(libc, "stderr").value = sink
 
 
 def _skip_teardown() -> None:
-    """Freeing PyTorch's and a trainer's objects takes seconds. Python now finds none that it could free."""
+    """Keeps Python from freeing the program's objects at exit, which takes seconds for PyTorch and a trainer.
+
+    The modules get an extra reference that is never released, and the garbage collector is told to ignore all objects.
+    """
     _drop_leak_reports()
     ctypes.pythonapi.Py_IncRef(ctypes.py_object([dict(sys.modules), dict(vars(sys))]))
     gc.freeze()
@@ -111,7 +133,10 @@ def _skip_teardown() -> None:
 
 
 class _AfterExitHandlers:
-    """Python releases the arguments of exit handlers when the last handler has run."""
+    """An object whose __del__ runs after all exit handlers, and skips Python's teardown if no output would be lost.
+
+    It is passed as an argument to atexit.register(). Python releases those arguments after the last handler has run.
+    """
 
     def __del__(self) -> None:
         with contextlib.suppress(Exception):
@@ -123,7 +148,7 @@ class _AfterExitHandlers:
 
 def _report_and_join_threads() -> None:
     global shortens_exit
-    with contextlib.suppress(Exception):  # without an agent, Python exits as usual
+    with contextlib.suppress(Exception):  # If the agent cannot be reached, Python exits as usual.
         error = _uncaught_error()
         if error is not None:
             _tell_agent(os.environ["DDLAUNCH_AGENT_SOCKET"], error)

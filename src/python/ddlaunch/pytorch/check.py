@@ -1,6 +1,8 @@
-"""Shows a training's tensors to the library, which checks that a resume repeats what the steps did to them.
+"""Passes a training's tensors to the library's resume check.
 
-<ddlaunch/detail/check.h> has the contract. Whatever cannot be read becomes a doubt, and never an error of the program.
+That check compares the first steps after a resume with the same steps of the run that took the snapshot.
+<ddlaunch/detail/check.h> documents the calls. If a value cannot be read, the program gets no exception. The failure is
+recorded as a "doubt", which is a reason why the resume cannot be reported as exact.
 """
 from __future__ import annotations
 
@@ -24,59 +26,72 @@ from .state.holder import Holder
 from .state.records import type_name
 from .state.tensors import await_work
 
-CHECKED_STEPS = 2  # the check compares this many steps after a snapshot
-_MAX_INPUTS = 4  # this many tensors of a batch are observed
+CHECKED_STEPS = 2  # The check compares this many steps after a snapshot.
+_MAX_INPUTS = 4  # The check compares at most this many tensors of each batch.
 _MAX_RATES = 4
 
 
 class Point(enum.IntEnum):
-    """As ddl_check_point."""
+    """The moments in a training at which the library may read the tensors. Mirrors the C enum ddl_check_point."""
 
     RESUME, SNAPSHOT, UPDATE, STEP = range(4)
 
 
 def learning_rates(optimizers: Iterable[Any]) -> list[float]:
-    """The first distinct ones."""
+    """Returns the distinct learning rates of the optimizers' parameter groups, but at most _MAX_RATES of them."""
     groups = [group for optimizer in optimizers for group in getattr(optimizer, "param_groups", ())]
     return list(dict.fromkeys(float(group["lr"]) for group in groups if group.get("lr") is not None))[:_MAX_RATES]
 
 
 def configured_rates(optimizers: Iterable[Any]) -> list[float]:
-    """The learning rates that the optimizers were made with. Loading a state does not change them."""
+    """Returns the learning rates that the optimizers were constructed with. Loading a state does not change them."""
     rates = [getattr(optimizer, "defaults", {}).get("lr") for optimizer in optimizers]
     return [rate for rate in rates if isinstance(rate, (int, float))]
 
 
 def warn_of_overruled_rates(saved: list[float] | None, configured: list[float]) -> None:
-    """Says nothing if the number of optimizers has changed, since the rates then cannot be paired."""
+    """Warns if the program now configures other learning rates than the saved ones, since the snapshot's rates win.
+
+    There is no warning if the number of optimizers has changed, because the rates then cannot be paired.
+    """
     if saved and len(saved) == len(configured) and saved != configured:
         warn(f"the program now sets the learning rate {_listed(configured)}, but the snapshot's optimiser has "
              f"{_listed(saved)} and keeps it; to change the rate, set it in the optimiser's param_groups in each step")
 
 
 class ResumeCheck:
-    """All ranks call between_steps() before the first step and after each one, and conclude() at the end."""
+    """Reports a training's steps and tensors to the library, which checks that a resume repeats the original steps.
+
+    All ranks call between_steps() before the first step and after each step, and conclude() at the end.
+    """
 
     def __init__(self, snapshots: Snapshots) -> None:
         self._snapshots = snapshots
-        self.batch_digest: Callable[[], str] = str  # describes the present batch, to explain a difference
+        # Returns a digest of the current batch, which can help to explain why a repeated step differs.
+        self.batch_digest: Callable[[], str] = str
         self._state: Any = None
         self._holders: list[Holder] = []
         self._attributes: set[str] = set()  # the result of live.saved_attributes() at the last snapshot
-        self._listed: list[tuple[str, list[str]]] = []  # the library's list: each object with its tensors' names
-        self._dtypes: list[Any] = []  # the types of those tensors
-        self._next_point: Point | None = None  # between_steps() reports this point
+        # The tensor list that the library was last given, as pairs of an object's name and its tensors' names.
+        self._listed: list[tuple[str, list[str]]] = []
+        self._dtypes: list[Any] = []  # The dtypes of the tensors in _listed, in the same order.
+        self._next_point: Point | None = None  # The point that the next between_steps() reports to the library.
         self._is_concluded = self._has_observed = False
-        self._steps_left = 0  # the library may sample this many more steps; it hears of no others
-        self._updates = 0  # the optimizers have made this many updates in the present step
-        # The update of this number counts as a step's last, since no step has had fewer. 0: none can be expected.
+        # The number of further steps that the library may want to sample. Steps are not reported while it is 0.
+        self._steps_left = 0
+        self._updates = 0  # The number of optimizer updates so far in the current step.
+        # The fewest optimizer updates that any step has had. The update with this number is treated as a step's last.
+        # It is 0 until a step with an update has been seen.
         self._last_update = 0
 
     def watch(self, state: NamedState | None, holders: list[Holder]) -> None:
         self._state, self._holders = state, holders
 
     def on_resume(self, saved: dict[str, Any]) -> None:
-        """`saved` has what on_snapshot() returned. The check begins at the next between_steps()."""
+        """Prepares the check of a resume, which begins at the next between_steps().
+
+        `saved` contains the values that on_snapshot() returned when the snapshot was taken.
+        """
         self._next_point = Point.RESUME
         attributes, self._last_update, doubts = saved.get("(check)", ((), 0, ()))
         self._attributes = set(attributes)
@@ -84,11 +99,17 @@ class ResumeCheck:
             self.doubt(clause)
 
     def doubt(self, clause: str, steps: int = 0) -> None:
-        """Keeps the resume from being called exact, unless `steps` is above 0 and that many steps agree."""
+        """Records `clause` as a reason why the resume cannot be reported as exact.
+
+        If `steps` is above 0, the reason is dropped once that many repeated steps match the original run.
+        """
         library.ddl_check_doubt(self._snapshots._handle, _encoded(clause), steps)
 
     def suggest_cause(self, clause: str) -> None:
-        """The verdict shows the clause only if the resume differs, and no state is known to be lost."""
+        """Records `clause` as a likely cause, to be printed if the repeated steps differ from the original run.
+
+        It is not printed if some state is already known to be lost.
+        """
         library.ddl_check_suggest_cause(self._snapshots._handle, _encoded(clause))
 
     def between_steps(self) -> None:
@@ -105,17 +126,21 @@ class ResumeCheck:
                 self._observe_step()
                 self._reach(point)
                 self._steps_left -= 1
-                self._snapshots._allow_stop()  # the step may have skipped its update
+                # on_update() normally allows a delayed stop, but this step may have skipped its optimizer update.
+                self._snapshots._allow_stop()
         self._has_observed = False
 
     def delay_stop(self) -> None:
-        """Lets a planned stop after the next snapshot wait for an update, so that its resume can be checked."""
+        """Postpones a planned stop from the next snapshot until the following optimizer update.
+
+        The resumed run then has an update to compare its own with.
+        """
         if self._last_update:
             self._steps_left = CHECKED_STEPS
             self._snapshots._delay_stop()
 
     def on_snapshot(self, states: list[FlatState]) -> dict[str, Any]:
-        """Call it while a snapshot of `states` is being taken. That must hold the result."""
+        """Reports that a snapshot of `states` is being taken. The caller must save the returned dict in it."""
         self._attributes, doubts = set(), self._losses()
         for state in states:
             names = None
@@ -129,7 +154,10 @@ class ResumeCheck:
         return {"(check)": (sorted(self._attributes), self._last_update, doubts)}
 
     def on_update(self) -> None:
-        """Call it after each step of an optimizer. A planned stop comes here, before the program logs the step."""
+        """Counts an optimizer update. Call it after each optimizer.step().
+
+        A planned stop that delay_stop() has postponed happens in this call, before the program logs the step.
+        """
         self._updates += 1
         if not self._steps_left:
             return
@@ -140,19 +168,22 @@ class ResumeCheck:
             self._snapshots._allow_stop()
 
     def observe_inputs(self, inputs: Any) -> None:
-        """Another batch is a difference, even if no step can be compared. Call it before the step."""
+        """Passes a step's input batch to the check. Call it before the step.
+
+        The check can then detect that a resumed run gets another batch, even if no step's results can be compared.
+        """
         if inputs is None or not self._wants(Point.STEP):
             return
         with self._reading():
             found = dict(itertools.islice(live.readable(live.values_in("", inputs)), _MAX_INPUTS))
             for name, one in sorted(found.items()):
                 self._observe(f"the input `{name[1:]}`", type_name(one.dtype), one.data_ptr(), _bytes_of(one))
-            if not found:  # the batch may consist of prompts
+            if not found:  # The batch has no tensors, for example because it consists of text prompts.
                 self._observe_text("the batch", "U8", Fingerprint(inputs).digest())
         self._observe_step()
 
     def conclude(self) -> None:
-        """Gives the verdict, unless that is done. The library hears of no further point."""
+        """Has the library report the check's result, unless it already has. No further steps are reported to it."""
         if self._next_point is Point.RESUME:
             self.between_steps()
         self._snapshots._allow_stop()
@@ -170,11 +201,13 @@ class ResumeCheck:
             return
         addresses = sizes = None
         if self._wants(point):
-            with self._reading():  # this wait for the step's kernels must not count as the check's time
+            # Wait for the step's GPU kernels before the clock starts, so that they do not count as the check's cost.
+            with self._reading():
                 await_work(self._state and self._state.device)
             began = time.monotonic_ns()
             with self._reading():
-                objects = list(live.live_tensors(self._holders, self._attributes))  # it keeps any copies alive
+                # This list keeps any temporary copies of tensors alive until the library has read them.
+                objects = list(live.live_tensors(self._holders, self._attributes))
                 tensors = [one for _, named in objects for one in named.values()]
                 self._set_tensors([(owner, list(named)) for owner, named in objects], [one.dtype for one in tensors])
                 sizes = _c_numbers(map(_bytes_of, tensors))
@@ -186,7 +219,8 @@ class ResumeCheck:
         if listed != self._listed or dtypes != self._dtypes:
             kinds = map(type_name, dtypes)
             texts = [_encoded(text) for owner, names in listed for name in names for text in (owner, name, next(kinds))]
-            table = (ctypes.c_char_p * len(texts))(*texts)  # three texts form a ddl_checked_tensor
+            # Every three consecutive strings form one C struct ddl_checked_tensor.
+            table = (ctypes.c_char_p * len(texts))(*texts)
             _check(library.ddl_check_set_tensors(self._snapshots._handle, table, len(dtypes)))
             self._listed, self._dtypes = listed, dtypes
 

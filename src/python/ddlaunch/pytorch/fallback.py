@@ -1,4 +1,8 @@
-"""Lets a training go on without snapshots if its framework lacks a name that they need, or its ranks are its own."""
+"""Detects set-ups in which snapshots cannot work, and lets the training run without them.
+
+There are two such cases: the framework lacks a private attribute that snapshots need, or the program spawns its ranks
+itself.
+"""
 from __future__ import annotations
 
 import glob
@@ -13,16 +17,20 @@ from .._lines import warn_once
 from .._snapshots import is_debugging
 from .refusal import refuse
 
-# An unfinished training leaves such a file. Release 0.3.0 wrote the second form.
+# A file with such a name in a snapshot directory marks an unfinished training. Release 0.3.0 wrote the JSON files.
 _RECORDS = ("training-*.record", "training-*.json")
 
 
 def falls_back(missing: str | None, directories: Iterable[str | os.PathLike], caller: str | None) -> bool:
-    """Returns True, with a warning, if any rank reports something `missing`. All ranks must call this function.
+    """Returns True, with a warning, if the training must run without snapshots. All ranks must call this function.
 
-    `caller` names the function of ddlaunch that the program called, and is None under --snapshots. A program that calls
-    ddlaunch may have no other way to resume, so its job fails if going on would discard progress in `directories`."""
-    if is_debugging():  # a debugged rank may run alone, and its only purpose is to load a snapshot
+    That is the case if any rank passes `missing`, which describes a name that its framework lacks. `caller` names the
+    ddlaunch function that the program called, and is None under --snapshots. A program that calls ddlaunch may have no
+    other way to resume, so its job fails instead if going on would discard progress that is saved in `directories`.
+    """
+    # A rank that is debugged from a snapshot may run alone, so it makes no collective call. It is useless without that
+    # snapshot, so it does not fall back.
+    if is_debugging():
         if missing:
             refuse(caller or "--snapshots", f"snapshots do not support {missing}")
         return False
@@ -30,7 +38,8 @@ def falls_back(missing: str | None, directories: Iterable[str | os.PathLike], ca
         return False
     choice = os.environ.get("DDLAUNCH_RESUME", "auto")
     unfinished = _of_first_rank(None if choice == "never" else next(filter(_has_record, map(str, directories)), None))
-    if caller and Round._present:  # survivors would keep their trained state, while new ranks begin anew
+    # Under run_elastic without snapshots, surviving ranks would keep their trained state while new ranks start anew.
+    if caller and Round._present:
         refuse(caller, f"run_elastic needs snapshots, which do not support {missing}")
     if caller and (unfinished or choice.isdigit()):
         refuse(caller, f"snapshots do not support {missing}, so the training cannot resume; go back to the earlier "
@@ -41,9 +50,10 @@ def falls_back(missing: str | None, directories: Iterable[str | os.PathLike], ca
 
 
 def has_own_ranks() -> bool:
-    """Returns True, with a warning, if a worker has spawned the ranks of torch.distributed.
+    """Returns True, with a warning, if a worker has itself spawned the processes that are torch.distributed's ranks.
 
-    The library would take those ranks for separate trainings of that worker."""
+    Snapshots cannot work then, because the library would take each process for a separate training of that worker.
+    """
     dist, multiprocessing = sys.modules.get("torch.distributed"), sys.modules.get("multiprocessing")
     is_spawned = multiprocessing and multiprocessing.parent_process()
     if not is_spawned or not dist or not dist.is_available() or not dist.is_initialized():

@@ -1,4 +1,4 @@
-"""The public class Fields. It does not import PyTorch."""
+"""Defines the public class Fields, which lets snapshots save chosen attributes. This module does not import PyTorch."""
 from __future__ import annotations
 
 from collections.abc import MutableMapping
@@ -10,7 +10,8 @@ class Fields:
 
         training = ddlaunch.Training("snapshots", model=model, reader=ddlaunch.Fields(reader, "shard", "position"))
 
-    A snapshot treats them as the members of a named dict, so a model or a scheduler among them is loaded in place.
+    A snapshot treats the fields like the members of a dict that is passed to Training. So if a field holds a model or a
+    scheduler, that object is loaded in place and is not replaced.
     """
 
     def __init__(self, owner: Any, *names: str) -> None:

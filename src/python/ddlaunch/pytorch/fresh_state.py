@@ -1,7 +1,8 @@
-"""Describes the state that a resume would overwrite, as the program has built it.
+"""Builds texts that describe a training's initial state, as the program has built it before any snapshot is loaded.
 
-The repeated steps cannot show what a changed variable does to that state. So unlike the traits, these texts leave out
-nothing that may vary, apart from global generators that the program has not seeded.
+The library compares these texts between launches, to learn whether a changed environment variable affects the training.
+Repeating steps after a resume cannot show that, because the resume overwrites the initial state. Unlike the texts of
+traits.py, these include values that may vary between runs. Only unseeded global generators are left out.
 """
 from __future__ import annotations
 
@@ -20,11 +21,15 @@ from .state import NamedState
 from .traits import of_each_tensor, of_settings
 
 _SEEDS_PYTHON = re.compile(r"random\.seed(?<![\w.]random\.seed)|from random import|import random as")
-_MAX_USUAL_SEED = 1 << 32  # PyTorch's own seed is almost always larger
+# A seed below this limit was probably set by the program. PyTorch's random default seed is almost always larger.
+_MAX_USUAL_SEED = 1 << 32
 
 
 def of_named_state(state: NamedState, loaders: list[Any]) -> str:
-    """Call it before NamedState.attach()."""
+    """Describes the initial state of the named objects, the loaders and the global random generators.
+
+    Call it before NamedState.attach(), which discards the initial states.
+    """
     tensors = [leaf.local for one in state.first_states for leaf in one.leaves.values()]
     pickles = [data for one in state.first_states for data in one.pickles.values()]
     return of_each_tensor(tensors) + _digest(pickles) + _of_loaders(loaders) + of_global_generators()
@@ -38,11 +43,16 @@ def of_trainer(model: torch.nn.Module, optimizers: list[Any], schedulers: list[A
 
 
 def of_global_generators() -> str:
-    """Python's generator keeps no sign of its seed. Libraries that seed it also seed PyTorch."""
+    """Returns a digest of the states of those global random generators that the program appears to have seeded.
+
+    Python's generator does not reveal whether it was seeded, so the program's source is searched for such a call. A
+    library that seeds Python's generator also seeds PyTorch's, where the seed is visible.
+    """
     sources = list(map(_program_files.source_of, _program_files.own_modules().values()))
     numpy_generator = getattr(getattr(sys.modules.get("numpy.random.mtrand"), "_rand", None), "_bit_generator", None)
     is_seeded = {"python": any(map(_SEEDS_PYTHON.search, sources)),
-                 "numpy": getattr(numpy_generator, "_seed_seq", None) is None}  # numpy.random.seed() clears it
+                 # numpy.random.seed() sets _seed_seq to None.
+                 "numpy": getattr(numpy_generator, "_seed_seq", None) is None}
     seeds_torch = torch.initial_seed() < _MAX_USUAL_SEED or any("torch.manual_seed" in one for one in sources)
     return _digest([state for kind, state in random_state.capture().items() if is_seeded.get(kind, seeds_torch)])
 

@@ -1,4 +1,7 @@
-"""Looks up names in a framework's object, class or module, and describes a missing one. It imports no framework."""
+"""Checks that a framework's object, class or module has certain attributes, and describes any that is missing.
+
+This module does not import any framework.
+"""
 from __future__ import annotations
 
 import dis
@@ -29,17 +32,21 @@ def first_missing(owner: Any, names: Iterable[str]) -> str | None:
 
 @functools.lru_cache(maxsize=256)
 def _is_assigned_in(module: str, name: str) -> bool:
-    """Searches the module's code as loaded from its file, since other libraries may have replaced its methods."""
+    """Whether the module's code assigns an attribute or a variable called `name` anywhere.
+
+    The code is loaded from the module's file, since other libraries may have replaced the methods in memory.
+    """
     try:
         code = _code_of(module)
-    except (AttributeError, ImportError, OSError):  # an unusual loader must not cost a job its snapshots
+    # If the module's loader cannot supply the code, assume that the name exists, so that the job keeps its snapshots.
+    except (AttributeError, ImportError, OSError):
         return True
     return code is not None and _assigns(code, name)
 
 
 @functools.lru_cache(maxsize=8)
 def _code_of(module: str) -> Any:
-    """Returns None for a module that is not written in Python."""
+    """Returns the code object of an imported module, or None if the module is not written in Python."""
     spec = getattr(sys.modules.get(module), "__spec__", None)
     return spec.loader.get_code(spec.name) if spec and spec.has_location else None
 
@@ -54,7 +61,10 @@ def _assigns(code: types.CodeType, name: str) -> bool:
 
 
 def _describe_absence(owner: Any, name: str) -> str:
-    """A program may have subclassed the framework's class, so the first base from a versioned package is named."""
+    """Returns a text such as "torch 3.0.0, whose Module has no _buffers" for the missing attribute `name`.
+
+    A program may have subclassed the framework's class, so the text names the first base from a package with a version.
+    """
     if isinstance(owner, types.ModuleType):
         places = [(owner.__name__, owner.__name__)]
     else:
@@ -68,7 +78,10 @@ def _describe_absence(owner: Any, name: str) -> str:
 
 
 def _release_of(module: str) -> str | None:
-    """Returns a text such as "torch 2.9.0". A namespace such as `megatron` has its version in a package below it."""
+    """Returns the name and version of the package that contains `module`, such as "torch 2.9.0", or None.
+
+    Subpackages are tried too, since a namespace package such as `megatron` has no version of its own.
+    """
     parts = module.split(".")
     for length in range(1, len(parts) + 1):
         package = ".".join(parts[:length])

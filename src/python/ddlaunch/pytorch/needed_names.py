@@ -1,7 +1,8 @@
-"""The private names of PyTorch and of the trainers that this package needs. It imports no framework.
+"""Lists the private attributes of PyTorch and of the trainers that this package relies on, and checks that they exist.
 
-Each table maps a public class or a module to the names needed in it. A row applies only once that has been imported.
-tests/lint/private_names.py fails if the package uses a name that nothing checks.
+Each table maps a public class or a module to the attribute names needed in it. This module imports no framework, so a
+row is checked only once the program has imported its class or module. tests/lint/private_names.py fails if the package
+uses a private name that is not checked anywhere.
 """
 from __future__ import annotations
 
@@ -54,7 +55,10 @@ RUN_ELASTIC = {
 
 
 def of_lightning(package: str) -> dict[str, str]:
-    """Lightning's loops are private classes, so their public members are listed too."""
+    """Returns the table of needed names for Lightning, which is imported as `package`.
+
+    Lightning's loops are private classes, so their public members are listed too.
+    """
     return {
         f"{package}.Trainer": """
             _run_stage _results
@@ -79,7 +83,10 @@ def of_lightning(package: str) -> dict[str, str]:
 
 
 def find_missing(*tables: dict[str, str], trainer: Any = None) -> str | None:
-    """Describes the first missing name, as first_missing() does. `trainer` is searched instead of its class."""
+    """Returns a description of the first name in `tables` that its framework lacks, or None if all exist.
+
+    If `trainer` is an instance of a class in the tables, the names are looked up in that instance instead of the class.
+    """
     for table in tables:
         for path, names in table.items():
             owner = owner_at(path)
@@ -92,12 +99,18 @@ def find_missing(*tables: dict[str, str], trainer: Any = None) -> str | None:
 
 
 def owner_at(path: str) -> Any:
-    """Returns the module or class at `path`, or None if it is not imported. getattr() could trigger a lazy import."""
+    """Returns the module or class with the dotted name `path`, or None if it has not been imported.
+
+    getattr() is avoided, because it could trigger a lazy import.
+    """
     module, _, name = path.rpartition(".")
     return sys.modules.get(path) or getattr(sys.modules.get(module), "__dict__", {}).get(name)
 
 
 def _is_checked(package: str) -> bool:
-    """A module without a version is the program's own, such as its datasets.py."""
+    """Whether the imported release of `package` is new enough to have its names checked.
+
+    A module without a version is not checked, because it is the program's own, such as a local datasets.py.
+    """
     numbers = re.findall(r"\d+", str(getattr(sys.modules.get(package), "__version__", "")))
     return bool(numbers) and tuple(map(int, numbers[:2])) >= _COMPLETE_IN[package]

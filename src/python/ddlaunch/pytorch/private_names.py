@@ -1,4 +1,4 @@
-"""Lets an adapter check that the private names it uses exist. Any release of a framework may rename them."""
+"""Lets code check that the private attributes it uses in a framework exist, since any release may rename them."""
 from __future__ import annotations
 
 from typing import Any

@@ -1,4 +1,4 @@
-"""Ends a job whose set-up snapshots cannot serve."""
+"""Ends a job whose configuration does not work with snapshots."""
 from typing import NoReturn
 
 from .._library import Error
@@ -6,6 +6,6 @@ from .._report import do_not_retry
 
 
 def refuse(caller: str, reason: str) -> NoReturn:
-    """A restart would meet the same set-up."""
+    """Raises Error, and tells the agent not to restart the job, since a restart would fail for the same reason."""
     do_not_retry(f"{caller}: {reason}")
     raise Error(f"{caller}: {reason}") from None

@@ -1,7 +1,8 @@
-"""Describes what can be seen of a training when it opens, so that the library can tell it from the launch's others.
+"""Computes a training's traits, which are texts that describe its settings, data and initial tensors.
 
-A text must be the same after each restart, so whatever may vary is left out. Only attributes are read: fetching an item
-could draw random numbers or move a reader. Large values are sampled, and what cannot be read adds nothing.
+The library uses the traits to tell apart several trainings that one launch runs. A text must be the same after each
+restart, so values that may vary are left out. Data sets are inspected only through their attributes, since fetching an
+item could draw random numbers or advance a reader. Large values are sampled, and unreadable values are skipped.
 """
 from __future__ import annotations
 
@@ -27,9 +28,10 @@ from .state.optimizer import unwrapped
 from .state.tensors import as_plain, has_own_memory, local_of
 
 _MAX_DEPTH = 8
-_MAX_MEMBERS = 32  # the tensors, rows or other objects that are sampled from one collection
-_MAX_ELEMENTS = 1 << 16  # the numbers that are sampled from one data set; its members share them
-_MAX_READS = 256  # the elements that are sampled from a weight, or from an array that may be on disk
+_MAX_MEMBERS = 32  # At most this many tensors, rows or other objects are sampled from one collection.
+# At most this many numbers are sampled from one data set. The budget is divided among the data set's members.
+_MAX_ELEMENTS = 1 << 16
+_MAX_READS = 256  # At most this many elements are sampled from a weight, or from an array that may be on disk.
 _MAX_SETTINGS = 512
 _MAX_TEXT = 256
 
@@ -45,31 +47,36 @@ _is_hyperparameter = _has_word("^lr$ ^learning_rate$ weight_decay dropout drop_p
 _selects_data = _has_word("fold seed split subset task lang language ^train$")
 _names_a_file = _has_word("path file filename")
 _is_filled_by_use = _has_word("cache cached memo buffer seen log history count order perm permutation state epoch")
-_VARYING_TEXT = re.compile(r"/|\d{5}|\d\d[-:_]\d\d")  # a path, an id or a time
-_TIMES = (1e9, 1e10)  # the range of time.time()
+_VARYING_TEXT = re.compile(r"/|\d{5}|\d\d[-:_]\d\d")  # Matches strings that look like a path, an id or a time.
+_TIMES = (1e9, 1e10)  # A float in this range is taken for a result of time.time().
 
 
 def of_settings(*objects: Any) -> str:
-    """Takes optimizers, schedulers, models, plain values, and mappings, namespaces and dataclasses of those.
+    """Returns a text that describes the hyperparameters in `objects`.
 
-    Of a loader it takes the batch size, which a script may adapt to the world size."""
+    The objects may be optimizers, schedulers, models, loaders, plain values, and mappings, namespaces and dataclasses
+    of those. For a loader only the batch size is included, which a script may adapt to the world size.
+    """
     seen = [one if isinstance(one, str) else _settings(one, _MAX_DEPTH) for one in objects]
     return ascii([one for one in seen if one is not None])
 
 
 def members_of(*containers: Any) -> list[Any]:
-    """The values directly in these dicts. of_settings() would leave some out by their names."""
+    """Returns the values of the given dicts as one list. An argument that is not a dict is included as it is.
+
+    Passing these values to of_settings() keeps it from dropping those with keys such as "name" or "path".
+    """
     return [member for one in containers for member in _direct_members(one)]
 
 
 def of_data(*sources: Any) -> str | None:
-    """Takes data sets and loaders. None if nothing can be seen of them."""
+    """Returns a text that describes the given data sets and loaders, or None if nothing can be read from them."""
     seen = [_source(one) for one in sources if one is not None]
     return ascii(seen) if any(seen) else None
 
 
 def of_tensors(tensors: Iterable[Any]) -> str:
-    """Takes tensors and arrays. Of a distributed tensor it reads this rank's shard."""
+    """Returns a text with digests of a sample of the tensors or arrays. For a DTensor it reads this rank's shard."""
     return ascii([_elements(one, _MAX_READS) for one in _sample(list(tensors), _MAX_MEMBERS)])
 
 
@@ -117,10 +124,12 @@ def _settings(value: Any, depth: int) -> Any:
 def _settings_of_object(value: Any, depth: int) -> Any:
     if isinstance(value, torch.nn.Module):
         return list(filter(None, map(_settings_of_layer, value.modules())))
-    if isinstance(value, torch.optim.Optimizer):  # schedulers and checkpoints change its groups, but not its defaults
+    # Use the optimizer's defaults, because schedulers and loaded checkpoints change its param_groups.
+    if isinstance(value, torch.optim.Optimizer):
         inner = unwrapped(value, "optimizer", "optim")
         return type(inner).__name__, _settings(inner.defaults, depth)
-    if type(value).__module__ == "torch.optim.lr_scheduler":  # its numbers of steps often depend on the world size
+    # A scheduler's step counts are left out, because they often depend on the world size.
+    if type(value).__module__ == "torch.optim.lr_scheduler":
         return type(value).__name__, _settings([vars(value).get(name) for name in ("gamma", "factor")], depth)
     if dataclasses.is_dataclass(value):
         return _settings({one.name: getattr(value, one.name, None) for one in dataclasses.fields(value)}, depth)
@@ -131,7 +140,11 @@ def _settings_of_object(value: Any, depth: int) -> Any:
 
 
 def _settings_of_layer(layer: torch.nn.Module) -> Any:
-    """Other layers' classes are left out, since wrapping a model for several ranks changes them."""
+    """Returns the hyperparameters of one layer, such as its dropout rate.
+
+    The class name is included only for activation, dropout, loss and pooling layers. The classes of other layers can
+    change when a model is wrapped for several ranks.
+    """
     found = {name: one for name, one in vars(layer).items() if type(one) in (int, float) and _is_hyperparameter(name)}
     if type(layer).__module__ in (f"torch.nn.modules.{kind}" for kind in ("activation", "dropout", "loss", "pooling")):
         return type(layer).__name__, layer.extra_repr(), sorted(found.items())
@@ -145,7 +158,7 @@ def _source(source: Any) -> Any:
 
 @_none_on_error
 def _data(value: Any, budget: int, depth: int) -> Any:
-    """`budget` is the number of elements that may be read."""
+    """Returns a summary of a data set or of a value inside it. It reads about `budget` elements at most."""
     if isinstance(value, (numbers.Number, range, str, bytes, os.PathLike)):
         return _plain(value)
     if not depth or not budget:
@@ -170,13 +183,19 @@ def _data(value: Any, budget: int, depth: int) -> Any:
 
 
 def _plain(value: Any) -> str:
-    """Each job may copy its data to another folder, so only a path's last part counts."""
+    """Returns a number, string or path as text.
+
+    Only the last component of an absolute path is kept, since each job may copy its data to another folder.
+    """
     text = str(value[:_MAX_TEXT] if isinstance(value, (str, bytes)) else value)
     return os.path.basename(text) if text.startswith("/") else text
 
 
 def _members(members: Sequence[Any], budget: int, depth: int) -> Any:
-    """The order of indices and file names is left out, since programs shuffle them in place."""
+    """Returns the length of a sequence and a digest of a sample of its members.
+
+    Numbers and strings are sorted first, since programs shuffle lists of indices and file names in place.
+    """
     sample = _sample(members, budget)
     if all(isinstance(one, (int, float, str, numbers.Number)) for one in sample):
         return len(members), _digest(sorted(map(_plain, sample)))
@@ -185,7 +204,10 @@ def _members(members: Sequence[Any], budget: int, depth: int) -> Any:
 
 
 def _of_loader(loader: Loader, budget: int, depth: int) -> Any:
-    """The samplers' classes and lengths depend on the world size, so only the indices that they were given count."""
+    """Summarizes a loader's data set, and any lists of indices that its samplers were given.
+
+    The samplers' classes and lengths are left out, because they depend on the world size.
+    """
     given = {}
     for path, part in loader.parts.items():
         if path.endswith("sampler"):
@@ -196,7 +218,10 @@ def _of_loader(loader: Loader, budget: int, depth: int) -> Any:
 
 
 def _of_attributes(data: Any, budget: int, depth: int) -> Any:
-    """Reads a data set of an unknown class. A stream's arrays may be what it has read last, so they are left out."""
+    """Summarizes a data set of an unknown class from its attributes.
+
+    The arrays of an iterable data set are left out, since they may only hold the items that it has read last.
+    """
     is_indexed = _is_indexed(data)
     length = length_of(data) if is_indexed else None
     choices, contents = [], []
@@ -215,7 +240,10 @@ def _of_attributes(data: Any, budget: int, depth: int) -> Any:
 
 
 def _may_hold_items(value: Any, length: int | None) -> bool:
-    """A short list of plain values, or a dict by index, is more likely a note of what has been read."""
+    """Whether an attribute's `value` may hold the samples of a data set that has `length` samples.
+
+    A shorter list of plain values, or a dict with integer keys, is more likely a cache or a log of what has been read.
+    """
     if isinstance(value, dict):
         return bool(value) and all(isinstance(key, str) and _is_column(one, length)
                                    for key, one in itertools.islice(value.items(), _MAX_MEMBERS))
@@ -237,7 +265,10 @@ def is_array(value: Any) -> bool:
 
 
 def _arrow_rows(dataset: Any) -> list[Any]:
-    """Reads the table itself, which runs no transform. The data set's fingerprint can be random."""
+    """Returns the index mapping and a sample of the rows of a Hugging Face Dataset.
+
+    It reads the Arrow table directly, so no transform runs. The data set's fingerprint is not used: it can be random.
+    """
     rows = _sample(range(len(dataset)), _MAX_MEMBERS)
     indices = []
     if dataset._indices is not None:
@@ -257,19 +288,20 @@ def _elements(array: Any, count: int) -> Any:
         return None
     tensor = as_plain(tensor)
     flat = tensor.view(-1) if tensor.is_contiguous() else _thinned(tensor, count).reshape(-1)
-    stride = 1 if len(flat) <= count else (len(flat) // count) | 1  # odd, so that it does not keep to one column
+    # The stride is odd, so that the sample does not fall into a single column of a matrix with an even width.
+    stride = 1 if len(flat) <= count else (len(flat) // count) | 1
     return tuple(array.shape), _digest(flat[::stride].contiguous().tolist())
 
 
 def _thinned(tensor: torch.Tensor, count: int) -> torch.Tensor:
-    """A view with at most `count` elements."""
+    """Returns a strided view of the tensor that has at most `count` elements."""
     while tensor.numel() > count:
         tensor = tensor.transpose(0, tensor.shape.index(max(tensor.shape)))[::2]
     return tensor
 
 
 def _sample(members: Sequence[Any], count: int) -> list[Any]:
-    """Evenly spaced, from the first to the last."""
+    """Returns at most `count` evenly spaced members, from the first to the last."""
     if len(members) <= count:
         return list(members)
     return [members[number * (len(members) - 1) // max(count - 1, 1)] for number in range(count)]
