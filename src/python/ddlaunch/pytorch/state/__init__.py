@@ -1,4 +1,7 @@
-"""A program's named objects as the pieces of a snapshot. README.md in this folder explains the design."""
+"""Saves a program's named objects, such as models and optimizers, in snapshots, and loads them again.
+
+README.md in this folder explains the design and its terms.
+"""
 from .holder import Unsupported, is_a
 from .named import NamedState
 from .objects import get_state, has_state, set_state

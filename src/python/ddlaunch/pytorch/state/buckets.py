@@ -1,7 +1,8 @@
-"""Gives a resumed DistributedDataParallel the gradient buckets that it had before.
+"""Restores the layout of DistributedDataParallel's gradient buckets after a resume.
 
-It rearranges them after its first backward pass, into the order in which the gradients came. With more than two ranks a
-sum's rounding depends on its place in a bucket, so the first step of a new process would give other bits.
+DDP rebuilds its buckets after the first backward pass, in the order in which the gradients arrived. With more than two
+ranks, the rounding of an all-reduced gradient depends on its position in its bucket. Without the old layout, the first
+step of a new process would not be bit-identical to the original step.
 """
 from __future__ import annotations
 
@@ -14,7 +15,10 @@ import torch
 
 
 class BucketOrder:
-    """Records in `order` how the gradients arrive in the first backward pass. Create it before that pass."""
+    """Records in `order` the sequence in which parameters get their gradients in the first backward pass.
+
+    Create the object before that pass.
+    """
 
     def __init__(self, ddp: Any) -> None:
         self._ddp, self._parameters = ddp, [one for one in ddp.parameters() if one.requires_grad]
@@ -24,7 +28,10 @@ class BucketOrder:
                        for number, one in enumerate(self._parameters) if matters]
 
     def replay(self, order: list[int]) -> None:
-        """Feeds DDP dummy gradients in the saved order, and then clears them. All ranks call it."""
+        """Feeds DDP zero gradients in the saved order, so that it rebuilds its buckets, and then clears them.
+
+        All ranks must call this method.
+        """
         if not self._hooks or self.order or len(order) != len(self._parameters):
             return
         ddp, module = self._ddp, self._ddp.module
@@ -45,7 +52,7 @@ class BucketOrder:
 
 @contextlib.contextmanager
 def _without_hooks(parameter: Any) -> Iterator[None]:
-    """Suspends the program's gradient hooks. DDP's own are on the autograd node, and stay."""
+    """Suspends the program's gradient hooks on a parameter. DDP's hooks are on the autograd node, and stay active."""
     tables = (getattr(parameter, name, None) for name in ("_backward_hooks", "_post_accumulate_grad_hooks"))
     with contextlib.ExitStack() as stack:
         for table in filter(None, tables):

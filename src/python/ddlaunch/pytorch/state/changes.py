@@ -1,7 +1,7 @@
-"""Notices the objects that a loop changes in place, such as a reader, a meter or a dict with a counter.
+"""Detects objects that a training loop changes in place, such as a reader, a meter or a dict with a counter.
 
-No snapshot brings them back, so resumable() and the trainers name them. They compare a summary of each object, down to
-its members' members.
+Snapshots do not restore such objects, so resumable() and the trainer adapters report them to the user. They find the
+objects by comparing summaries, made by outline(), which reach down to the members of an object's members.
 """
 from __future__ import annotations
 
@@ -15,16 +15,19 @@ from typing import Any
 import torch
 
 _DEPTH = 3
-_MAX_MEMBERS = 32  # the most members that are compared in one object or container
-_MAX_TENSORS = 4  # the most parameters that are compared in one module
-_MAX_ELEMENTS = 1024  # the most elements that are compared in one array
-# Objects of these packages report on a training, or serve only this process.
+_MAX_MEMBERS = 32  # At most this many members are compared in one object or container.
+_MAX_TENSORS = 4  # At most this many parameters are compared in one module.
+_MAX_ELEMENTS = 1024  # At most this many elements are compared in one array.
+# Objects from these packages are ignored. They only log a training's progress, or matter only within this process.
 _NO_STATE = ("tqdm", "rich", "logging", "io", "_io", "contextlib", "threading", "wandb", "tensorboardX", "ddlaunch",
              "torch.utils.tensorboard", "torch.amp.autocast_mode", "torch.profiler")
 
 
 def outline(value: Any, restored: Collection[int], depth: int = _DEPTH) -> Any:
-    """Differs after most changes of the value. `restored` has the ids of the objects that a snapshot does hold."""
+    """Returns a summary of `value` that differs after most changes to the value.
+
+    `restored` holds the ids of the objects that a snapshot restores. Those objects are left out of the summary.
+    """
     try:
         return _outline(value, restored, depth)
     except Exception:  # an odd object, such as a dead proxy or a nested tensor, must not end the training
@@ -33,7 +36,7 @@ def outline(value: Any, restored: Collection[int], depth: int = _DEPTH) -> Any:
 
 def _outline(value: Any, restored: Collection[int], depth: int) -> Any:
     if value is None or isinstance(value, (bool, int, float, str)):
-        return repr(value)  # NaN equals nothing else
+        return repr(value)  # The text is compared instead of the value, because NaN is not equal to itself.
     if id(value) in restored or not depth or _has_no_state(value):
         return None
     if isinstance(value, torch.Tensor):
@@ -51,7 +54,10 @@ def _outline(value: Any, restored: Collection[int], depth: int) -> Any:
 
 
 def has_changed(before: Any, now: Any) -> bool:
-    """An attribute that appears later is usually a cache."""
+    """Whether two results of outline() differ.
+
+    Only attributes that both results have are compared, since an attribute that appears later is usually a cache.
+    """
     if isinstance(before, dict) and isinstance(now, dict):
         return any(has_changed(before[name], now[name]) for name in before.keys() & now.keys())
     return bool(before != now)
@@ -64,7 +70,7 @@ def _has_no_state(value: Any) -> bool:
 
 
 def _outline_of_numbers(value: Any) -> Any:
-    """Of a random generator or a NumPy array."""
+    """Returns a summary of a random generator's state, or of a NumPy array's first elements."""
     if isinstance(value, random.Random):
         return hash(value.getstate())
     if hasattr(value, "flat"):
@@ -73,7 +79,10 @@ def _outline_of_numbers(value: Any) -> Any:
 
 
 def _outline_of_tensor(tensor: torch.Tensor) -> Any:
-    """A change through `.data` does not count up the version, so the first element is read too."""
+    """Returns a tensor's version counter and its first element, or None for an unusual kind of tensor.
+
+    The element is included because a write through `.data` does not increment the version counter.
+    """
     if type(tensor) not in (torch.Tensor, torch.nn.Parameter) or tensor.layout != torch.strided or tensor.is_meta:
         return None
     version = None if tensor.is_inference() else tensor._version

@@ -1,4 +1,4 @@
-"""Checksums of tensors, computed on the device where they lie. They notice accidents, not forgeries."""
+"""Computes checksums of tensors on the tensors' own device. The checksums detect accidental changes, not tampering."""
 from __future__ import annotations
 
 import ctypes
@@ -14,19 +14,25 @@ from .copy_errors import CopyFailed, copying, warn_on_this_rank
 from .shards import Box
 from .tensors import as_summable
 
-_ROW_BYTES = 8 * 1021  # an odd number of words, so that a sign that changes in all of them changes their sum
-_CHUNK_ELEMENTS = 1 << 17  # bounds the temporary memory of box_checksum()
-_DEVICE_CHUNK_ELEMENTS = 1 << 20  # on a GPU, launching the kernels of smaller chunks takes longer than they run
+# The row length of the matrix in memory_checksum(). A row has an odd number of 64-bit words, because flipping the sign
+# bit in an even number of words would leave their sum unchanged.
+_ROW_BYTES = 8 * 1021
+_CHUNK_ELEMENTS = 1 << 17  # box_checksum() processes this many elements at a time, to limit its temporary memory.
+# Chunks are larger on a GPU, where launching the kernels for a small chunk takes longer than running them.
+_DEVICE_CHUNK_ELEMENTS = 1 << 20
 _INTEGERS = {1: torch.uint8, 2: torch.int16, 4: torch.int32, 8: torch.int64}
 
 
 def digest_of(*values: Any) -> int:
-    """56 bits that depend on the values' text."""
+    """Returns a 56-bit hash of the values' ascii() representation."""
     return int.from_bytes(hashlib.sha256(ascii(values).encode()).digest()[:7], "little")
 
 
 def memory_checksum(tensor: torch.Tensor) -> int:
-    """Takes the memory as a matrix of words, and hashes the sums of its rows and columns. It costs about a copy."""
+    """Returns a checksum of a tensor's memory, dtype and shape. It takes about as long as copying the tensor.
+
+    The memory is viewed as a matrix of 64-bit words, and the sums of its rows and columns are hashed.
+    """
     dense = as_summable(tensor)
     hashed, rows = [dense], dense.numel() * dense.element_size() // _ROW_BYTES
     if rows:
@@ -67,11 +73,11 @@ def checksum_or_random(tensor: torch.Tensor) -> int:
 
 
 def box_checksum(tensor: torch.Tensor, box: Box) -> int:
-    """Returns the checksum of one block of a larger tensor.
+    """Returns the checksum of `tensor`, which is the block `box` of a larger tensor.
 
-    The checksums of a tensor's boxes add up to the same number modulo 2**64, however it is cut.
-
-    Each element counts with a weight that depends on its index in the whole tensor."""
+    Each element is weighted by its index in the larger tensor. So the checksums of all blocks add up to the same number
+    modulo 2**64, however the larger tensor is sharded.
+    """
     if not tensor.numel():
         return 0
     values = as_summable(tensor)
@@ -91,7 +97,10 @@ def box_checksum(tensor: torch.Tensor, box: Box) -> int:
 
 
 def _weights(axis: int, start: int, count: int, device: torch.device) -> torch.Tensor:
-    """Odd numbers that look random. Snapshots hold checksums made with them, so they must never change."""
+    """Returns pseudo-random odd weights for `count` indices along `axis`, beginning at the index `start`.
+
+    The formula must never change, because existing snapshots hold checksums that were computed with it.
+    """
     numbers = torch.arange(start + 1, start + 1 + count, device=device)
     for turn in range(3):
         numbers *= digest_of(axis, turn) | 1

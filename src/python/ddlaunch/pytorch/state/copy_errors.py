@@ -1,4 +1,4 @@
-"""Tells an error of PyTorch that only costs a snapshot from one that has broken the program's CUDA context.
+"""Separates PyTorch errors that only make a snapshot fail from errors that have broken the program's CUDA context.
 
 The C++ library does the same for its own copies. This module covers the copies that PyTorch makes for a snapshot.
 """
@@ -18,15 +18,16 @@ class CopyFailed(Exception):
     """A tensor could not be read, for example because the GPU is full. The training can go on."""
 
     def __repr__(self) -> str:
-        """The warning about a failed snapshot quotes this, and our class's name would tell the user nothing."""
+        """Returns only the message. A failed snapshot's warning quotes repr(), where the class name would not help."""
         return str(self)
 
 
 @contextlib.contextmanager
 def copying(device: Any) -> Iterator[None]:
-    """Turns PyTorch's errors into CopyFailed, unless the context is broken. `device` may be None.
+    """Turns PyTorch's errors in the `with` block into CopyFailed, unless they have broken the CUDA context.
 
-    The block must not wait for other ranks."""
+    `device` may be None. The block must not contain collective calls, since an error may end it on only one rank.
+    """
     try:
         yield
     except (RuntimeError, MemoryError) as error:
@@ -37,12 +38,12 @@ def copying(device: Any) -> Iterator[None]:
 
 @functools.lru_cache(maxsize=None)  # noqa: UP033 (Python 3.8)
 def warn_on_this_rank(line: str) -> None:
-    """Prints each line once. A copy may fail on any rank, while warn() prints only on rank 0."""
+    """Prints a warning once, on any rank. The usual warn() prints only on rank 0, but a copy may fail on any rank."""
     library.ddl_tell_user(True, f"snapshots: {line}".encode(errors="replace"))
 
 
 def _is_context_broken(device: Any) -> bool:
-    """Synchronizes the device to find out, since every call on a broken CUDA context fails."""
+    """Whether the device's CUDA context is unusable. It tries to synchronize, since every call fails in that case."""
     try:
         if device and device.type == "cuda":
             torch.cuda.synchronize(device)

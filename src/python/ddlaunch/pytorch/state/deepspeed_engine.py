@@ -1,4 +1,7 @@
-"""The holder of a DeepSpeed engine. Its state is what save_checkpoint() would write, without files or barriers."""
+"""Saves and loads the state of a DeepSpeed engine.
+
+The state is what the engine's save_checkpoint() would write, but it is captured without files or barriers.
+"""
 from __future__ import annotations
 
 import math
@@ -17,14 +20,17 @@ _COUNTERS = ("global_steps", "global_samples", "skipped_steps", "micro_steps")
 _UNSUPPORTED = {"zero_elastic_checkpoint": "elastic_checkpoint", "curriculum_learning_enabled": "curriculum learning",
                 "random_ltd_enabled": "random_ltd", "zenflow": "ZenFlow", "super_offload": "SuperOffload"}
 _AUTO_EP = "deepspeed.module_inject.auto_ep_layer"
-_PARTITIONS = "single_partition_of_fp32_groups"  # the master weights of stages 1 and 2, as an attribute and as a key
+# Under ZeRO stages 1 and 2, the optimizer's attribute and state_dict() key for the master weights have this name.
+_PARTITIONS = "single_partition_of_fp32_groups"
 
 
 class Engine(Holder):
-    """Holds an engine's module, optimizer, scheduler and counters.
+    """Captures and loads a DeepSpeed engine's module, optimizer, scheduler and counters.
 
-    The entry `module` has the parameters if all ranks have them whole, and `local` the rest of the module. In stage 3,
-    `frozen` has the shards of those parameters of which the optimizer has no master copy."""
+    In the captured dict, `module` holds the parameters if every rank has a full copy of them, and `local` holds the
+    rest of the module's state. Under ZeRO stage 3, `frozen` holds this rank's shards of the parameters for which the
+    optimizer has no master weights.
+    """
 
     kind = "a DeepSpeed engine"
     section = Section.TRAINED
@@ -38,16 +44,19 @@ class Engine(Holder):
             self.loss = ("with an offload `ratio` below 1, this release of DeepSpeed saves only the offloaded part of "
                          "the optimizer's state, and so do snapshots")
             warn_once(self.loss)
-        # The engine of a reference model has no optimizer, but may have a stand-in for one.
+        # An engine that is not trained, such as a reference model's, has no basic_optimizer. Its `optimizer` may still
+        # be a placeholder object.
         self.is_trained = engine.basic_optimizer is not None
         self.parts = (engine, engine.module, engine.optimizer, engine.lr_scheduler)
         self.fixed_size_cause, self.replicated = "DeepSpeed's flat buffers", ("module",)
         self._is_stage_3 = engine.zero_optimization_partition_weights()
-        # A pipeline makes dp_world_size smaller than world_size. Experts do not, although they may differ by rank.
+        # The parameters are equal on all ranks only under pure data parallelism. Pipeline parallelism shows as a
+        # smaller dp_world_size. Mixture-of-experts layers do not, so they are tested separately.
         self._is_replicated = engine.dp_world_size == world_size and not (self._is_stage_3 or engine.has_moe_layers)
         self._counters = dict.fromkeys(_COUNTERS, engine)  # maps each counter's name to the object that holds it
         if engine.pipeline_parallelism:
-            self._counters["micro_offset"] = engine.module  # with seed_layers, each layer's seed depends on it
+            # With DeepSpeed's option seed_layers, each layer's random seed depends on micro_offset.
+            self._counters["micro_offset"] = engine.module
         self._parameters = dict(engine.module.named_parameters(remove_duplicate=False))
         self._shapes = {key: list(getattr(one, "ds_shape", one.shape)) for key, one in self._parameters.items()}
         self._untrained = self._find_untrained() if self._is_stage_3 else {}
@@ -66,10 +75,12 @@ class Engine(Holder):
                 LAYOUT: (int(engine.zero_optimization_stage()), self._shapes)}
 
     def steady_tensors(self) -> dict[str, Any]:
-        """DeepSpeed writes master weights in the step of the optimizer that it wraps, and the parameters after it.
+        """Returns the parameters and master weights, which change only during a step and can be copied until then.
 
-        Below stage 3, safe_set_full_optimizer_state() bypasses that optimizer's `state`. So its moments are listed
-        here, to be checked as thoroughly as weights are."""
+        DeepSpeed writes the master weights in the step of the optimizer that it wraps, and the parameters after that.
+        Below stage 3 the optimizer's moments are listed too, so that changes to them are detected as reliably as for
+        weights. safe_set_full_optimizer_state() can write them without going through the guarded `optimizer.state`.
+        """
         optimizer = self.value.optimizer
         if self._is_stage_3:
             masters = optimizer.fp32_partitioned_groups_flat if self.is_trained else []
@@ -84,7 +95,7 @@ class Engine(Holder):
         return tensors
 
     def trained_tensors(self) -> dict[str, Any]:
-        """This rank's weights and optimizer state, for the check of a resume."""
+        """Returns this rank's weights and optimizer state, which the resume check compares with the original run."""
         tensors, optimizer = {**self.steady_tensors(), **self._frozen_shards()}, self.value.optimizer
         if self.is_trained and (self._is_stage_3 or not hasattr(optimizer, "optimizer")):
             for name, weight in list(tensors.items()):
@@ -110,7 +121,8 @@ class Engine(Holder):
         entries["local"].update(entries["module"])
         engine.module.load_state_dict(entries["local"], strict=False)
         for key, shard in self._frozen_shards().items():
-            shard.copy_(entries["frozen"].get(key, shard)[:len(shard)])  # release 0.3.0 kept the padding
+            # The saved shard is cut to length, because snapshots of release 0.3.0 include its padding.
+            shard.copy_(entries["frozen"].get(key, shard)[:len(shard)])
         if self.is_trained:
             self._load_optimizer(entries["optimizer"])
         if engine.lr_scheduler:
@@ -130,15 +142,18 @@ class Engine(Holder):
         return {key: _without_padding(one) for key, one in self._untrained.items()}
 
     def _autocast_scaler(self) -> Any:
-        """The loss scaler of the option torch_autocast, which no state_dict() of DeepSpeed has."""
+        """Returns the loss scaler of DeepSpeed's option torch_autocast, or None. No state_dict() includes its state."""
         of_stage_0 = vars(self.value).get("torch_autocast_z0_gradscaler")
         return of_stage_0 or getattr(self.value.optimizer, "torch_autocast_gradscaler", None)
 
     def _capture_optimizer(self) -> Any:
         optimizer = self.value.optimizer
         state = optimizer.state_dict()
-        state.pop("param_slice_mappings", None)  # it is slow to pickle, and only converters of checkpoints read it
-        if hasattr(optimizer, _PARTITIONS):  # with their padding they are whole tensors, which can be copied later
+        # This entry is slow to pickle, and only tools that convert checkpoints read it.
+        state.pop("param_slice_mappings", None)
+        # state_dict() cuts the padding off the master weights. Save the padded tensors instead, because only whole
+        # tensors can be copied in the background.
+        if hasattr(optimizer, _PARTITIONS):
             state[_PARTITIONS] = getattr(optimizer, _PARTITIONS)
         return state
 
@@ -149,14 +164,17 @@ class Engine(Holder):
             optimizer.load_state_dict([state] * optimizer.dp_process_group.size(), load_from_fp32_weights=True)
         else:
             optimizer.load_state_dict(state)
-        if self._is_stage_3:  # the load has made the parameters' shards from the master weights
+        if self._is_stage_3:  # The load has rebuilt the parameters' shards from the master weights.
             optimizer.checkpoint_event_epilogue()
-            # The first step must find them partitioned, as at a new start. DeepSpeed then records which layers use
-            # the parameters of others, and fails if it learns that later.
+            # The first step must find the parameters partitioned, as after a fresh start. Only then does DeepSpeed
+            # record which layers use other layers' parameters, and it fails if it discovers such a use later.
             self._drop_gathered_parameters()
 
     def _drop_gathered_parameters(self) -> None:
-        """Stage 3 keeps small parameters whole, and with hpZ a second shard of each. A load would not reach these."""
+        """Discards the extra copies of parameters that ZeRO stage 3 keeps, since a load would leave them stale.
+
+        Stage 3 keeps small parameters gathered, and with hierarchical partitioning (hpZ) a second shard of each one.
+        """
         optimizer = self.value.optimizer
         if self.is_trained:
             optimizer.checkpoint_event_prologue()
@@ -177,7 +195,7 @@ def _check_features(engine: Any) -> None:
 
 
 def _check_parallelism(engine: Any) -> None:
-    """Refuses setups with a pipeline or experts for which no test shows a bit-identical resume."""
+    """Raises Unsupported for set-ups with pipeline or expert parallelism that are not tested to resume exactly."""
     if engine.pipeline_parallelism:
         if engine.training_data is not None:
             raise Unsupported("DeepSpeed's pipeline keeps no position in `training_data`; leave that out, name a "
@@ -196,7 +214,10 @@ def _check_parallelism(engine: Any) -> None:
 
 
 def _without_padding(parameter: Any) -> torch.Tensor:
-    """This rank's shard in stage 3. Older releases leave the padding uninitialised, so it would spoil a checksum."""
+    """Returns this rank's ZeRO stage 3 shard of a parameter, without the padding at its end.
+
+    Older DeepSpeed releases leave the padding uninitialised, so it would make checksums differ.
+    """
     shard, group = parameter.ds_tensor.data, parameter.ds_process_group
     if shard.numel() != math.ceil(parameter.ds_numel / torch.distributed.get_world_size(group)):
         return shard  # the parameter is partitioned in another way, as under MiCS

@@ -1,4 +1,7 @@
-"""Finds a holder for each object that a program has named, and for those inside containers and Accelerate's objects."""
+"""Creates a Holder, which saves and loads one object, for each object that a program has named for its snapshots.
+
+Objects inside named containers and inside Accelerate's objects get holders too.
+"""
 from __future__ import annotations
 
 from collections.abc import Iterator
@@ -44,9 +47,11 @@ def find_holders(objects: dict[str, Any], world_size: int) -> list[Holder]:
 
 
 def mark_trained(holders: list[Holder]) -> None:
-    """Sets `is_trained` on the models and tensors that a named optimizer updates.
+    """Sets `is_trained` on the holders of the models and tensors that one of the named optimizers updates.
 
-    Call it after a capture. Without a named optimizer, whatever has gradients may be trained."""
+    If the program has named no optimizer, everything that requires gradients counts as trained. Call this function
+    after the holders' capture(), which finds the models' parameters.
+    """
     optimized = {id(one) for holder in holders if isinstance(holder, Optimizer) for one in holder.parameters()}
     for holder in holders:
         if isinstance(holder, (Model, BareTensor)):
@@ -56,7 +61,10 @@ def mark_trained(holders: list[Holder]) -> None:
 
 
 def assign_loose_parameters(states: list[FlatState]) -> None:
-    """Has each optimizer keep those of its parameters that are in no named object's state."""
+    """Finds each optimizer's parameters that no named object saves, and puts them in `loose` of its holder.
+
+    The optimizer's holder then saves those parameters itself.
+    """
     holders = [state.holder for state in states]
     covered = {id(one) for holder in holders if isinstance(holder, Model) for one in holder.parameters.values()}
     covered.update(id(one) for holder in holders if isinstance(holder, (FlatModel, Engine))
@@ -74,7 +82,7 @@ def assign_loose_parameters(states: list[FlatState]) -> None:
 
 
 def core_of(value: Any) -> Any:
-    """The object inside wrappers that have no state of their own."""
+    """Returns the model, optimizer or scheduler inside any wrappers that have no state of their own, such as DDP."""
     if isinstance(value, torch.nn.Module):
         return wrappers_of(value)[-1]
     if is_a(value, "accelerate.scheduler", "AcceleratedScheduler"):
@@ -139,7 +147,7 @@ def _hidden_in(name: str, value: Any) -> Iterator[tuple[str, Any]]:
 
 
 def _distinct(named: list[tuple[str, Any]]) -> list[tuple[str, Any]]:
-    """Removes duplicates.
+    """Removes duplicates from a list of (name, object) pairs. Wrappers around the same object count as duplicates.
 
     An object that is found twice keeps its first name. A model keeps its outermost wrapper."""
     by_core: dict[int, tuple[str, Any]] = {}

@@ -1,4 +1,4 @@
-"""Undoes the optimizer steps that an object makes when it is asked for its state.
+"""Undoes the dummy optimizer steps that an object may make inside its state_dict() or load_state_dict().
 
 get_state_dict() and set_state_dict() of torch.distributed.checkpoint create an optimizer's missing state by a step with
 a learning rate of zero. That leaves the weights alone, but Adam counts it.
@@ -14,21 +14,28 @@ from ..data import random_state
 
 try:
     from torch.optim.optimizer import register_optimizer_step_pre_hook
-except ImportError:  # PyTorch 1.13 has neither the hook nor those functions
+except ImportError:  # PyTorch 1.13 lacks this hook, but it also lacks get_state_dict() and set_state_dict().
     register_optimizer_step_pre_hook = contextlib.nullcontext
 
 
 class DummySteps:
-    """Knows the optimizers that one object has stepped. Their order is the same in each process."""
+    """Tracks the optimizers on which one object has made dummy steps.
+
+    The optimizers are numbered in the order of their first dummy step, which is the same in every process.
+    """
 
     def __init__(self) -> None:
         self._optimizers: list[Any] = []  # weak references, since the program may replace an optimizer
-        self.idle: list[int] = []  # the numbers of those that had no state at the last capture
-        self.made: dict[int, dict[Any, Any]] = {}  # during a load: the state that each one's step has made
+        self.idle: list[int] = []  # The numbers of the optimizers that had no state yet at the last capture.
+        # During a load, this maps each optimizer's number to the state that its dummy step has created.
+        self.made: dict[int, dict[Any, Any]] = {}
 
     @contextlib.contextmanager
     def undone(self, keeps_state: bool = False) -> Iterator[None]:
-        """With `keeps_state`, the state that was made stays in `made`, so that a load can fill it."""
+        """Undoes each step in the `with` block that an optimizer without state makes with a learning rate of zero.
+
+        With `keeps_state`, the state that such a step creates is kept in `made`, so that a load can fill its tensors.
+        """
         def before_step(optimizer: Any, *_: Any) -> None:
             if optimizer.state or any(group.get("lr") for group in optimizer.param_groups):
                 return
@@ -44,7 +51,10 @@ class DummySteps:
 
     @contextlib.contextmanager
     def loading(self, idle: list[int]) -> Iterator[None]:
-        """Gives the optimizers their state back for a load. Those that were `idle` at the snapshot end without any."""
+        """Puts the state in `made` back into the optimizers, so that the `with` block can load into it.
+
+        `idle` lists the optimizers that had no state when the snapshot was taken. Their state is cleared afterwards.
+        """
         optimizers = [reference() for reference in self._optimizers]
         for number, state in self.made.items():
             optimizers[number].state.update(state)
@@ -58,7 +68,10 @@ class DummySteps:
 
     @contextlib.contextmanager
     def _preserved(self, number: int, keeps_state: bool) -> Iterator[None]:
-        """Some optimizers count steps in their groups or attributes. The step's caller restores the rates itself."""
+        """Restores an optimizer's attributes and parameter groups after a dummy step, and clears its state.
+
+        Some optimizers count their steps there. The learning rates are left alone, since the step's caller resets them.
+        """
         optimizer = self._optimizers[number]()
         copies = [(members, dict(members)) for members in (vars(optimizer), *optimizer.param_groups)]
         optimizer._optimizer_step_post_hooks = {}

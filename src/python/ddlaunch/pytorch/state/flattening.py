@@ -1,4 +1,4 @@
-"""Takes an object's state apart: into tensors with readable names, and pickles of all else."""
+"""Splits an object's state into tensors with readable names, and pickles of everything else."""
 from __future__ import annotations
 
 import contextlib
@@ -26,20 +26,24 @@ class Leaf:
     """A tensor or an array in the program's state."""
 
     name: str
-    entry: str  # the key of the holder's entry that contains it
-    value: Any  # the program's object
-    local: torch.Tensor  # this rank's memory of it
+    entry: str  # The key of the top-level item of the state that contains this tensor.
+    value: Any  # The tensor, DTensor or NumPy array as the program has it.
+    local: torch.Tensor  # A plain tensor that shares this rank's memory of `value`.
 
 
 class FlatState:
-    """A holder's present state. An entry that is just one tensor has an empty pickle."""
+    """One object's current state, split into `leaves` (its tensors, by name) and `pickles` (the rest, by entry).
+
+    An entry is a top-level item of the state. If an entry is a single tensor, its pickle is empty.
+    """
 
     def __init__(self, holder: Holder, entries: dict[str, Any]) -> None:
         self.holder, self.entries = holder, entries
         self.leaves: dict[str, Leaf] = {}
         self.pickles: dict[str, bytes] = {}
-        self.wrapping_dtensors: dict[str, Any] = {}  # those whose shard wraps other tensors, by name
-        self._with_objects: list[bytes] = []  # the pickles that may name more than plain values
+        # The DTensors whose local shard is a tensor subclass that wraps other tensors, by name.
+        self.wrapping_dtensors: dict[str, Any] = {}
+        self._with_objects: list[bytes] = []  # The pickles that may refer to classes or functions.
         for key, value in entries.items():
             name = holder.name_of(key)
             self.pickles[key] = b"" if self.add_leaf(name, key, value) else self._pickle(name, key, value)
@@ -55,7 +59,10 @@ class FlatState:
         return {one for data in self._with_objects for one in globals_in(data)}
 
     def add_leaf(self, name: str, entry: str, value: Any) -> str | None:
-        """Returns the leaf's unique name, or None if the value cannot be a piece."""
+        """Adds `value` to `leaves`, and returns its name, which is made unique.
+
+        Returns None and adds nothing if the value is not a tensor or an array whose memory can be saved directly.
+        """
         local = memory_of(value)
         if local is None:
             return None
@@ -84,27 +91,30 @@ def memory_of(value: Any) -> torch.Tensor | None:
         local = local_of(value)
         if type(local) in PLAIN_TYPES:
             return local if is_strided(local) else None
-        is_parameter = isinstance(value, torch.nn.Parameter)  # it loads into place, so its class is not needed
+        # A parameter is loaded in place, so it can be saved as a plain tensor without its subclass.
+        is_parameter = isinstance(value, torch.nn.Parameter)
         return as_plain(local) if is_parameter and has_own_memory(local) else None
     if type(value) is getattr(sys.modules.get("numpy"), "ndarray", None) and value.flags.writeable:
-        with contextlib.suppress(TypeError, ValueError):  # PyTorch lacks the type, the byte order or the strides
+        # from_numpy() fails if PyTorch does not support the array's dtype, byte order or strides.
+        with contextlib.suppress(TypeError, ValueError):
             return torch.from_numpy(value)
     return None
 
 
 class _Pickler(pickle.Pickler):
-    """Pickles one entry, with a name in place of each tensor."""
+    """Pickles one entry of a state. Each tensor is added to the state's leaves, and only its name is pickled."""
 
     def __init__(self, file: io.BytesIO, state: FlatState, entry: str) -> None:
         super().__init__(file, protocol=4)
         self._state, self._entry = state, entry
-        self._paths: dict[int, str] = {}  # the path of each value that name_members() has met, by id
-        self._leaves: dict[int, str] = {}  # the name of each value that is a leaf, by id
+        # Maps the id of each value that name_members() has visited to its dotted path.
+        self._paths: dict[int, str] = {}
+        self._leaves: dict[int, str] = {}  # Maps the id of each value that became a leaf to the leaf's name.
         self._unnamed = 0
         self.has_met_objects = False
 
     def name_members(self, path: str, value: Any) -> None:
-        """Names each tensor by the keys that lead to it."""
+        """Adds each tensor in nested dicts, lists and tuples as a leaf, named by the keys that lead to it."""
         if not isinstance(value, (dict, list, tuple)):
             if name := self._state.add_leaf(path, self._entry, value):
                 self._leaves.setdefault(id(value), name)
@@ -162,9 +172,10 @@ class _Pickler(pickle.Pickler):
 
 
 def _reduce_numpy(value: Any) -> Any:
-    """Pickles a NumPy value as a call into rebuilding.py. Returns NotImplemented for other values.
+    """Pickles a NumPy value as a call of a function in rebuilding.py. Returns NotImplemented for other values.
 
-    NumPy's own pickles set an array's inner state, which no file should be able to do."""
+    NumPy's own pickles set an array's internals through __setstate__, which a snapshot file must not be allowed to do.
+    """
     numpy = sys.modules.get("numpy")
     if numpy is None:
         return NotImplemented

@@ -1,7 +1,8 @@
-"""Leaves frozen weights out of snapshots, if the program asks for it, for as long as they are what it began with.
+"""Leaves frozen weights out of snapshots while they keep their initial values, if the program asks for that.
 
-requires_grad=False proves nothing: an average changes without gradients, and an initialisation may have no seed. So
-each snapshot compares the weights with their first values, and a load compares the first values of both processes.
+requires_grad=False does not prove that a restart rebuilds the same values: a moving average changes without gradients,
+and an initialisation may be unseeded. So each snapshot compares the weights' checksums with the initial ones, and a
+load compares the saved checksums with those of the new process.
 """
 from __future__ import annotations
 
@@ -18,7 +19,7 @@ from .tensors import is_dtensor
 
 
 def without_gradients(states: list[FlatState]) -> list[str]:
-    """The names of the models' parameters that need no gradient."""
+    """Returns the leaf names of the models' parameters that have requires_grad=False."""
     names = []
     for state in states:
         parameters = state.holder.parameters if isinstance(state.holder, Model) else {}
@@ -34,12 +35,14 @@ def _checksum_of_box(leaf: Leaf, box: Box) -> int:
 class FrozenWeights:
     """Tracks which frozen weights still have their initial values.
 
-    With sharded weights, the constructor and left_out() are collective."""
+    If any weights are sharded, the constructor and left_out() are collective calls that all ranks must make.
+    """
 
     def __init__(self, states: list[FlatState], chosen: Collection[str], world_size: int) -> None:
         self._world_size, self._chosen = world_size, set(chosen)
         self.checksums: dict[str, int] = {}  # the checksum of each whole tensor's initial value, by name
-        self._unchanged: dict[str, int] = {}  # the faster checksums of this rank's memory
+        # For each weight that is still unchanged, this holds the faster memory_checksum() of this rank's part of it.
+        self._unchanged: dict[str, int] = {}
         self._sharded: list[str] = []
         for state in states:
             for leaf in state.leaves.values():
@@ -50,10 +53,11 @@ class FrozenWeights:
             self.checksums[name] = (halves[2 * number] * 2**32 + halves[2 * number + 1]) % 2**64
 
     def left_out(self, states: list[FlatState]) -> dict[str, int]:
-        """The checksums of the weights that the next snapshot need not hold.
+        """Returns the checksums, by name, of the weights that are unchanged and can be left out of the next snapshot.
 
-        Raises CopyFailed if this rank cannot read one. It must not keep that weight instead, because another rank may
-        be the one that writes it."""
+        Raises CopyFailed if this rank cannot read a weight. It cannot simply decide to save that weight, because
+        another rank may be the one that would have to write it.
+        """
         if not self._unchanged:
             return {}
         present = {name: leaf.local for state in states for name, leaf in state.leaves.items()}
@@ -64,7 +68,8 @@ class FrozenWeights:
                 if on_device_or_host(memory_checksum, present[name]) != self._unchanged[name]:
                     changed.add(name)
             except CopyFailed as error:
-                failure = error  # the other ranks wait for this one below
+                # The error is raised later, since the other ranks wait for this rank in the all-reduce below.
+                failure = error
         counts = self._sum([int(name in changed) for name in self._sharded])
         changed.update(name for number, name in enumerate(self._sharded) if counts[number])
         if changed:
@@ -76,9 +81,11 @@ class FrozenWeights:
         return {name: self.checksums[name] for name in self._unchanged}
 
     def accept(self, saved: dict[str, int]) -> list[str]:
-        """Returns the weights whose checksums are not the saved ones on some rank, and keeps them from now on.
+        """Lets a load succeed although frozen weights differ from the `saved` checksums, and returns their names.
 
-        A load then leaves them as they are. All ranks call it, and must have chosen the same names."""
+        The load leaves those weights as they are, and later snapshots save them in full. All ranks must call this
+        method, and must have passed the same `chosen` names to the constructor.
+        """
         names = sorted(self._chosen)
         counts = self._sum([int(name in saved and saved[name] != self.checksums.get(name)) for name in names])
         differing = [name for number, name in enumerate(names) if counts[number]]

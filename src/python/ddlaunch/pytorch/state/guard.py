@@ -1,4 +1,4 @@
-"""Makes a program wait for a snapshot's copy before it uses an optimiser's `state`."""
+"""Makes a program wait for a snapshot's background copy before it accesses an optimiser's `state`."""
 from __future__ import annotations
 
 from collections.abc import Callable
@@ -6,19 +6,22 @@ from typing import Any
 
 
 def _forwarded(name: str) -> Any:
-    """Python looks a special method up in the class, so __getattr__ does not see it."""
+    """Returns a method that forwards the special method `name`, such as __getitem__, to the guard's __getattr__.
+
+    Python looks special methods up in the class, so they would not reach __getattr__ by themselves.
+    """
     return lambda guard, *arguments: guard.__getattr__(name)(*arguments)
 
 
 class StateGuard:
-    """Stands in for `optimizer.state` until remove(). Each use calls `wait`, and then goes to the real state."""
+    """Replaces `optimizer.state` until remove(). Each access calls `wait`, and is then forwarded to the real state."""
 
     def __init__(self, optimizer: Any, wait: Callable[[], None]) -> None:
         self._optimizer, self._state, self._wait = optimizer, optimizer.state, wait
         optimizer.state = self
 
     def remove(self) -> None:
-        if self._optimizer.state is self:  # load_state_dict() replaces it
+        if self._optimizer.state is self:  # The optimizer's load_state_dict() may have replaced the guard already.
             self._optimizer.state = self._state
 
     @property  # type: ignore[misc]

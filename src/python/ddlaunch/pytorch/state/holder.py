@@ -1,4 +1,4 @@
-"""A holder gets and sets the state of one named object, and says what is known about that state."""
+"""Defines Holder, the base class of the adapters that get and set the state of one object, such as a model."""
 from __future__ import annotations
 
 import dataclasses
@@ -14,31 +14,37 @@ from .unpickling import Permits
 
 __all__ = ["LAYOUT", "Block", "FirstTensor", "Holder", "InPlace", "Section", "Unsupported", "is_a"]
 
-LAYOUT = "(layout)"  # the key of an entry without tensors that says how the others are arranged
+# The key of a special entry in an object's state. It holds no tensors, and describes how the other entries are
+# arranged.
+LAYOUT = "(layout)"
 
 
 class Unsupported(TypeError):
-    """Snapshots cannot hold this object."""
+    """Raised for an object that snapshots cannot save."""
 
 
 class InPlace(enum.Enum):
-    """When a saved tensor is loaded into the program's tensor of the same name, and not into a new one."""
+    """Says when a saved tensor is loaded into the program's tensor of the same name, instead of into a new tensor."""
 
-    ALWAYS = enum.auto()  # another shape or type is a misfit
+    ALWAYS = enum.auto()  # The load raises Misfit if the shape or the dtype differs.
     IF_IT_FITS = enum.auto()
-    # Only if the program had never replaced the tensor. Otherwise the initial one may alias, say, the data set.
+    # The tensor is loaded in place only if the program had not replaced it before the snapshot. Otherwise the initial
+    # tensor may share memory with something that must not be overwritten, such as the data set.
     IF_NEVER_REPLACED = enum.auto()
 
 
 class Section(enum.IntEnum):
-    """The sections of a part's table. One is made anew only when its own tensors change their names or shapes."""
+    """The sections of the table that lists a snapshot's tensors.
+
+    A section is rebuilt only when its own tensors change their names or shapes, so stable sections stay cached.
+    """
 
     TRAINED, OBJECTS, VARYING, RECORDS = range(4)
 
 
 @dataclasses.dataclass
 class FirstTensor:
-    """A tensor as the program had it before any load or step."""
+    """Describes a tensor as the program created it, before any load or training step."""
 
     address: int
     shape: torch.Size
@@ -48,7 +54,10 @@ class FirstTensor:
 
 @dataclasses.dataclass
 class Block:
-    """A rank's box of a tensor that a framework shards by itself. A rank may have several blocks of one name."""
+    """A rectangular block of a larger tensor that a framework shards by itself, without DTensor.
+
+    A rank may hold several blocks with the same name.
+    """
 
     name: str
     local: torch.Tensor
@@ -59,28 +68,39 @@ class Block:
 class Holder:
     """The base class of the adapters that capture and load one kind of object.
 
-    A state is a dict of entries. At another world size, each entry goes to new ranks as a whole or not at all."""
+    An object's state is a dict, whose items are called entries. When a job resumes with more ranks, a new rank gets
+    each entry either completely or not at all.
+    """
 
-    kind = "an object"  # snapshots hold this text, so that no state is loaded into another kind of holder
+    kind = "an object"  # Snapshots store this text, so that a state is never loaded into another kind of holder.
     section = Section.OBJECTS
-    is_trained = False  # a training cannot go on if a rank's state is lost, or if a new rank gets none
-    resizes_itself = False  # at another world size, each rank gives old rank 0's state to load_resized()
-    is_inspected = True  # capture() has no side effects, so it is also called at the start and before a load
+    # True if the training cannot go on when a rank's state of this object is lost, or when a new rank gets none.
+    is_trained = False
+    # True if the object adapts to another world size itself. Each rank then passes rank 0's saved state to
+    # load_resized().
+    resizes_itself = False
+    # True if capture() has no side effects, so that it may also be called at the start and before a load.
+    is_inspected = True
 
     def __init__(self, name: str, value: Any) -> None:
         self.name, self.value = name, value
         self.fixed_size_cause: str | None = None
-        self.replicated: Collection[str] = ()  # the last capture's entries whose tensors are equal on all ranks
-        self.assumed: Collection[str] = ()  # those of them that nothing keeps equal, so that the ranks compare them
-        self.loss = ""  # says what a resume is known not to bring back, for its verdict
+        # The keys of the entries in the last capture whose tensors are equal on all ranks.
+        self.replicated: Collection[str] = ()
+        # The keys in `replicated` that are only assumed to be equal. The ranks verify them by comparing checksums.
+        self.assumed: Collection[str] = ()
+        # Describes any state that a resume is known not to restore. The resume check includes this text in its report.
+        self.loss = ""
         self.permits = Permits()
         self.dummy_steps = DummySteps()
         self.first_tensors: dict[str, FirstTensor] = {}
-        self.new: Collection[str] = ()  # during a load that allows new state: what find_new() has returned
-        # A snapshot saves these beside the entries, and a load fills them. They are in no record, so their boxes may
-        # differ between the two.
+        # During a load that allows state which the snapshot lacks, this holds the result of find_new().
+        self.new: Collection[str] = ()
+        # Blocks of sharded tensors, which a snapshot saves in addition to the entries, and which a load fills in place.
+        # They are not listed in the object's record, so a load may ask for other offsets and shapes than were saved.
         self.blocks: list[Block] = []
-        self.inner_optimizers: list[Any] = []  # the optimizers of torch.optim inside another package's object
+        # The torch.optim optimizers inside the object, if it is another package's wrapper around them.
+        self.inner_optimizers: list[Any] = []
 
     def name_of(self, key: str) -> str:
         return f"{self.name}.{key}" if key else self.name
@@ -90,31 +110,41 @@ class Holder:
         return first is not None and first.address == local.data_ptr()
 
     def capture(self) -> dict[str, Any]:
-        """Returns the entries, without copying tensors."""
+        """Returns the object's current state as a dict of entries, without copying tensors."""
         raise NotImplementedError
 
     def capture_before_training(self) -> dict[str, Any]:
         return self.capture() if self.is_inspected else {}
 
     def steady_tensors(self) -> dict[str, Any]:
-        """The tensors that usually change only in an optimizer's step, and so may be copied in the background.
+        """Returns the tensors that usually change only in an optimizer's step, and so can be copied in the background.
 
-        The keys name them in messages."""
+        The keys are the names that messages use for the tensors.
+        """
         return {}
 
     def trained_tensors(self) -> dict[str, Any]:
-        """The tensors that the check of a resume watches, for an object that live.py cannot look into."""
+        """Returns the tensors that the resume check compares, for kinds of objects that live.py cannot inspect."""
         return {}
 
     def find_new(self, _keys: Collection[str], _live: dict[str, Any], _layout: Any) -> Collection[str]:
-        """What the snapshot lacks, and a load could leave as it is. The arguments are those of check()."""
+        """Returns the keys of the state that the snapshot lacks, and that a load can leave at its current value.
+
+        The arguments are the same as for check().
+        """
         return ()
 
     def check(self, keys: Collection[str], live: dict[str, Any], layout: Any) -> None:
-        """Raises Misfit if the saved entries with these keys cannot be loaded. `layout` is the entry LAYOUT."""
+        """Raises Misfit if the saved entries, whose keys are `keys`, cannot be loaded into the object.
+
+        `live` holds the object's current entries, and `layout` is the saved entry with the key LAYOUT.
+        """
 
     def prepare(self, layout: Any) -> None:
-        """Does the part of a load that may disturb state. It is called when all fits, before any object is loaded."""
+        """Does any preparation for load() that may change state as a side effect.
+
+        It is called after all objects have passed check(), and before any object is loaded.
+        """
 
     def load(self, entries: dict[str, Any]) -> None:
         raise NotImplementedError
@@ -126,22 +156,25 @@ class Holder:
         return InPlace.IF_NEVER_REPLACED
 
     def follows_rank_0(self, key: str) -> bool:
-        """Whether a new rank takes old rank 0's entry even if the old ranks differ."""
+        """Whether a newly added rank loads rank 0's saved entry `key`, even if the saved ranks' entries differ."""
         return key == LAYOUT
 
     def must_be_equal(self, _key: str) -> bool:
-        """Whether the world size can change only if the entry is sharded, or equal on all ranks."""
+        """Whether the entry must be sharded or equal on all ranks for the snapshot to load at another world size."""
         return self.is_trained
 
     def may_be_weight(self, _dtype: str, _dimensions: int, _is_trainable: bool) -> bool:
-        """Whether new ranks need an entry with such a tensor, although it is not known to be trained.
+        """Whether a tensor with these properties may be a trained weight, so that newly added ranks need its entry.
 
-        A tensor is trainable if it collects gradients or is distributed."""
+        This matters for objects that are not known to be trained. A tensor counts as trainable if it accumulates
+        gradients or is a DTensor.
+        """
         return False
 
     def stop_assuming(self) -> None:
-        """The entries in `assumed` differ between ranks, and are own state from now on."""
+        """Called when the entries in `assumed` turn out to differ between ranks. Each rank then saves its own copy."""
 
     def parameter_of(self, _name: str) -> Any:
-        """The parameter whose device and mesh a new tensor of that name gets, or None."""
+        """Returns the parameter whose device and mesh a load uses when it allocates the tensor of this name, or None.
+        """
         return None

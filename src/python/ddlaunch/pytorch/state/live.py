@@ -1,7 +1,8 @@
-"""Lists the tensors that the named objects have right now, for the check of a resume.
+"""Lists the current tensors of the named objects, so that the resume check can compare them with the original run.
 
-It never calls an object's state_dict(), which may be slow, change the object, or wait for other ranks. Plain values are
-left out, since a time among them differs in each run. So are non-persistent buffers, which are often caches.
+This module never calls an object's state_dict(), which may be slow, change the object, or wait for other ranks. Numbers
+and strings are left out, since they may hold a timestamp that differs in each run. Non-persistent buffers are left out
+too, since they are often caches.
 """
 from __future__ import annotations
 
@@ -23,17 +24,21 @@ from .optimizer import Optimizer, unwrapped
 from .tensors import ADDRESSABLE, PLAIN_TYPES, as_dense, as_plain, await_work, is_addressable, is_dtensor, local_of
 
 _MAX_DEPTH = 5
-_MAX_MEMBERS = 1024  # further members of a container are not looked at
-_MAX_VALUES = 8192  # further values inside a named object are not looked at
-_SAMPLE_SIZE = 1024  # this many elements are copied from a device that the library cannot read
+_MAX_MEMBERS = 1024  # At most this many members of one container are searched for tensors.
+_MAX_VALUES = 8192  # The search of one named object stops after about this many values.
+_SAMPLE_SIZE = 1024  # About this many elements are sampled from a tensor on a device that the library cannot read.
 _ATOMS = {type(None), bool, int, float, str, bytes}
 _NEVER_SEARCHED = (type, types.ModuleType, torch.utils.data.DataLoader)
-_storage_of = getattr(torch.Tensor, "untyped_storage", torch.Tensor.storage)  # PyTorch 1.13 has only the second
+# PyTorch 1.13 has no untyped_storage(), so storage() is used there.
+_storage_of = getattr(torch.Tensor, "untyped_storage", torch.Tensor.storage)
 
 
 def live_tensors(holders: list[Holder], attributes: Collection[str]) -> Iterator[tuple[str, dict[str, torch.Tensor]]]:
-    """Yields each object's name, and its tensors' dense memory by name. `attributes` comes from saved_attributes()."""
-    names: dict[int, str] = {}  # the models' tensors, by id
+    """Yields each object's name with a dict of its tensors, in a dense form that the library can read.
+
+    `attributes` holds the names that saved_attributes() has returned.
+    """
+    names: dict[int, str] = {}  # Maps the id of each model tensor to its name, which also names its optimizer state.
     for holder in holders:
         values = _values_of(holder, names, attributes)
         if isinstance(holder, Model):
@@ -42,9 +47,11 @@ def live_tensors(holders: list[Holder], attributes: Collection[str]) -> Iterator
 
 
 def saved_attributes(state: FlatState) -> list[str] | None:
-    """Names the tensors in an object's attributes that its state_dict() has too. The others may be caches.
+    """Returns the names of the tensors in an object's attributes that its state_dict() also contains.
 
-    Returns None if the state has weights or the like, but no attribute shows any of them."""
+    Tensors in other attributes may be caches, and are not checked. Returns None if the state_dict() has floating-point
+    tensors that may be weights, but none of its tensors is found among the attributes.
+    """
     if not (isinstance(state.holder, Stateful) and state.holder.section is not Section.VARYING and state.leaves):
         return []
     saved = [leaf.local for leaf in state.leaves.values()]
@@ -57,7 +64,7 @@ def saved_attributes(state: FlatState) -> list[str] | None:
 
 
 def values_in(name: str, value: Any) -> Iterator[tuple[str, Any]]:
-    """Yields the value and those inside it, the nearest first. Numbers and texts inside it are left out."""
+    """Yields (path, value) for `value` and all that is nested in it, breadth first, except numbers and strings."""
     waiting, budget = collections.deque([(name, value, 0)]), _MAX_VALUES
     while waiting:
         path, one, depth = waiting.popleft()
@@ -69,7 +76,10 @@ def values_in(name: str, value: Any) -> Iterator[tuple[str, Any]]:
 
 
 def readable(values: Iterable[tuple[str, Any]]) -> Iterator[tuple[str, torch.Tensor]]:
-    """Yields this rank's memory of each tensor or array, or a copy if the library cannot read that."""
+    """Yields (name, tensor) for this rank's part of each tensor or array in `values`.
+
+    The tensor is a copy if the library cannot read the original memory.
+    """
     for name, value in values:
         if type(value) not in PLAIN_TYPES:
             value = local_of(value)
@@ -82,7 +92,8 @@ def readable(values: Iterable[tuple[str, Any]]) -> Iterator[tuple[str, torch.Ten
         tensor = memory_of(value._values() if type(value) in PLAIN_TYPES and value.is_sparse else value)
         if tensor is None:
             continue
-        if not (tensor.numel() and _storage_of(tensor).size()):  # FSDP frees the memory under its tensors
+        # FSDP frees the storage of tensors that still exist, so such tensors are skipped.
+        if not (tensor.numel() and _storage_of(tensor).size()):
             continue
         if is_addressable(tensor):
             yield name, tensor if tensor.is_contiguous() else as_dense(tensor)
@@ -94,7 +105,10 @@ def readable(values: Iterable[tuple[str, Any]]) -> Iterator[tuple[str, torch.Ten
 
 
 def _are_readable(values: Collection[Any]) -> bool:
-    """True only if readable() would yield each value as it is. This is faster, as it runs no Python for each one."""
+    """Returns True only if readable() would yield every value unchanged.
+
+    This test is faster than readable(), because its loops over the values run in C.
+    """
     def each(attribute: str) -> Iterator[Any]:
         return map(operator.attrgetter(attribute), values)
 
@@ -106,7 +120,8 @@ def _are_readable(values: Collection[Any]) -> bool:
         return False
     if any(map(torch.Tensor.is_conj, values)) or any(map(torch.Tensor.is_neg, values)):
         return False
-    # A freed tensor has the address 0, unless it begins further into its storage.
+    # A tensor whose storage was freed has the address 0, unless it has a storage offset. For tensors with an offset,
+    # the storage's size is tested instead.
     views = itertools.compress(values, map(torch.Tensor.storage_offset, values))
     return (all(map(torch.Tensor.is_contiguous, values)) and all(map(torch.Tensor.data_ptr, values))
             and all(_storage_of(one).size() for one in views))
@@ -124,7 +139,7 @@ def _values_of(holder: Holder, names: dict[int, str], attributes: Collection[str
     if isinstance(holder, Engine):
         return named({**holder.trained_tensors(), **_of_module(holder.value, with_parameters=False)})
     if isinstance(holder, Model):
-        # A sharded model's layers may hold gathered weights in place of the shards.
+        # A sharded model's layers may currently hold gathered weights, so the shards are taken from the holder.
         one_of_each_type = {type(one): one for one in holder.parameters.values()}.values()
         if isinstance(holder, FlatModel) or any(map(is_dtensor, one_of_each_type)):
             return named({**holder.steady_tensors(), **_of_module(holder.value, with_parameters=False)})

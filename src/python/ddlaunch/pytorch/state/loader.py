@@ -1,4 +1,7 @@
-"""Loads one object's record in two steps, so that a misfit anywhere is found before anything changes."""
+"""Loads one object from a snapshot in two phases, checking and reading.
+
+All objects are checked first, so that a mismatch in any of them is found before the program's state changes.
+"""
 from __future__ import annotations
 
 from collections.abc import Collection
@@ -23,17 +26,20 @@ _DISTRIBUTED = Global(rebuilding.__name__, "distributed")
 class RecordLoad:
     """A planned load of one object, which read() carries out.
 
-    The constructor checks, and raises Misfit. The entries in `kept` stay as the program has them."""
+    The constructor raises Misfit if the saved state does not match the object. The entries whose keys are in `kept` are
+    not loaded, and keep their current values.
+    """
 
     def __init__(self, snapshot: Snapshot, record: ObjectRecord, state: FlatState, targets: Targets,
                  kept: Collection[str] = (), allows_new: bool = False) -> None:
         self._snapshot, self._record, self._state, self._targets = snapshot, record, state, targets
         self.holder = state.holder
         self._keys = [key for key in record.pickles if key not in kept]
-        self._values: dict[str, Any] = {}  # the tensors, by name
+        self._values: dict[str, Any] = {}  # The tensors that the loaded state will contain, by name.
         self._pieces: list[Piece] = []
-        self._memory: list[torch.Tensor] = []  # the tensor that receives each piece
-        self._staged: list[tuple[torch.Tensor, torch.Tensor]] = []  # a tensor with gaps, and its values on the host
+        self._memory: list[torch.Tensor] = []  # The destination tensor for each item of _pieces.
+        # Pairs of a tensor that the library cannot fill directly and the temporary host tensor that is loaded for it.
+        self._staged: list[tuple[torch.Tensor, torch.Tensor]] = []
         if record.kind != self.holder.kind:
             raise Misfit(f"`{self.holder.name}` is {self.holder.kind} now, but {record.kind} in the snapshot")
         for key in self._keys:
@@ -50,16 +56,19 @@ class RecordLoad:
         check_pieces(snapshot, record.owner, self._pieces)
 
     def read(self) -> dict[str, Any]:
-        """Fills the tensors, and returns the entries for the holder."""
+        """Reads the saved values into the tensors, and returns the entries to pass to the holder's load()."""
         staged_devices = {tensor.device for tensor, _ in self._staged}
         for device in staged_devices | {one.device for one in self._memory}:
             await_work(device)  # a kernel may still be using the memory
         load_pieces(self._snapshot, self._record.owner, self._pieces, [one.data_ptr() for one in self._memory])
         for tensor, values in self._staged:
-            distinct = tuple(slice(None) if stride else slice(1) for stride in tensor.stride())  # if it is expanded
+            # An expanded tensor has axes with stride 0, which copy_() refuses. Only one index of such an axis is
+            # copied.
+            distinct = tuple(slice(None) if stride else slice(1) for stride in tensor.stride())
             as_plain(tensor)[distinct].copy_(values[distinct])
         for device in staged_devices:
-            await_work(device)  # the program may read the tensors on any stream
+            # The copies must be complete, since the program may read the tensors on any CUDA stream.
+            await_work(device)
         return {**{key: self._entry(key) for key in self._keys}, **self._kept}
 
     def _check_pickle(self, key: str) -> None:

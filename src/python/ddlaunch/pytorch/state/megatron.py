@@ -1,4 +1,4 @@
-"""The holder of megatron-core's distributed optimizer, and what the adapter needs to know of its optimizers."""
+"""Saves and loads megatron-core's distributed optimizer, and provides helpers that inspect Megatron's optimizers."""
 from __future__ import annotations
 
 from typing import Any
@@ -12,7 +12,10 @@ _PACKAGE = "megatron.core.optimizer"
 
 
 def members_of(optimizer: Any) -> list[Any]:
-    """Returns the optimizers in a ChainedOptimizer, or else the one given, except those without parameters."""
+    """Returns the optimizers inside a ChainedOptimizer, or a list of just `optimizer` if it is not chained.
+
+    Stub optimizers, which have no parameters, are left out.
+    """
     if is_a(optimizer, _PACKAGE, "ChainedOptimizer"):
         return [member for one in optimizer.chained_optimizers for member in members_of(one)]
     return [] if getattr(optimizer, "is_stub_optimizer", False) else [optimizer]
@@ -23,7 +26,7 @@ def is_distributed(optimizer: Any) -> bool:
 
 
 def master_weights(optimizers: list[Any]) -> dict[str, Any]:
-    """The tensors that these optimizers of torch.optim update."""
+    """Returns the tensors that the given torch.optim optimizers update, under names such as "master.0"."""
     weights = [one for optimizer in optimizers for one in parameters_of(optimizer)]
     return {f"master.{number}": one for number, one in enumerate(weights)}
 
@@ -38,7 +41,10 @@ def masters_and_moments(optimizers: list[Any]) -> dict[str, Any]:
 
 
 def find_unsupported_feature(optimizer: Any) -> str | None:
-    """These keep state in forms that only their own code can read and set."""
+    """Returns the name of a feature of the optimizer that snapshots do not support, or None.
+
+    These features keep their state in forms that only their own code can read and set.
+    """
     for member in members_of(optimizer):
         if getattr(getattr(member, "ddp_config", None), "use_megatron_fsdp", False):
             return "Megatron-FSDP"
@@ -49,7 +55,7 @@ def find_unsupported_feature(optimizer: Any) -> str | None:
 
 
 class DistributedOptimizer(Holder):
-    """Holds each rank's slice of the master weights and moments, which that optimizer's state_dict() leaves out."""
+    """Saves this rank's slice of the master weights and moments, which Megatron's own state_dict() leaves out."""
 
     kind = "Megatron's distributed optimizer"
     section = Section.TRAINED
@@ -79,7 +85,7 @@ class DistributedOptimizer(Holder):
         return InPlace.ALWAYS if key.startswith("master.") else InPlace.IF_IT_FITS
 
     def load(self, entries: dict[str, Any]) -> None:
-        """The master weights are in place by now."""
+        """Loads the inner optimizers and loss scalers. The master weights have already been loaded in place."""
         for number, member in enumerate(self._members):
             member.optimizer.load_state_dict(entries["inner"][number])
             if entries["scalers"][number]:

@@ -1,4 +1,4 @@
-"""The holders of a torch.nn.Module."""
+"""Defines the holders that save and load a torch.nn.Module: Model, and FlatModel for FullyShardedDataParallel."""
 from __future__ import annotations
 
 import collections
@@ -19,12 +19,13 @@ from .holder import LAYOUT, Holder, InPlace, Section, Unsupported, is_a
 from .tensors import get_modes, set_modes, set_tracking
 
 _WRAPPED_MODULES = {"OptimizedModule": "_orig_mod", "_FabricModule": "_forward_module"}
-# The weights that were frozen when a DDP wrapper was first seen. Its holder is made anew when an optimizer is replaced.
+# Maps each DDP wrapper to the names of the weights that were frozen when the wrapper was first seen. The names are not
+# kept in the Model holder, because that is recreated when the program replaces an optimizer.
 _first_frozen: weakref.WeakKeyDictionary[Any, list[str]] = weakref.WeakKeyDictionary()
 
 
 def wrappers_of(model: Any) -> list[Any]:
-    """The model's wrappers, outermost first, and then the model itself."""
+    """Returns a list of the model's wrappers, such as DDP, from the outermost inwards, followed by the bare model."""
     is_ddp = isinstance(model, DistributedDataParallel)
     is_ddp = is_ddp or is_a(model, "megatron.core.distributed", "DistributedDataParallel")
     attribute = "module" if is_ddp else _WRAPPED_MODULES.get(type(model).__name__)
@@ -32,7 +33,7 @@ def wrappers_of(model: Any) -> list[Any]:
 
 
 def state_with_parameters(model: Any) -> Any:
-    """The state_dict(), if possible with the parameters themselves in place of detached views."""
+    """Returns the model's state_dict(), if possible with the Parameter objects themselves instead of detached views."""
     return model.state_dict(keep_vars=True) if _accepts(model.state_dict, "keep_vars") else model.state_dict()
 
 
@@ -45,9 +46,10 @@ def _is_fsdp(module: Any) -> bool:
 
 
 class Model(Holder):
-    """Each key of the state_dict() is an entry.
+    """Saves and loads a torch.nn.Module. Each key of its state_dict() is a separate entry.
 
-    Buffers are own state even under DDP, which makes them equal only before a forward pass."""
+    Each rank saves its own buffers even under DDP, because DDP makes them equal only at the start of a forward pass.
+    """
 
     kind = "a model"
     section = Section.TRAINED
@@ -69,7 +71,7 @@ class Model(Holder):
         self._quantized = {key: one for key, one in inner.named_parameters() if hasattr(one, "quant_state")}
         self._scale_prefixes = tuple(f"{key}." for key in self._quantized)
         self.parameters: dict[str, Any] = {}  # the parameters at the last capture, by key
-        self._buffers: set[str] = set()  # the keys of the buffers, before a load
+        self._buffers: set[str] = set()  # The state_dict() keys of the buffers, as found before a load.
         self._metadata = None
 
     def capture(self) -> dict[str, Any]:
@@ -77,16 +79,17 @@ class Model(Holder):
         self._metadata = getattr(state, "_metadata", None)
         entries = {key: one for key, one in state.items() if not is_lazy(one)}
         self.parameters = {key: one for key, one in state.items() if isinstance(one, torch.nn.Parameter)}
-        if not self.parameters:  # the model has a state_dict() of its own, which detaches them
+        if not self.parameters:  # The model overrides state_dict(), and returns detached tensors.
             self.parameters = {key: one for key, one in self.value.named_parameters() if key in entries}
         unfrozen = {key for key in self._unreduced if getattr(self.parameters.get(key), "requires_grad", False)}
         self.replicated = self.parameters.keys() - unfrozen if self._is_copy else ()
-        # DDP copies frozen weights once, and does nothing to keep them equal.
+        # DDP broadcasts frozen weights only once, so they are merely assumed to stay equal on all ranks.
         self.assumed = {key for key in self.replicated if not self.parameters[key].requires_grad}
         if self._has_own_frozen_weights:
             self.stop_assuming()
         for key, parameter in self._quantized.items():
-            # bitsandbytes cannot load a 4-bit layer's scales. Its state_dict() has their tensors, except this one.
+            # bitsandbytes cannot load a 4-bit layer's scales, so they are filled in place. Its state_dict() exposes all
+            # of their tensors except the offset, which is added here.
             if getattr(parameter.quant_state, "nested", False):
                 entries[f"{key}.nested_offset"] = parameter.quant_state.offset
         ddp = self._ddp and (self._buckets.order, self._ddp.require_forward_param_sync)
@@ -114,12 +117,18 @@ class Model(Holder):
                 raise Misfit(f"the snapshot has `{self.name_of(key)}`, which the program lacks")
 
     def prepare(self, layout: Any) -> None:
-        """An optimizer in DDP's communication hook makes a step during the replay, which the load then overwrites."""
+        """Restores the order of DDP's gradient buckets by replaying a backward pass.
+
+        An optimizer in DDP's communication hook makes a step during the replay. The load then overwrites its effects.
+        """
         if self._ddp and layout[2]:
             self._buckets.replay(layout[2][0])
 
     def load(self, entries: dict[str, Any]) -> None:
-        """Most tensors are in place by now. The model's own method takes the others, and runs its hooks."""
+        """Calls the model's load_state_dict(), and restores the `training` and `requires_grad` flags.
+
+        Most tensors have already been loaded in place. load_state_dict() loads the others, and runs the model's hooks.
+        """
         state: Any = collections.OrderedDict(entries)
         state._metadata = self._metadata
         training, requires_grad, ddp = state.pop(LAYOUT)
@@ -137,7 +146,10 @@ class Model(Holder):
             set_modes(self.value, training, requires_grad)
 
     def _set_old_modes(self, training: list[bool], requires_grad: list[bool], old_keys: Collection[str]) -> None:
-        """Modes are saved by position, so new modules and parameters must not be counted."""
+        """Restores the `training` and `requires_grad` flags in a model that has gained parameters or buffers.
+
+        The flags are saved by position, so the modules and parameters that the snapshot lacks must be skipped.
+        """
         modules, training = dict(self.value.named_modules()), set_tracking(self.value, training)
         if len(modules) != len(training):
             added = tuple(_prefixes_of(self.new) - _prefixes_of(old_keys))
@@ -146,7 +158,7 @@ class Model(Holder):
         parameters = [one for one in self.value.parameters() if id(one) not in new_ids]
         for members, name, flags in ((list(modules.values()), "training", training),
                                      (parameters, "requires_grad", requires_grad)):
-            if len(members) == len(flags):  # otherwise they stay as the program has set them
+            if len(members) == len(flags):  # If the counts differ, the flags stay as the program has set them.
                 for number, member in enumerate(members):
                     setattr(member, name, flags[number])
 
@@ -171,7 +183,7 @@ class Model(Holder):
         self._is_copy = False
 
     def _note_lost_tensors(self, refused: dict[str, Any]) -> None:
-        """Sets `loss` if load_state_dict() rejected a tensor, and the model's value differs from the saved one."""
+        """Describes the lost state in `loss` if load_state_dict() rejected a tensor that differs from the model's."""
         present = self.capture()
         for key, saved in refused.items():
             now = present.get(key)
@@ -193,7 +205,8 @@ class Model(Holder):
     def _has_own_loading(self, key: str) -> bool:
         """Whether the module that owns `key` is lazy, or is loaded by code from outside torch.nn.
 
-        Such a module may adapt itself to what it loads, as lazy modules and observers do."""
+        Such a module may change its tensors to fit the loaded state, as lazy modules and quantization observers do.
+        """
         owner = self._owner(key)
         if not isinstance(owner, torch.nn.Module):
             return False
@@ -203,14 +216,18 @@ class Model(Holder):
 
 
 class FlatModel(Model):
-    """A model under FullyShardedDataParallel, whose state_dict() would gather the shards."""
+    """Saves and loads a model under FullyShardedDataParallel (FSDP).
+
+    It reads this rank's flat shards directly, because the model's state_dict() would gather them from all ranks.
+    """
 
     kind = "a model with flat parameters"
 
     def __init__(self, name: str, model: Any, world_size: int) -> None:
         super().__init__(name, model, world_size)
         self.fixed_size_cause = "the flat parameters of FullyShardedDataParallel"
-        self._weights: dict[str, Any] = {}  # the flat parameters and those that FSDP ignores, at the last capture
+        # The flat parameters, and the parameters that FSDP does not manage, as of the last capture.
+        self._weights: dict[str, Any] = {}
 
     def capture(self) -> dict[str, Any]:
         entries, self._weights = dict(self.value.named_buffers()), {}
@@ -226,15 +243,21 @@ class FlatModel(Model):
         return {**entries, **self.steady_tensors(), LAYOUT: get_modes(self.value)}
 
     def steady_tensors(self) -> dict[str, Any]:
-        """From the first forward pass on, a flat parameter points to its shard only between two passes."""
+        """Returns this rank's shard of each flat parameter, and the parameters that FSDP does not manage.
+
+        The shard is read from `_local_shard`, since the flat parameter itself points to gathered weights during a pass.
+        """
         return {key: getattr(one, "_local_shard", one) for key, one in self._weights.items()}
 
     def in_place(self, key: str) -> InPlace:
-        """With mixed precision, the first forward pass changes the type of the buffers."""
+        """Weights must be loaded in place. Buffers need not be, since mixed precision changes their dtype later."""
         return InPlace.IF_IT_FITS if key in self._buffers or key.endswith("_extra_state") else InPlace.ALWAYS
 
     def prepare(self, layout: Any) -> None:
-        """Frees the weights that an evaluation has left gathered, since the next forward pass would use them."""
+        """Frees the weights that an evaluation has left gathered.
+
+        Otherwise the next forward pass would use those stale weights instead of the loaded shards.
+        """
         for module in filter(_is_fsdp, self.value.modules()):
             if hasattr(module._flat_param, "_local_shard"):
                 handle = module._handle

@@ -37,13 +37,17 @@ from .tensors import await_work, shape_of
 from .unpickling import Permits, unpickle
 from .writer import Rules, StateWriter
 
-_IDLE = "idle"  # the entry beside the caller's values that has DummySteps.idle, by holder
+# The key under which a snapshot stores DummySteps.idle of each holder, next to the caller's values from take().
+_IDLE = "idle"
 _world_sizes: set[int] = set()  # the world sizes at which this process has trained
 
 
 @contextlib.contextmanager
 def _without_garbage_collection() -> Iterator[None]:
-    """A snapshot makes several short-lived objects for each tensor. They would trigger full garbage collections."""
+    """Disables the garbage collector in the `with` block.
+
+    A snapshot creates several short-lived objects for each tensor, which would trigger slow full collections.
+    """
     was_enabled = gc.isenabled()
     gc.disable()
     try:
@@ -68,8 +72,9 @@ class NamedState:
         if state.is_due(step):
             state.take(step)
 
-    `frozen` is "keep", "check", or a function that chooses the tensors that are only checked. With
-    `unpickles_anything`, a load runs whatever code the snapshot names.
+    With `frozen` set to "keep", frozen weights are saved like all others. With "check", only their checksums are saved
+    while they stay unchanged. `frozen` may also be a function that chooses the tensors to save as checksums. With
+    `unpickles_anything`, a load may call any class or function that the snapshot's pickles name.
     """
 
     def __init__(self, objects: dict[str, Any], frozen: str | Callable[[list[FlatState]], Collection[str]] = "keep",
@@ -82,12 +87,13 @@ class NamedState:
         self.holders = find_holders(objects, self._world_size)
         self._own = CallerValues(unpickles_anything)
         self._has_mentioned_new_state = self.do_copies_differ = False
-        # What has been read of a snapshot, and decided for it, stays for further loads of the same one.
+        # These caches hold each snapshot's records and resizing decisions, in case the same snapshot is loaded again.
         self._records: MutableMapping[Snapshot, dict[int, dict[str, ObjectRecord]]] = weakref.WeakKeyDictionary()
         self._resizings: MutableMapping[Snapshot, Resized] = weakref.WeakKeyDictionary()
 
         assign_loose_parameters(self._inspect())
-        self.first_states = states = self._inspect()  # attach() drops them, since they may hold copies
+        # attach() discards these initial states, since they may hold copies of tensors.
+        self.first_states = states = self._inspect()
         mark_trained(self.holders)
         for state in states:
             _note_first_state(state, unpickles_anything)
@@ -107,7 +113,10 @@ class NamedState:
         self.device = next((one.device for one in tensors if one.device.type != "cpu"), None)
 
     def describe(self) -> str:
-        """The models' parameters and the kinds of the optimizers. The text does not depend on the world size."""
+        """Returns a text with the names, shapes and dtypes of the models' parameters, and the optimizers' classes.
+
+        The text does not depend on the world size.
+        """
         facts: dict[str, Any] = {}
         for holder in self.holders:
             if isinstance(holder, (Model, Engine)):
@@ -131,13 +140,16 @@ class NamedState:
         self._overlap.watch(self._steady_tensors, self.optimizers)
 
     def trains_copies(self, optimizer: Any) -> bool:
-        """Whether the optimizer updates a parameter that snapshots hold only once for all ranks."""
+        """Whether the optimizer updates a replicated parameter, which snapshots save only once for all ranks."""
         models = [one for one in self.holders if isinstance(one, Model)]
         copies = {id(model.parameters[key]) for model in models for key in model.replicated}
         return self._world_size > 1 and not copies.isdisjoint(map(id, parameters_of(optimizer)))
 
     def keep_copies_apart(self) -> None:
-        """Each rank saves its own copy of DDP's models from now on. All ranks call it once their updates differ."""
+        """Makes each rank save its own copy of the DDP models from now on, instead of one copy for all ranks.
+
+        All ranks must call this method once their optimizer updates are found to differ.
+        """
         if not self.do_copies_differ:
             self.do_copies_differ = True
             self._size_check.compare_again()
@@ -150,9 +162,11 @@ class NamedState:
         self._overlap.settle()
 
     def is_due(self, step: int) -> bool:
-        """As Snapshots.due(). If so, it waits for the queued kernels, so that they are not taken for a snapshot's cost.
+        """Returns Snapshots.due(step). If a snapshot is due, it first waits for the queued GPU kernels.
 
-        Otherwise the first value that is read from the GPU, such as a fused optimizer's step, would wait for them."""
+        That wait is excluded from the snapshot's measured cost. Otherwise the snapshot's first read from the GPU, such
+        as that of a fused optimizer's step count, would wait for the kernels and make the snapshot look slow.
+        """
         if not self._snapshots.due(step):
             return False
         began = time.monotonic_ns()
@@ -164,17 +178,19 @@ class NamedState:
     @_without_garbage_collection()
     def take(self, step: int, own: Callable[[], dict[str, Any]] = dict, at_once: bool = False,
              on_captured: Callable[[list[FlatState]], dict[str, Any]] | None = None) -> None:
-        """Takes a snapshot, with the further values that `own` returns. If that raises, the snapshot fails.
+        """Takes a snapshot of the named objects, and of the extra values that the function `own` returns.
 
-        With `at_once`, nothing is copied after the call. `on_captured` sees the states, and returns more values.
-        If a copy fails, only the snapshot fails, and the library prints a warning."""
+        If `own` raises, the snapshot fails. With `at_once`, all data is copied before this call returns. `on_captured`
+        is called with the captured states, and returns more values to save. If a tensor cannot be copied, the snapshot
+        fails and the library prints a warning, but no exception is raised.
+        """
         for holder in self.holders:
             if isinstance(holder, Container):
                 holder.follow_replacements(self.holders)
         with contextlib.suppress(CopyFailed), self._overlap.taking(step, at_once) as writer:
             try:
                 values = own()  # `own` runs first, since it may change the named objects
-            finally:  # these checks are collective, so a rank whose `own` has failed must join them too
+            finally:  # The checks below are collective calls, so a rank must make them even if its `own` has raised.
                 states = [_flatten(holder, holder.capture) for holder in self.holders]
                 self._size_check.before_snapshot(states)
                 if self._size_check.cause != self.fixed_size_cause:
@@ -190,12 +206,15 @@ class NamedState:
                 _warn_of_what_will_not_load(state)
 
     def own_values(self, snapshot: Snapshot, rank: int | None = None) -> Any:
-        """What this rank, or the old `rank`, has passed to take() as `own`. None for a new rank."""
+        """Returns the values that the `own` function of take() supplied on `rank`, which defaults to this rank.
+
+        Returns None if that rank did not exist when the snapshot was taken.
+        """
         owner = self._rank if rank is None else rank
         return self._read_values(snapshot, owner) if owner < snapshot.world_size else None
 
     def read_tensor(self, snapshot: Snapshot, name: str, key: str) -> torch.Tensor | None:
-        """Reads the entry `key` of the object `name` onto the host. None if it was not saved as one tensor."""
+        """Reads the entry `key` of the object `name` into host memory. Returns None unless it is a saved tensor."""
         record = self._records_to_load(snapshot).get(name)
         if not record or record.pickles.get(key) != b"":  # an entry that is a single tensor has an empty pickle
             return None
@@ -208,16 +227,21 @@ class NamedState:
         return tensor
 
     def accept_other_frozen_weights(self, snapshot: Snapshot) -> list[str]:
-        """Lets load() go on although tensors that were only checked have other values now. Returns their names."""
+        """Lets load() succeed although frozen weights differ from their checksums in the snapshot.
+
+        Returns the names of those weights. They keep their current values.
+        """
         records = self._records_to_load(snapshot)
         tensors = (one for record in records.values() for some in record.tensors.values() for one in some)
         return self._frozen.accept({one.name: one.checksum for one in tensors if one.checksum is not None})
 
     def load(self, snapshot: Snapshot, only: Collection[str] | None = None, allows_new: bool = False) -> None:
-        """Loads the snapshot into the named objects, or `only` into those of these names.
+        """Loads the snapshot into the named objects. If `only` is given, only the objects with those names are loaded.
 
-        Raises Error on all ranks, and changes nothing, if the state of any rank does not fit. With `allows_new`, the
-        objects, parameters and buffers that the snapshot lacks keep their values, and a line names them."""
+        Raises Error on all ranks, and changes nothing, if the snapshot does not match the state of some rank. With
+        `allows_new`, objects, parameters and buffers that the snapshot lacks keep their values, and a warning lists
+        them.
+        """
         loads, new, misfit = [], [], None
         try:
             new = self._new_holders(snapshot) if allows_new else []
@@ -230,7 +254,8 @@ class NamedState:
             if allows_new and not self._has_mentioned_new_state:
                 self._mention_new_state(new)
             _prepare(loads)
-            while loads:  # each is dropped after its turn, with the tensors that its object has replaced
+            # Each load is popped from the list, so that the old tensors that it has replaced are freed right away.
+            while loads:
                 self._carry_out(loads.pop(0), snapshot)
         finally:
             self._set_saved_names({})
@@ -261,18 +286,23 @@ class NamedState:
         return records
 
     def _records_to_load(self, snapshot: Snapshot) -> dict[str, ObjectRecord]:
-        """This rank's records, or those of rank 0 for a rank that is new."""
+        """Returns this rank's saved records, or those of rank 0 if this rank did not exist at the snapshot."""
         return self._records_of(snapshot, self._rank if self._rank < snapshot.world_size else 0)
 
     def _read_values(self, snapshot: Snapshot, owner: int) -> Any:
         record = self._records_of(snapshot, owner).get(self._own.name)
         if record is None:
             raise Misfit("the snapshot was not taken by a Python program")
-        states = self._inspect() if any(saved.distribution for saved in record.tensors[""]) else []  # for their meshes
+        # Saved DTensors need a device mesh, which is looked up in the current state of the named objects.
+        states = self._inspect() if any(saved.distribution for saved in record.tensors[""]) else []
         return RecordLoad(snapshot, record, FlatState(self._own, {}), Targets(states, self.device, {})).read()[""]
 
     def _new_holders(self, snapshot: Snapshot) -> list[Holder]:
-        """A trained object that may only have been renamed is not new: it would lose all that it has learnt."""
+        """Returns the holders of the objects that the snapshot lacks, and that may keep their initial state.
+
+        A trained object is excluded if the snapshot has an unused object of the same kind. The program may only have
+        renamed it, and treating it as new would discard its training.
+        """
         records, names = self._records_to_load(snapshot), {holder.name for holder in self.holders}
         unused_kinds = {record.kind for name, record in records.items() if name not in names}
         absent = [holder for holder in self.holders if holder.name not in records]
@@ -290,7 +320,8 @@ class NamedState:
         names = [holder.name for holder in new]
         names += [holder.name_of(key) for holder in self.holders for key in sorted(holder.new)]
         self._has_mentioned_new_state = True
-        rank = all_reduce(int(os.environ.get("RANK", "0")) if names else -1, "max")  # pipeline stages differ
+        # The ranks may have different new state, as pipeline stages do. The warning uses the highest rank that has any.
+        rank = all_reduce(int(os.environ.get("RANK", "0")) if names else -1, "max")
         if rank >= 0:
             warn(f"state that the snapshot lacks keeps its initial value: {broadcast(some_names(names), rank)}")
 
@@ -308,10 +339,12 @@ class NamedState:
             if holder.name in resized.elsewhere:
                 continue
             if holder.name not in source:
-                if holder in new or (is_new and not holder.is_trained):  # only some ranks may have it
+                # A newly added rank may have an untrained object that rank 0, whose records it loads, did not have.
+                if holder in new or (is_new and not holder.is_trained):
                     continue
                 raise Misfit(f"the snapshot lacks `{holder.name}`")
-            kept = {key for key in state.entries if holder.name_of(key) in resized.elsewhere}  # a None in a dict
+            # If an object now lives on another rank, this rank has None for it in a dict. That None must be kept.
+            kept = {key for key in state.entries if holder.name_of(key) in resized.elsewhere}
             if is_new and not isinstance(holder, Generator):
                 kept |= {entry.key for entry in resized.own if entry.holder == holder.name}
             if "" not in kept:
@@ -360,9 +393,10 @@ def _prepare(loads: list[RecordLoad]) -> None:
 
 
 def _note_first_state(state: FlatState, unpickles_anything: bool) -> None:
-    """Records the initial tensors in the holder, and permits loading the classes that the initial state contains.
+    """Records the initial tensors in the holder, and allows loads to unpickle the classes in the initial state.
 
-    A restarted program will have this state again, so its classes are those that a load can count on."""
+    A restarted program builds the same initial state, so it will allow the same classes when it loads.
+    """
     holder = state.holder
     holder.permits = Permits(unpickles_anything or holder.permits.allows_anything, state.named_globals())
     for name, leaf in state.leaves.items():

@@ -1,4 +1,4 @@
-"""Loads nested lists, dicts and sets in place, since the program may know them under other names too."""
+"""Loads nested lists, dicts and sets in place, since the program may hold other references to them."""
 from __future__ import annotations
 
 import collections
@@ -14,7 +14,7 @@ def items_of(container: Any) -> Any:
 
 
 def nested_in(container: Any, path: tuple[Any, ...] = ()) -> Iterator[tuple[Any, Any]]:
-    """Yields each mutable container inside this one, after the tuple of keys that leads to it."""
+    """Yields (path, member) for each mutable container nested in `container`. The path is a tuple of keys."""
     for key, member in items_of(container) if len(path) < MAX_DEPTH else ():
         if type(member) in _MUTABLE:
             yield (*path, key), member
@@ -23,10 +23,12 @@ def nested_in(container: Any, path: tuple[Any, ...] = ()) -> Iterator[tuple[Any,
 
 
 def refill_nested(live: Any, saved: Any, replaced: Collection[Any]) -> None:
-    """Fills the containers inside `live` from those inside `saved`, and puts them into `saved` in their place.
+    """Copies the contents of each container nested in `saved` into the container at the same path in `live`.
 
-    Those at the paths in `replaced` are left alone. The program had put others there, so the first ones may be
-    something that must not change, such as its defaults."""
+    `saved` is then changed to refer to those live containers. Live containers at the paths in `replaced` are left
+    alone. The program had replaced them before the snapshot, so the initial containers may be objects that must not
+    change, such as its default settings.
+    """
     present, loaded = dict(nested_in(live)), dict(nested_in(saved))
     targets = {id(one): present[path] for path, one in loaded.items()
                if path not in replaced and type(present.get(path)) is type(one)}

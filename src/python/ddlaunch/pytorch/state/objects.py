@@ -1,4 +1,4 @@
-"""The holders of everything that is no model, optimizer or engine."""
+"""Defines the holders that save and load all objects other than models, optimizers and DeepSpeed engines."""
 from __future__ import annotations
 
 from typing import Any
@@ -12,11 +12,13 @@ from .flattening import FlatState
 from .holder import LAYOUT, Holder, InPlace, Section
 from .nesting import items_of, nested_in, refill_nested
 
-_MAX_ENTRIES = 100  # a larger dict is one entry, since each costs time
+# A dict with more items is saved as a single entry, since each separate entry makes a snapshot slower.
+_MAX_ENTRIES = 100
 
 
 def has_state(value: Any) -> bool:
-    # Accelerate's wrapper has the methods even if they cannot work. Batches only forwards this attribute.
+    # Accelerate's loader wrapper has both methods even if the loader inside does not, so the inner loader is tested.
+    # The lookup uses __dict__, because ddlaunch.Batches would forward `base_dataloader` to the loader that it wraps.
     value = getattr(value, "__dict__", {}).get("base_dataloader", value)
     has_methods = all(callable(getattr(value, name, None)) for name in ("state_dict", "load_state_dict"))
     return random_state.is_generator(value) or (has_methods and not isinstance(value, type))
@@ -35,14 +37,15 @@ def set_state(value: Any, state: Any) -> None:
 
 
 class Stateful(Holder):
-    """An object with state_dict() and load_state_dict()."""
+    """Saves and loads any object that has state_dict() and load_state_dict()."""
 
     def __init__(self, name: str, value: Any) -> None:
         super().__init__(name, value)
         self.fixed_size_cause = getattr(value, "fixed_size_cause", None)
         self.resizes_itself = hasattr(value, "load_resized")
         self.permits.allows_anything = getattr(value, "unpickles_anything", False) is True
-        is_loader = isinstance(value, torch.utils.data.DataLoader)  # its state_dict() may start its workers
+        # A loader's state_dict() may start its worker processes, so it is not called before the training.
+        is_loader = isinstance(value, torch.utils.data.DataLoader)
         if is_loader and not self.resizes_itself:
             self.fixed_size_cause = f"the position of the loader `{name}`"
         if is_loader or self.resizes_itself:
@@ -64,12 +67,15 @@ class Stateful(Holder):
         self.value.load_resized(entries[""])
 
     def may_be_weight(self, dtype: str, dimensions: int, is_trainable: bool) -> bool:
-        """A state_dict() detaches the weights, so that they look like any other array of floats."""
+        """Treats any floating-point array as a possible weight, unless the object has its own load_resized().
+
+        A state_dict() detaches its weights, so they cannot be told apart from other arrays.
+        """
         return is_trainable or ("float" in dtype and dimensions > 0 and not self.resizes_itself)
 
 
 class Generator(Holder):
-    """A random generator of PyTorch, NumPy or Python."""
+    """Saves and loads a random generator of PyTorch, NumPy or Python."""
 
     kind = "a random generator"
 
@@ -80,12 +86,12 @@ class Generator(Holder):
         set_state(self.value, entries[""])
 
     def branch(self, step: int, rank: int) -> None:
-        """Turns the present stream into one that no other rank has."""
+        """Reseeds the generator from its current state, `step` and `rank`, so that this rank gets its own stream."""
         random_state.branch_generator(self.value, step, rank)
 
 
 class BareTensor(Holder):
-    """A tensor or an array that the program changes in place."""
+    """Saves and loads a single tensor or NumPy array, which the program changes in place."""
 
     kind = "a tensor"
 
@@ -105,9 +111,12 @@ class BareTensor(Holder):
 
 
 class Container(Holder):
-    """The base of the holders of several values. The members in `skipped`, such as a model, have holders of their own.
+    """The base class of the holders of lists, dicts and Fields.
 
-    The layout has the paths of the nested containers that the program has replaced. The others are loaded in place."""
+    The members in `skipped`, such as a model, are not saved here, because they have holders of their own. The LAYOUT
+    entry lists the paths of the nested containers that the program has replaced since the start. All other nested
+    containers are loaded in place.
+    """
 
     def __init__(self, name: str, value: Any, skipped: dict[Any, Any]) -> None:
         super().__init__(name, value)
@@ -115,7 +124,10 @@ class Container(Holder):
         self._first_ids = {path: id(one) for path, one in nested_in(self.plain_members())}
 
     def follow_replacements(self, holders: list[Holder]) -> None:
-        """Points a member's holder to the object that has taken the member's place, or warns if that cannot be done."""
+        """Handles members with their own holders that the program has replaced with other objects.
+
+        The member's holder is pointed to the new object if possible. Otherwise a warning is printed.
+        """
         members = dict(items_of(self._members())) if self._skipped else {}
         for key, known in self._skipped.items():
             name, present = f"{self.name}.{key}", members.get(key)
@@ -188,7 +200,10 @@ class NamedFields(Container):
 
 
 def names_with_state(states: list[FlatState]) -> list[str]:
-    """Leaves out each name for which the program has passed None, as it does where only other ranks have the object."""
+    """Returns the names of the objects that this rank has.
+
+    A name is left out if the program has passed None for it, which means that only other ranks have that object.
+    """
     return [state.holder.name for state in states
             if not (isinstance(state.holder, NamedFields) and _is_none(state.holder.name, state.entries[""]))]
 
@@ -198,7 +213,7 @@ def _is_none(name: str, members: dict[str, Any]) -> bool:
 
 
 class Attribute(Holder):
-    """One attribute of another package's object."""
+    """Saves and loads a single attribute of an object from another package, such as Accelerator.step."""
 
     def __init__(self, name: str, value: Any, attribute: str) -> None:
         super().__init__(f"{name}.{attribute}", value)
@@ -212,7 +227,10 @@ class Attribute(Holder):
 
 
 class CallerValues(Holder):
-    """The values that are passed to NamedState.take(). They are handed back, and not loaded into anything."""
+    """The holder for the extra values that a caller passes to NamedState.take().
+
+    They are not loaded into any object. NamedState.own_values() returns them to the caller.
+    """
 
     section = Section.VARYING
 

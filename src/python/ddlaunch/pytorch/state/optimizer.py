@@ -1,4 +1,4 @@
-"""The holder of a torch.optim.Optimizer. Its state is saved under the names of the parameters, not their numbers."""
+"""Saves and loads a torch.optim.Optimizer. Its state is saved under the parameters' names instead of their indices."""
 from __future__ import annotations
 
 import contextlib
@@ -19,7 +19,7 @@ def parameters_of(optimizer: Any) -> Iterator[Any]:
 
 
 def unwrapped(optimizer: Any, *attributes: str) -> Any:
-    """The optimizer inside the wrappers of Accelerate and Fabric, which have no state of their own.
+    """Returns the optimizer inside the wrappers of Accelerate and Fabric, which have no state of their own.
 
     Other wrappers may have state, such as subclasses of Accelerate's. They are unwrapped only if they hold an optimizer
     in one of the `attributes`: ZeroRedundancyOptimizer has it in "optim", and most others in "optimizer"."""
@@ -34,11 +34,12 @@ def unwrapped(optimizer: Any, *attributes: str) -> Any:
 
 
 class Optimizer(Holder):
-    """Holds an optimizer's state, keyed by the names that the models give to its parameters.
+    """Saves and loads an optimizer's state, keyed by the names that the models give to its parameters.
 
-    The models are captured first. Only PyTorch's own optimizers are known to do the same on each rank.
-
-    The layout has the names of each group's parameters. A state_dict() of another form is one entry, without one."""
+    The models must be captured first, since they supply the names. The state counts as equal on all ranks only for
+    PyTorch's own optimizers. The LAYOUT entry lists the parameter names of each group. A state_dict() that does not
+    have PyTorch's usual form is saved as a single entry, without LAYOUT.
+    """
 
     kind = "an optimizer"
     section = Section.TRAINED
@@ -48,10 +49,12 @@ class Optimizer(Holder):
         super().__init__(name, unwrapped(optimizer))
         self.outermost, self._models = optimizer, models
         self.is_of_pytorch = type(self.value).__module__.startswith("torch.optim.")
-        self._parameters: dict[str, Any] = {}  # of the models and the optimizer at the last capture, by name
+        # All parameters of the models and of the optimizer at the last capture, by name.
+        self._parameters: dict[str, Any] = {}
         self._groups: list[list[str]] = []
-        self.loose: dict[str, Any] = {}  # the parameters that no other holder has; each is an entry such as "#3"
-        self.saved_names: set[str] = set()  # during a load: what the snapshot calls the parameters
+        # The optimizer's parameters that no other holder saves. Each is saved here, under a key such as "#3".
+        self.loose: dict[str, Any] = {}
+        self.saved_names: set[str] = set()  # During a load, this holds the parameter names that the snapshot uses.
 
     def parameters(self) -> list[Any]:
         return list(parameters_of(self.value))
@@ -71,7 +74,11 @@ class Optimizer(Holder):
         return {**state, "state": by_name, "param_groups": settings, LAYOUT: self._groups, **odd}
 
     def find_new(self, _keys: Collection[str], _live: dict[str, Any], layout: Any) -> Collection[str]:
-        """The parameters that have joined a group. Those without a name could be taken for each other."""
+        """Returns the names of the parameters that are in the optimizer's groups now, but not in the snapshot.
+
+        Returns nothing if both the new and the saved parameters include some that have only a number such as "#3",
+        since those could be mixed up.
+        """
         saved = {name for group in layout or () for name in group}
         new = {name for group in self._groups for name in group} - saved
         is_ambiguous = all(any(name.startswith("#") for name in names) for names in (saved, new))
@@ -91,7 +98,8 @@ class Optimizer(Holder):
 
     def load(self, entries: dict[str, Any]) -> None:
         for key, parameter in self.loose.items():
-            if entries.get(key, parameter) is not parameter:  # a tensor that wraps others is not in place yet
+            # Plain tensors were loaded in place already, but a tensor subclass that wraps others must be copied.
+            if entries.get(key, parameter) is not parameter:
                 parameter.detach().copy_(entries[key])
         self._load_state({key: one for key, one in entries.items() if key not in self.loose})
 
@@ -110,7 +118,10 @@ class Optimizer(Holder):
         load_without_copies(self.value, state)
 
     def _keep_new_parameters(self, state: dict[str, Any], numbers: set[int]) -> None:
-        """Some optimizers, such as Adagrad, make a parameter's state in their constructor."""
+        """Adds the current state of the new parameters, whose indices are `numbers`, to the `state` being loaded.
+
+        Some optimizers, such as Adagrad, create a parameter's state in their constructor, and would fail without it.
+        """
         present = self.value.state_dict()
         state["state"].update({number: one for number, one in present["state"].items() if number in numbers})
         for number, group in enumerate(present["param_groups"]):
@@ -133,7 +144,8 @@ class Optimizer(Holder):
         for model in sorted(self._models, key=lambda one: one is not main):
             for key, parameter in model.parameters.items():
                 name = key if model is main else model.name_of(key)
-                if name in self._parameters:  # another model is named like a layer of the main one
+                # The name is taken if another model has the same name as a layer of the main model.
+                if name in self._parameters:
                     name += " (new)"
                 self._parameters[names.setdefault(id(parameter), name)] = parameter
                 if key in model.replicated:
@@ -147,10 +159,12 @@ class Optimizer(Holder):
         self.replicated = ("state",) if self.is_of_pytorch and replicated.issuperset(map(id, parameters)) else ()
 
     def _main_model(self) -> Model | None:
-        """Returns the model whose parameters go by their bare keys. Those of the others get their model's name too.
+        """Returns the main model, whose parameters are named without the model's name as a prefix, or None.
 
-        It is the model that has all the optimizer's parameters, so a model that only some ranks have changes no name.
-        A load follows the snapshot instead, since the program or an older release may have chosen otherwise."""
+        The main model is one that contains all of the optimizer's named parameters. So the names stay the same even if
+        only some ranks have a further model. During a load, the choice that best matches the snapshot's names wins,
+        since the program or an older release may have chosen another main model when it saved.
+        """
         own = set(map(id, self.parameters()))
         shares = {model: len(own.intersection(map(id, model.parameters.values()))) for model in self._models}
         named = len(own.intersection(id(one) for model in self._models for one in model.parameters.values()))
@@ -165,7 +179,7 @@ class Optimizer(Holder):
         return max([main, None, *self._models], key=matches) if self.saved_names else main
 
     def _add_groups(self, groups: list[list[str]]) -> None:
-        """Adds the groups that the program had added while it trained."""
+        """Adds the saved parameter groups that the program had added with add_param_group() during the training."""
         for names in groups:
             parameters = [self._parameters[name] for name in names]
             has_names = "param_names" in self.value.param_groups[0]
@@ -176,7 +190,7 @@ class Optimizer(Holder):
 
 
 class ZeroOptimizer(Optimizer):
-    """A ZeroRedundancyOptimizer, whose own state_dict() would gather the shards."""
+    """Saves this rank's partition of a ZeroRedundancyOptimizer, whose own state_dict() would gather all partitions."""
 
     kind = "a ZeroRedundancyOptimizer"
 
@@ -213,16 +227,21 @@ def _is_numbered(state: Any, count: int) -> bool:
 
 
 class _Disposable(dict):
-    """A state that nobody else uses. Some optimizers begin their load with a deep copy, which would double it."""
+    """A state dict whose deep copy is only a shallow copy, for a state that nothing else uses.
+
+    Some optimizers deep-copy the state in load_state_dict(), which would double the memory that it takes.
+    """
 
     def __deepcopy__(self, _memo: Any) -> dict[str, Any]:
         return dict(self)
 
 
 def _odd_keys(optimizer: Any, parameters: list[Any], state: dict[str, Any]) -> dict[str, Any]:
-    """Returns an entry that names the tensors, such as "exp_avg", which a load must treat specially.
+    """Returns an extra entry that lists the state keys, such as "exp_avg", that load_without_copies() must know.
 
-    These are the ones whose type state_dict() has converted, and those that are not on their parameter's device."""
+    The entry has two sets: the keys whose dtype state_dict() has converted, and the keys whose tensor is not on its
+    parameter's device. The result is empty if there are no such keys.
+    """
     converted, apart = set(), set()
     for number, saved in state["state"].items():
         live = getattr(optimizer, "state", {}).get(parameters[number], {})
@@ -235,9 +254,11 @@ def _odd_keys(optimizer: Any, parameters: list[Any], state: dict[str, Any]) -> d
 
 
 def load_without_copies(optimizer: Any, state: dict[str, Any]) -> None:
-    """Calls load_state_dict(), and prevents or undoes the copies, casts and moves of PyTorch's base class.
+    """Calls the optimizer's load_state_dict(), and prevents or undoes PyTorch's copies, casts and device moves.
 
-    The optimizer keeps the given tensors, whose addresses a CUDA graph may know. What it converts itself stays so."""
+    The optimizer thus keeps the given tensors, whose addresses a CUDA graph may have captured. Tensors that the
+    optimizer's own class converts to another dtype stay converted.
+    """
     converted, apart = state.pop(_ODD_KEYS, ((), ()))
     without_casts = None if converted else getattr(torch.optim, "preserve_state_dtype_on_load", None)
     with (without_casts or contextlib.nullcontext)():
@@ -260,16 +281,18 @@ def load_without_copies(optimizer: Any, state: dict[str, Any]) -> None:
 
 
 def _common_tensors(one: Any, other: Any) -> list[Any]:
-    """The keys under which both dicts have a tensor."""
+    """Returns the keys under which both dicts have a tensor."""
     if not (isinstance(one, dict) and isinstance(other, dict)):
         return []
     return [key for key in one if isinstance(one[key], torch.Tensor) and isinstance(other.get(key), torch.Tensor)]
 
 
 def _ignore_repeated_group(optimizer: Any, parameters: list[Any]) -> None:
-    """Patches add_param_group() to ignore a group that the load has already added.
+    """Patches add_param_group() to ignore a group with these parameters, which the load has already added.
 
-    The top of a resumed epoch runs again. If it adds this group once more, PyTorch would raise an error."""
+    After a resume, the program runs the code at the start of the epoch again. If that code adds the group a second
+    time, PyTorch would raise an error.
+    """
     add, restored = optimizer.add_param_group, set(map(id, parameters))
 
     def add_param_group(param_group: dict[str, Any]) -> None:

@@ -1,15 +1,18 @@
-"""Copies parameters and optimiser state into a snapshot while the next forward and backward pass run.
+"""Copies parameters and optimiser state into a snapshot in the background, during the next forward and backward pass.
 
-The training waits for the copy before an optimiser's step. Buffers, small tensors and all other state are copied at
-once. A program may change the rest earlier too, so these checks keep such a change out of a snapshot:
+The training waits for the copy before an optimiser's step. Buffers, small tensors and all other state are copied
+immediately. A program may also change parameters or optimiser state before the step. These checks keep such a change
+from corrupting a snapshot:
 
-- The first snapshot is a trial, and is copied at once. A parameter that changes before the next step is always copied
-  at once from then on, such as an embedding with max_norm.
-- Any use of an optimiser's `state` waits for the copy.
-- A tensor whose version or address has changed makes the snapshot fail, and is copied at once from then on.
-- Writes through `.data` or an address count no version. So the library compares the copy with a sum of each tensor.
-  For optimiser state on the host it compares only samples, since a sum there costs almost as much as the copy.
-- If the sums cannot be computed, all later snapshots are copied at once.
+- The first snapshot is a trial, and is copied immediately. A parameter that then changes before the next step, such as
+  an embedding with max_norm, is always copied immediately from then on.
+- Any access to an optimiser's `state` waits for the copy.
+- If a tensor's version counter or address has changed, the snapshot fails, and that tensor is copied immediately from
+  then on.
+- Writes through `.data` or a raw pointer do not increment the version counter. So the library also compares the copy
+  with a checksum of each tensor. For optimiser state in host memory it compares only samples, since a checksum there
+  costs almost as much as the copy.
+- If the checksums cannot be computed, all later snapshots are copied immediately.
 """
 from __future__ import annotations
 
@@ -31,18 +34,23 @@ from .guard import StateGuard
 from .optimizer import unwrapped
 from .tensors import PLAIN_TYPES, fills_its_memory, is_capturing_a_graph, local_of
 
-_MIN_BYTES = 64 * 1024  # checking a smaller tensor costs more than copying it
+# A smaller tensor is copied immediately, since checking it for changes costs more than copying it.
+_MIN_BYTES = 64 * 1024
 _WORD_BYTES = 8
 _is_compiling = getattr(getattr(torch, "compiler", None), "is_compiling", lambda: False)
 
 
 @dataclasses.dataclass
 class _Watched:
-    """A tensor as it was at a snapshot. No view of it is kept, so that the program can still free its memory."""
+    """Records a tensor's address and version counter at a snapshot, so that a later change can be detected.
 
-    key: tuple[int, str]  # the parameter's id, and the name of its optimiser state or ""
+    It keeps no view of the tensor, so that the program can still free the tensor's memory.
+    """
+
+    # The key is the parameter's id with the name of an optimiser state such as "exp_avg", or with "" for the parameter.
+    key: tuple[int, str]
     tensor: torch.Tensor
-    memory: tuple[int, int]  # the address and the size
+    memory: tuple[int, int]  # The address and the size in bytes of the tensor's data.
     version: int
 
     def is_untouched(self) -> bool:
@@ -53,7 +61,9 @@ class _Watched:
 
 
 class Overlap:
-    """Takes one training's snapshots. Call settle() before each Snapshots.due(), and close() at the end.
+    """Takes snapshots whose large tensors are copied in the background while the training goes on.
+
+    Call settle() before each Snapshots.due(), and close() at the end.
 
         with overlap.taking(step) as writer:
             overlap.write_memory(writer.own, blocks)
@@ -64,29 +74,36 @@ class Overlap:
         self._lock = threading.RLock()  # autograd's threads and signal handlers may use an optimiser too
         self._named_weights: Callable[[], Iterable[tuple[str, Any]]] = list
         self._hooks: list[Any] = []
-        self._stepping: dict[int, Any] = {}  # the optimisers that have been seen to call the hook, by id
-        self._changing: set[tuple[int, str]] = set()  # the keys of the tensors that are always copied at once
-        self._is_step_compiled = False  # compiled code cannot wait for a copy
+        self._stepping: dict[int, Any] = {}  # The optimisers whose step() has called _before_step(), by id.
+        # The keys of the tensors that changed outside an optimiser's step. They are never copied in the background.
+        self._changing: set[tuple[int, str]] = set()
+        # True once an optimiser's step has run under torch.compile. Compiled code cannot wait for a background copy.
+        self._is_step_compiled = False
         self._have_sums_failed = False
         self._has_had_trial = False
-        self._trial: list[tuple[_Watched, int]] = []  # the parameters with their sums, until the next step
-        self._candidates: dict[tuple[int, int], _Watched] = {}  # by their memory, while a snapshot is written
+        # The parameters and their checksums at the first snapshot. The next step compares them to find early changes.
+        self._trial: list[tuple[_Watched, int]] = []
+        # While a snapshot is written, this holds the tensors that may be copied in the background, by (address, size).
+        self._candidates: dict[tuple[int, int], _Watched] = {}
         self._copying: list[_Watched] = []
         self._guards: list[StateGuard] = []
 
     def watch(self, named_weights: Callable[[], Iterable[tuple[str, Any]]], optimizers: list[Any]) -> None:
-        """Hooks the optimizers' steps to allow background copies. Until then, all state is copied at once.
+        """Hooks the optimizers' steps to allow background copies. Before this call, all state is copied immediately.
 
-        `named_weights` lists the parameters, or the shards and master copies that snapshots hold in their place."""
+        `named_weights` returns the parameters with their names, or the shards and master weights that snapshots save in
+        place of the parameters.
+        """
         self._named_weights = named_weights
         for optimizer in optimizers:
             innermost = unwrapped(optimizer, "optimizer", "optim")
-            with contextlib.suppress(AttributeError):  # a wrapper that has not initialised its base has no hooks
+            # An optimizer wrapper that has not called Optimizer.__init__() cannot register hooks.
+            with contextlib.suppress(AttributeError):
                 self._hooks.append(innermost.register_step_pre_hook(self._before_step))
 
     @contextlib.contextmanager
     def taking(self, step: int, at_once: bool = False) -> Iterator[SnapshotWriter]:
-        """As Snapshots.taking(). With `at_once`, the copy is done when the block ends."""
+        """Takes a snapshot like Snapshots.taking(). With `at_once`, all data is copied before the `with` block ends."""
         self.settle()
         may_overlap = bool(self._hooks) and not (at_once or self._is_step_compiled or self._have_sums_failed)
         try:
@@ -96,7 +113,8 @@ class Overlap:
                 yield writer
         finally:
             self._candidates = {}
-        if self._have_sums_failed:  # without sums, the copy must end before the program can change a tensor
+        # Without checksums a change would go unnoticed, so the copy must finish before the program continues.
+        if self._have_sums_failed:
             self.settle()
         elif self._copying:
             self._guards = [StateGuard(optimizer, self.settle) for optimizer in self._stepping.values()]
@@ -106,11 +124,14 @@ class Overlap:
             self._has_had_trial = True
 
     def has_work_in(self, part: PartWriter) -> bool:
-        """Whether this rank writes the part, or helps to copy it."""
+        """Whether this rank writes the given part of the snapshot, or helps another rank to copy it."""
         return part.is_wanted or bool(self._candidates)
 
     def write_memory(self, part: PartWriter, blocks: Sequence[tuple[int, int]]) -> None:
-        """Appends blocks, given as addresses and sizes. Those that are watched tensors are copied later."""
+        """Appends memory blocks, given as (address, size) pairs, to `part`.
+
+        Blocks that belong to the tensors in _candidates are copied in the background, and all others immediately.
+        """
         summed: list[_Watched] = []
         places = []
         for is_candidate, group in itertools.groupby(self._rejoined(blocks), self._candidates.__contains__):
@@ -126,32 +147,37 @@ class Overlap:
                     summed.append(watched)
                     places.append((offset, size))
                 offset += size
-        if summed:  # the writes have waited for all streams of the device
+        if summed:  # The writes above have waited for all streams of the device, so the checksums see the final values.
             part._expect_sums([(*place, total) for place, total in zip(places, self._sums(summed))])  # noqa: B905
 
     def settle(self) -> None:
-        """Waits for the copy, and lets its snapshot count unless a tensor has changed."""
+        """Waits for the background copy and confirms its snapshot. If a tensor has changed, the snapshot fails."""
         if not (self._copying or self._trial) or os.getpid() != self._pid:
             return
         with self._lock:
             while self._guards:
                 self._guards.pop().remove()
-            if not is_capturing_a_graph():  # the device cannot be read then, and runs nothing that is captured
+            # While a CUDA graph is being captured the device cannot be read. Captured kernels do not run yet, so they
+            # cannot change a tensor either.
+            if not is_capturing_a_graph():
                 self._end_trial()
                 self._end_copy()
 
     def close(self) -> None:
         self._trial = []
-        with contextlib.suppress(Error):  # the program may be ending with an error of its own
+        # An error here must not hide an exception with which the program may be exiting.
+        with contextlib.suppress(Error):
             self.settle()
         while self._hooks:
             self._hooks.pop().remove()
         self._named_weights, self._stepping = list, {}
 
     def _rejoined(self, blocks: Sequence[tuple[int, int]]) -> list[tuple[int, int]]:
-        """Joins the blocks that together are one watched tensor, such as the two halves of a gated layer.
+        """Merges adjacent blocks that together form one tensor in _candidates, such as the halves of a gated layer.
 
-        Other blocks stay apart even if they touch. They may lie in two allocations; CUDA refuses a copy across two."""
+        Other adjacent blocks stay separate, because they may lie in two allocations, and CUDA refuses a copy that spans
+        two allocations.
+        """
         sizes = dict(self._candidates.keys())  # each watched tensor's size, by its address
         joined, first = [], 0
         while first < len(blocks):
@@ -165,9 +191,11 @@ class Overlap:
         return joined
 
     def _before_step(self, optimizer: Any, arguments: tuple[Any, ...], keywords: dict[str, Any]) -> Any:
-        """Waits for the copy before the optimizer changes anything, after the step's closure if possible.
+        """The hook before an optimizer's step, which waits for the background copy before any tensor changes.
 
-        PyTorch's optimisers call a closure before they change anything. Lightning computes the step in one."""
+        If one of PyTorch's own optimizers is given a closure, the wait comes after the closure. Those optimizers call
+        it before they change anything, and Lightning runs the whole forward and backward pass in it.
+        """
         if _is_compiling():
             self._is_step_compiled = True
             return None
@@ -240,7 +268,10 @@ class Overlap:
 
 
 def _memory_of(value: Any) -> tuple[int, int] | None:
-    """The address and the size of a tensor that is worth copying later, and that can be checked."""
+    """Returns the address and size of a tensor that can be copied in the background, or None for any other value.
+
+    The tensor must be large enough, be one aligned block of memory, and have a version counter.
+    """
     tensor = local_of(value)
     if type(tensor) not in PLAIN_TYPES:
         return None
@@ -252,13 +283,19 @@ def _memory_of(value: Any) -> tuple[int, int] | None:
 
 
 def _sums_of(watched: list[_Watched]) -> list[int]:
-    """The wrapping sum of each tensor's 64-bit words. All are started before the first is read from its device."""
+    """Returns the sum of each tensor's 64-bit words, modulo 2**64.
+
+    All sums are queued on the device before the first result is read, so the host need not wait between them.
+    """
     sums = [_sum_of_words(local_of(one.tensor).detach()) for one in watched]
     return [one.item() % 2**64 for one in sums]
 
 
 def _sum_of_words(tensor: torch.Tensor) -> torch.Tensor:
-    """A short last word is filled with zeros, as in the library. Flat shards have any length."""
+    """Sums the tensor's memory as 64-bit words.
+
+    A flat shard can have any length, so an incomplete last word is padded with zeros, as the C library pads it.
+    """
     flat, per_word = tensor.as_strided((tensor.numel(),), (1,)), max(1, _WORD_BYTES // tensor.element_size())
     rest = flat.numel() % per_word
     if not rest:

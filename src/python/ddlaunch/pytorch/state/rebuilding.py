@@ -1,6 +1,7 @@
-"""The functions that a snapshot's pickles may call, with any arguments, to make values of NumPy and PyTorch.
+"""Defines the functions that a snapshot's pickles call to rebuild NumPy and PyTorch values.
 
-Snapshots name this module and its functions, so they keep their names. Those that raise are replaced by the loader.
+A snapshot file may call them with any arguments. Existing snapshots refer to this module and its functions by name, so
+neither may be renamed. The functions that only raise are placeholders, which the loader replaces while it unpickles.
 """
 from __future__ import annotations
 
@@ -12,17 +13,17 @@ import torch
 
 
 def tensor(name: str) -> Any:
-    """Stands for the tensor in the piece of that name."""
+    """A placeholder for a tensor that is stored outside the pickle under `name`. The loader replaces this function."""
     raise pickle.UnpicklingError(f"the tensor `{name}` is not loaded")
 
 
 def distributed(name: str, _local: Any, _distribution: dict[str, Any]) -> Any:
-    """Stands for a DTensor whose shard wraps other tensors."""
+    """A placeholder for a DTensor whose local shard wraps other tensors. The loader replaces this function."""
     raise pickle.UnpicklingError(f"the tensor `{name}` has no mesh")
 
 
 def serialized(_data: bytes) -> Any:
-    """Stands for a tensor that only torch.save() can write, such as a sparse one."""
+    """A placeholder for a tensor that only torch.save() can write, such as a sparse one. unpickle() replaces it."""
     raise pickle.UnpicklingError("a tensor is not loaded")
 
 
@@ -48,7 +49,7 @@ def numpy_dtype(description: Any) -> Any:
 
 
 def numpy_array(dtype: Any, shape: tuple[int, ...], data: bytes | list[Any]) -> Any:
-    """NumPy refuses to make objects from bytes, so an array of objects comes as a list."""
+    """Rebuilds a NumPy array from its bytes, or from a list of its items if the array holds Python objects."""
     numpy = importlib.import_module("numpy")
     if isinstance(data, bytes) and data:
         return numpy.frombuffer(data, dtype).reshape(shape).copy()

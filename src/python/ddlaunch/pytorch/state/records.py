@@ -1,7 +1,8 @@
-"""What a rank's own part says about each named object: a list of its tensors, and the pickles of its entries.
+"""Encodes and decodes records. A record lists one named object's tensors, and holds pickles of the rest of its state.
 
-The piece `.state.tensors.NAME` has the list as JSON. `.state.entries.NAME` is a pickle of the holder's kind and a dict
-of pickles.
+Each rank stores its records in its own part of a snapshot, as two named byte strings per object. `.state.tensors.NAME`
+is the list of tensors as JSON. `.state.entries.NAME` is a pickle of the format version, the holder's kind and a dict
+with one pickle for each top-level item of the state.
 """
 from __future__ import annotations
 
@@ -33,7 +34,7 @@ _SAFETENSORS_TYPES = {
 
 
 def type_name(dtype: torch.dtype | str) -> str:
-    """The library's name for a type of PyTorch."""
+    """Returns the C library's name for a PyTorch dtype, such as "F32" for torch.float32."""
     name = str(dtype).rpartition(".")[2]
     return _SAFETENSORS_TYPES.get(name, name)
 
@@ -42,21 +43,22 @@ def type_name(dtype: torch.dtype | str) -> str:
 class SavedTensor:
     name: str
     entry: str
-    kind: int  # a Kind
+    kind: int  # A value of Kind, which says whether the tensor is replicated, a shard, or this rank's own.
     dtype: str
-    shape: list[int]  # the global shape of its piece
+    shape: list[int]  # The shape of the whole tensor if `kind` is SHARD, and otherwise that of this rank's tensor.
     order: list[int]
-    # It has an index only for a GPU that a load would not choose. That counts from the training's GPU, since a rank
-    # may get other ones after a restart.
+    # The device type, such as "cuda". An index follows only if the tensor was on another GPU than a load would choose.
+    # The index is relative to the training's GPU, since a rank may get other GPUs after a restart.
     device: str
-    form: str  # "tensor", "parameter" or "array"
+    form: str  # The Python type to rebuild: "tensor", "parameter" or "array" (NumPy).
     requires_grad: bool
-    distribution: dict[str, Any] | None  # see shards.distribution_of()
-    follows_its_parameter: bool  # it is placed as Holder.parameter_of() is, or there is no such parameter
-    same_as: str | None  # an earlier tensor of the record that has the same memory
+    distribution: dict[str, Any] | None  # For a DTensor, its global shape, mesh and placements.
+    # True if the tensor has the same mesh and placements as the parameter that it belongs to, or belongs to none.
+    follows_its_parameter: bool
+    same_as: str | None  # The name of an earlier tensor in the record that shares this tensor's memory.
     was_never_replaced: bool
-    has_first_shape: bool  # its shape and type were those that it had when the program began
-    checksum: int | None  # the checksum of a frozen tensor, which has no piece
+    has_first_shape: bool  # True if the tensor still had the shape and dtype that it had when the program began.
+    checksum: int | None  # Set only for a frozen tensor whose values were left out of the snapshot.
 
     def is_consistent(self) -> bool:
         """Whether shape, order and distribution agree. If not, a load could overrun the tensor's memory."""
@@ -86,7 +88,7 @@ def encode_tensors(tensors: list[SavedTensor]) -> bytes:
 
 
 def encode_record(state: FlatState, tensors: bytes) -> dict[str, bytes]:
-    """The record's pieces by name."""
+    """Returns the two byte strings that make up an object's record, keyed by their names in the snapshot."""
     entries = pickle.dumps((_FORMAT, state.holder.kind, state.pickles), protocol=4)
     return {f"{_PREFIX}tensors.{state.holder.name}": tensors, f"{_PREFIX}entries.{state.holder.name}": entries}
 
@@ -101,7 +103,8 @@ class ObjectRecord:
         self.owner = owner
         self.kind: str = content[0]
         self.pickles: dict[str, bytes] = content[1]
-        self.tensors: dict[str, list[SavedTensor]] = collections.defaultdict(list)  # by entry
+        # The descriptions of the saved tensors, keyed by the entry of the state that contains them.
+        self.tensors: dict[str, list[SavedTensor]] = collections.defaultdict(list)
         for row in json.loads(tensors):
             saved = SavedTensor(*row)
             if not saved.is_consistent():

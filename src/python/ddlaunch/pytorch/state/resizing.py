@@ -1,7 +1,8 @@
-"""Decides at another world size which entries of the old ranks' own state go to new ranks.
+"""Decides which per-rank state a newly added rank may load when a snapshot is resumed at another world size.
 
-An entry does if it was equal on all old ranks, and does not differ between the ranks that have just started. Each rank
-reads the records of old rank 0 and of its share of the others, and all combine their digests.
+A new rank gets an entry of an object's state if that entry was equal on all ranks in the snapshot, and does not differ
+between the ranks that have just started. Each rank reads the saved records of rank 0 and of some other ranks. The ranks
+then compare digests of the entries by an all-reduce.
 """
 from __future__ import annotations
 
@@ -23,7 +24,7 @@ from .records import ObjectRecord, SavedTensor, element_bytes
 from .tensors import is_dtensor
 from .unpickling import canonical_text
 
-_BATCH_BYTES = 32 << 20  # about so much of another rank's state is in memory at a time
+_BATCH_BYTES = 32 << 20  # Another rank's tensors are loaded for their checksums in batches of about this size.
 _MAX_NAMES = 4  # a message lists at most this many names
 _ABSENT = 0  # the digest of an entry that a rank lacks
 
@@ -36,17 +37,21 @@ class Entry:
 
 @dataclasses.dataclass
 class Resized:
-    """What one rank loads differently at another world size."""
+    """Describes how one rank's load differs from the usual one because the world size has changed."""
 
-    own: set[Entry] = dataclasses.field(default_factory=set)  # the entries that no other rank gets
-    inherited: dict[str, ObjectRecord] = dataclasses.field(default_factory=dict)  # what it takes from the old last rank
-    elsewhere: set[str] = dataclasses.field(default_factory=set)  # the objects that only another rank has now
+    # The entries that belong to one rank only. A newly added rank does not load them.
+    own: set[Entry] = dataclasses.field(default_factory=set)
+    # The records that this rank takes over from the rank that was last in the snapshot, by object name.
+    inherited: dict[str, ObjectRecord] = dataclasses.field(default_factory=dict)
+    # The names of the objects that this rank must not load, because only another rank has them now.
+    elsewhere: set[str] = dataclasses.field(default_factory=set)
 
 
 class Resizing:
     """Compares the ranks' entries to find those that belong to one rank only.
 
-    The constructor is collective."""
+    The constructor makes collective calls, so all ranks must create this object together.
+    """
 
     def __init__(self, snapshot: Snapshot, records_of: Callable[[int], dict[str, ObjectRecord]],
                  states: list[FlatState], rank: int, world_size: int, is_survivor: bool) -> None:
@@ -62,7 +67,8 @@ class Resizing:
         entries = [entry for number, entry in enumerate(entries) if in_doubt[number]]
         share = range(rank, snapshot.world_size, world_size)
         differed = _differing(entries, [self._saved_digests(records_of(owner), entries) for owner in share])
-        # A survivor under run_elastic may have trained objects, which say nothing about how a rank begins.
+        # Under run_elastic, a process that has survived a failure may still hold trained objects. Comparing those would
+        # not show whether the ranks start with equal state.
         is_compared = self._grows and (not is_survivor or snapshot.world_size == 1)
         differ_now = _differing(entries, [list(map(self._fresh_digest, entries))] if is_compared else [])
         for entry in entries:
@@ -83,9 +89,11 @@ class Resizing:
 
     def _place_single_objects(self, records_of: Callable[[int], dict[str, ObjectRecord]], rank: int,
                               world_size: int) -> set[str]:
-        """Returns the untrained objects that only the first or the last rank has, and notes who loads them.
+        """Returns the names of the untrained objects that only the first or the last rank has, and plans their load.
 
-        Such an object, as an average of the weights, belongs to the job. It moves if another rank is the last now."""
+        Such an object, for example a moving average of the weights, belongs to the whole job. If the last rank had it,
+        the rank that is last now loads it.
+        """
         last, old_last = world_size - 1, self._snapshot.world_size - 1
         present = names_with_state(list(self._states.values()))
         untrained = [name for name in present if not self._states[name].holder.is_trained]
@@ -101,7 +109,10 @@ class Resizing:
         return single
 
     def _has(self, records: dict[str, ObjectRecord], name: str) -> bool:
-        """Whether an old rank had the object. If it passed None, the snapshot holds that in a dict."""
+        """Whether the rank that saved `records` had the object `name`.
+
+        A rank that passed None for the object has a record too, but that record holds only the dict {name: None}.
+        """
         none = FlatState(self._states[name].holder, {"": {name: None}})
         return name in records and records[name].pickles.get("") != none.pickles[""]
 
@@ -122,7 +133,9 @@ class Resizing:
         is_parameter = any(one.form == "parameter" for one in tensors)
         if isinstance(holder, Generator):
             is_own = has_differed or differs_now or was_alone
-        elif holder.must_be_equal(entry.key) or has_weights or is_parameter:  # a model need not be seeded
+        # An unseeded model starts with other weights on each rank. So a difference between the initial weights counts
+        # only if the snapshot has a single rank, and thus no saved weights to compare.
+        elif holder.must_be_equal(entry.key) or has_weights or is_parameter:
             is_own = has_differed or (differs_now and was_alone)
         else:
             is_own = has_differed or differs_now
@@ -143,7 +156,7 @@ class Resizing:
 
     def _saved_digests(self, records: dict[str, ObjectRecord], entries: list[Entry]) -> list[int]:
         digests = dict.fromkeys(entries, _ABSENT)
-        if self._snapshot.world_size == 1:  # there is nothing to compare with
+        if self._snapshot.world_size == 1:  # A single saved rank cannot differ from another, so no digests are needed.
             return list(digests.values())
         for name, record in records.items():
             keys = [key for key in record.pickles if Entry(name, key) in digests]
@@ -183,7 +196,10 @@ def _maxima(numbers: list[int]) -> list[int]:
 
 
 def _differing(entries: list[Entry], rows: list[list[int]]) -> set[Entry]:
-    """Each row has a digest for each entry. Returns those that are not the same in all rows of all ranks."""
+    """Returns the entries whose digest is not the same in all rows of all ranks. All ranks must call this function.
+
+    Each row holds one digest for each item of `entries`.
+    """
     bounds = []
     for number in range(len(entries)):
         digests = [row[number] for row in rows]

@@ -1,4 +1,4 @@
-"""Which box of a distributed tensor a rank holds, and how a shard becomes a distributed tensor again."""
+"""Computes which rectangular block (a Box) of a DTensor a rank holds, and rebuilds a DTensor from a local shard."""
 from __future__ import annotations
 
 import dataclasses
@@ -18,9 +18,11 @@ class Box:
 
 
 def box_of(tensor: Any) -> Box | None:
-    """Returns the offsets and the shape of this rank's shard within the whole tensor.
+    """Returns the offsets and the shape of this rank's shard within the whole DTensor.
 
-    None if the DTensor's shard is no box of its values, or has another size than its placements say."""
+    Returns None if the shard is not a plain rectangular block of values, or has another shape than the placements
+    imply.
+    """
     box, local = box_in(tensor.shape, tensor.device_mesh, tensor.placements), local_of(tensor)
     if box is None or not has_own_memory(local):
         return None
@@ -31,7 +33,8 @@ def box_of(tensor: Any) -> Box | None:
 def box_in(shape: Sequence[int], mesh: Any, placements: Sequence[Any]) -> Box | None:
     """Returns the block that these placements give to this rank, or None if they give it no single block.
 
-    Each cut is that of torch.chunk, so the last shards may be short or empty."""
+    Each axis is split as torch.chunk splits it, so the last shards may be short or empty.
+    """
     coordinate, cuts = mesh.get_coordinate(), _cuts_by_axis(len(shape), mesh, placements)
     if coordinate is None or cuts is None:
         return None
@@ -46,10 +49,11 @@ def box_in(shape: Sequence[int], mesh: Any, placements: Sequence[Any]) -> Box | 
 
 
 def _cuts_by_axis(dimensions: int, mesh: Any, placements: Sequence[Any]) -> list[list[int]] | None:
-    """For each axis of a tensor, the axes of the mesh that cut it, the coarsest first.
+    """Returns, for each tensor axis, the mesh axes that shard it, beginning with the one that splits it first.
 
-    A strided shard cuts each of `split_factor` chunks. It is a box only if later axes of the mesh select one of those
-    chunks, as under FSDP2 with tensor parallelism."""
+    Returns None if the shards are not rectangular blocks. A _StridedShard takes a slice from each of `split_factor`
+    chunks. That gives one block only if later mesh axes select a single chunk, as under FSDP2 with tensor parallelism.
+    """
     cuts: list[list[int]] = [[] for _ in range(dimensions)]
     for mesh_axis, placement in reversed(list(enumerate(placements))):
         if placement.is_replicate():
@@ -66,13 +70,13 @@ def _cuts_by_axis(dimensions: int, mesh: Any, placements: Sequence[Any]) -> list
 
 
 def is_first_copy(tensor: Any) -> bool:
-    """True on exactly one of the mesh's ranks that hold the same box."""
+    """Whether this rank is the first among the ranks that hold replicas of the same shard of a DTensor."""
     coordinate = tensor.device_mesh.get_coordinate()
     return not any(coordinate[axis] for axis, one in enumerate(tensor.placements) if one.is_replicate())
 
 
 def distribution_of(tensor: Any) -> dict[str, Any]:
-    """A DTensor's global shape, mesh and placements as plain values."""
+    """Returns a DTensor's global shape, mesh and placements as plain values that JSON can hold."""
     mesh = tensor.device_mesh
     return {"shape": list(tensor.shape), "mesh": list(mesh.shape), "axes": list(mesh.mesh_dim_names or ()),
             "placements": [_plain_placement(one) for one in tensor.placements]}
@@ -95,7 +99,9 @@ def placements_in(distribution: dict[str, Any]) -> list[Any] | None:
 def wrap_shard(local: torch.Tensor, mesh: Any, placements: Any, shape: Sequence[int], stride: Any = None) -> Any:
     """Returns a DTensor around `local`, without copying or moving it.
 
-    DTensor.from_local() would move a shard that is offloaded to the host. It leaves a meta tensor alone."""
+    DTensor.from_local() would move a shard that is offloaded to the host onto the GPU. So it is called with a meta
+    tensor, which it does not move, and only the resulting spec is used.
+    """
     from torch.distributed.tensor import DTensor
     stand_in = torch.empty(local.shape, dtype=local.dtype, device="meta")
     described = DTensor.from_local(stand_in, mesh, placements, run_check=False, shape=torch.Size(shape),

@@ -1,9 +1,9 @@
 """Finds out, while a program trains, whether its state could be loaded at another world size.
 
-Nothing says whether a model without DDP or inside another object, a frozen weight under DDP, another package's
-optimizer or a tensor on some of the ranks is the same everywhere. So the ranks compare checksums of these before the
-first, second, fourth, eighth... snapshot. If they differ, the job keeps its size. A load at another size compares own
-state once more.
+That requires unsharded weights to be equal on all ranks. Nothing guarantees this for a model without DDP or inside
+another object, a frozen weight under DDP, another package's optimizer, or a tensor that spans only some ranks. So the
+ranks compare checksums of such state before the first, second, fourth, eighth... snapshot. If the checksums differ, the
+job keeps its world size. A load at another world size compares the ranks' saved state again (see resizing.py).
 """
 from __future__ import annotations
 
@@ -18,7 +18,9 @@ from .tensors import collects_gradients, dtype_name, is_dtensor
 from .unpickling import canonical_text
 
 _MODULUS = 2**31 - 1
-_SLOTS = 61  # the ranks may have named different objects, so a checksum's place depends only on the name
+# The all-reduce of checksums has this fixed length, because the ranks may have different objects. A hash of an object's
+# name chooses the slot for its checksum.
+_SLOTS = 61
 
 
 def cause_in(states: list[FlatState]) -> str | None:
@@ -34,15 +36,17 @@ def cause_in(states: list[FlatState]) -> str | None:
 
 
 class SizeCheck:
-    """Keeps in `cause` the reason why the world size must not change, or None.
+    """Compares the ranks' state, and keeps in `cause` the reason why the world size must not change, or None.
 
-    The constructor and before_snapshot() are collective. `cause` is then the same on all ranks."""
+    All ranks must call the constructor and before_snapshot() together. `cause` is then the same on all ranks.
+    """
 
     def __init__(self, states: list[FlatState], cause: str | None, rank: int, world_size: int) -> None:
         self._rank, self._world_size, self._snapshots = rank, world_size, 0
         self.cause, self._is_needed = cause, False
         if world_size > 1:
-            # A new rank is expected to name what the last one does, and not what only rank 0 has.
+            # A rank that is added later is expected to have the objects of the last rank. Rank 0 may have extra
+            # objects.
             self._common = broadcast(names_with_state(states), world_size - 1)
             holders = [state.holder for state in states]
             is_foreign = any(isinstance(one, Optimizer) and not one.is_of_pytorch for one in holders)
@@ -50,7 +54,7 @@ class SizeCheck:
             self._agree(cause, is_foreign or has_weights or any(map(self._unproven, states)))
 
     def compare_again(self) -> None:
-        """All ranks call it when further state may have begun to differ. The next snapshot then compares it."""
+        """Makes the next snapshot compare the ranks' state again. All ranks call it when their state may diverge."""
         self._snapshots, self._is_needed = 0, self._world_size > 1
 
     def before_snapshot(self, states: list[FlatState]) -> None:
@@ -84,7 +88,11 @@ class SizeCheck:
         return [leaf for leaf in state.leaves.values() if self._is_unproven(state.holder, leaf, with_weights)]
 
     def _entries_with_weights(self, state: FlatState) -> set[str]:
-        """A new rank gets such an entry only if all of it is equal, also its other tensors and plain values."""
+        """Returns the keys of the entries in `state` that contain a tensor which may be a trained weight.
+
+        A newly added rank can load such an entry only if the whole entry is equal on all ranks, including its other
+        tensors and plain values.
+        """
         keys = set()
         for leaf in state.leaves.values() if state.holder.name in self._common and not self.cause else ():
             is_trainable = collects_gradients(leaf.value) or is_dtensor(leaf.value)
@@ -102,7 +110,11 @@ class SizeCheck:
         return leaf.entry in with_weights or (holder.must_be_equal(leaf.entry) and leaf.entry not in holder.replicated)
 
     def _term(self, leaf: Leaf) -> int:
-        """The terms of all ranks add up to zero if each copy of the tensor equals the one that rank 0 has a part in."""
+        """Returns this rank's term of a sum over all ranks, which is zero if all copies of the tensor are equal.
+
+        The term is the tensor's checksum times a factor. The factor is negative for the copy that rank 0 holds or
+        shares, and is chosen so that this copy cancels all others.
+        """
         ranks, coordinate = [self._rank], None
         if is_dtensor(leaf.value):
             mesh = leaf.value.device_mesh

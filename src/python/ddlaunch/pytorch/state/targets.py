@@ -18,8 +18,9 @@ from .tensors import device_type, dtype_name, gpu_index, is_dense, is_dtensor, l
 
 @dataclasses.dataclass
 class Target:
-    value: Any  # what the holder gets
-    local: torch.Tensor | None  # the memory to fill; None: it has its values, or gets them under another name
+    value: Any  # The tensor or array that the loaded state will contain.
+    # The memory to fill. It is None if the tensor already has its values, or is filled under another name.
+    local: torch.Tensor | None
     box: Box | None = None
 
 
@@ -29,7 +30,8 @@ class Targets:
     def __init__(self, states: list[FlatState], device: torch.device | None, frozen: dict[str, int]) -> None:
         self._device, self._frozen = device, frozen
         self._chosen: dict[str, Target] = {}
-        self._users: dict[int, str] = {}  # the name of the tensor that is loaded to each address
+        # Maps each destination address to the name of the tensor that is loaded there.
+        self._users: dict[int, str] = {}
         self._dummies = {one for state in states for one in state.holder.dummy_steps.tensor_ids()}
         values = [leaf.value for state in states for leaf in state.leaves.values()]
         values += [one for state in states for one in state.wrapping_dtensors.values()]
@@ -54,7 +56,7 @@ class Targets:
         return target
 
     def wrap(self, name: str, local: torch.Tensor, distribution: dict[str, Any], like: Any) -> Any:
-        """Makes a DTensor of a shard that fits only the mesh that it was saved on."""
+        """Wraps a loaded shard in a DTensor with the saved placements. The mesh must have the same shape as before."""
         return wrap_shard(local, *self.saved_placing(name, distribution, like), distribution["shape"])
 
     def saved_placing(self, name: str, distribution: dict[str, Any], like: Any) -> tuple[Any, Any]:
@@ -97,7 +99,9 @@ class Targets:
     def _allocate(self, saved: SavedTensor, like: Any) -> Target:
         """Creates a new tensor or array for the saved values.
 
-        `like` is the program's tensor of that name, or the parameter that the tensor belongs to, or None."""
+        `like` supplies the device and the mesh. It is the program's tensor of the same name, or the parameter that the
+        saved tensor belongs to, or None.
+        """
         placing = self._placing(saved, like)
         box = box_in(saved.shape, *placing) if placing else None
         if placing and not box:
@@ -115,7 +119,10 @@ class Targets:
         return Target(value.requires_grad_() if saved.requires_grad else value, local, box)
 
     def _placing(self, saved: SavedTensor, like: Any) -> tuple[Any, Any] | None:
-        """The mesh and the placements of a new tensor. None: it is not cut from the saved one."""
+        """Returns the mesh and the placements with which a new tensor is sharded from the saved one.
+
+        Returns None if this rank loads the saved tensor whole.
+        """
         if saved.kind == Kind.OWN:
             return None
         if is_dtensor(like) and list(like.shape) == saved.shape and saved.follows_its_parameter:
@@ -153,7 +160,10 @@ def empty_like(saved: SavedTensor, shape: Sequence[int], device: torch.device | 
 
 
 def _check_first_shape(saved: SavedTensor, holder: Holder) -> None:
-    """Raises Misfit if a tensor kept its initial shape and type until the snapshot, but now starts with others."""
+    """Raises Misfit if the program now creates a tensor with another shape or dtype than the saved one.
+
+    A tensor is exempt if the earlier run had itself changed its shape or dtype before the snapshot.
+    """
     first = holder.first_tensors.get(saved.name)
     if first and saved.has_first_shape and holder.in_place(saved.entry) is InPlace.IF_NEVER_REPLACED:
         difference = _other_shape(saved, first.shape, first.dtype)
@@ -170,7 +180,7 @@ def _other_shape(saved: SavedTensor, shape: Sequence[int], dtype: torch.dtype) -
 
 
 def _difference(saved: SavedTensor, leaf: Leaf) -> str | None:
-    """Why the saved tensor cannot be loaded into this one."""
+    """Returns the reason why the saved tensor cannot be loaded into the program's tensor `leaf`, or None if it can."""
     if difference := _other_shape(saved, leaf.value.shape, leaf.local.dtype):
         return difference
     if saved.kind != Kind.OWN:

@@ -1,4 +1,4 @@
-"""What the other modules need to know about a tensor: where its memory is, and how its elements lie there."""
+"""Helpers that inspect a tensor's device and memory layout, make dense copies, and save a model's training flags."""
 from __future__ import annotations
 
 import functools
@@ -10,14 +10,16 @@ import torch
 
 from .copy_errors import warn_on_this_rank
 
-ADDRESSABLE = ("cpu",) if torch.version.hip else ("cpu", "cuda")  # the devices whose memory the library can copy
+# The device types whose memory the C library can copy. On ROCm, "cuda" means an AMD GPU, which it cannot read.
+ADDRESSABLE = ("cpu",) if torch.version.hip else ("cpu", "cuda")
 PLAIN_TYPES = (torch.Tensor, torch.nn.Parameter)
 
 
 def get_modes(model: torch.nn.Module) -> tuple[list[Any], list[bool]]:
-    """Which modules train and which parameters do. state_dict() has neither.
+    """Returns two lists that state_dict() lacks: each module's `training` flag, and each parameter's `requires_grad`.
 
-    If the model has batch norms, the first list ends with a list that says which of them track their statistics."""
+    If the model has batch norms, the last item of the first list is a list of their `track_running_stats` flags.
+    """
     modules = list(model.modules())
     training: list[Any] = [one.training for one in modules]
     if norms := _norms_in(modules):
@@ -26,7 +28,10 @@ def get_modes(model: torch.nn.Module) -> tuple[list[Any], list[bool]]:
 
 
 def _parameters_in(model: torch.nn.Module, modules: list[torch.nn.Module]) -> Iterable[Any]:
-    """The same as model.parameters(), if possible without a second walk, which would also format each name."""
+    """Returns the same parameters as model.parameters(), but takes them from the list `modules` if possible.
+
+    That is faster, since model.parameters() would walk the module tree again and format each name.
+    """
     for name in ("parameters", "named_parameters"):
         if getattr(getattr(model, name), "__func__", None) is not getattr(torch.nn.Module, name):
             return list(model.parameters())
@@ -38,7 +43,10 @@ def _norms_in(modules: Iterable[Any]) -> list[Any]:
 
 
 def set_tracking(model: torch.nn.Module, training: list[Any]) -> list[bool]:
-    """Sets the batch norms' flags from the first list of get_modes(), and returns the rest of that list."""
+    """Restores `track_running_stats` of the batch norms from `training`, which is the first list from get_modes().
+
+    Returns the rest of that list, which holds the modules' `training` flags.
+    """
     if not (training and isinstance(training[-1], list)):
         return training
     norms = _norms_in(model.modules())
@@ -75,46 +83,52 @@ def is_addressable(tensor: torch.Tensor) -> bool:
 
 @functools.lru_cache
 def device_type(device: torch.device) -> str:
-    """PyTorch formats the name anew each time, which is slow for thousands of tensors."""
+    """Returns device.type from a cache. PyTorch builds the string anew each time, which is slow for many tensors."""
     return str(device.type)
 
 
 def collects_gradients(value: Any) -> bool:
-    """A computed tensor, such as a sum of losses, loads detached. As a leaf with gradients it would refuse `+=`."""
+    """Whether `value` is a leaf tensor that requires gradients, so that a load must set requires_grad again.
+
+    A computed tensor, such as a sum of losses, is loaded without requires_grad, because `+=` on it would then fail.
+    """
     return bool(getattr(value, "requires_grad", False) and value.is_leaf)
 
 
 def gpu_index(*devices: Any) -> int:
-    """The index of the first CUDA device among these, or else that of the current one."""
+    """Returns the index of the first CUDA device among `devices`, or that of the current device if there is none."""
     index = next((one.index for one in devices if one and one.type == "cuda"), None)
     return int(torch.cuda.current_device() if index is None else index)
 
 
 def span_of(tensor: torch.Tensor) -> int:
-    """The elements from its first to its last, with any gaps."""
+    """Returns how many elements of storage lie from the tensor's first element to its last, including any gaps."""
     if tensor.is_contiguous():
         return int(tensor.numel())
     return 1 + sum((size - 1) * tensor.stride(axis) for axis, size in enumerate(tensor.shape))
 
 
 def local_of(value: Any) -> Any:
-    """This rank's shard of a distributed tensor, or else the value itself. to_local() would take far longer."""
+    """Returns this rank's shard if `value` is a DTensor, and otherwise `value` itself.
+
+    It reads a private attribute, because DTensor.to_local() is much slower.
+    """
     return value if type(value) in PLAIN_TYPES or not is_dtensor(value) else value._local_tensor
 
 
 def has_own_memory(tensor: torch.Tensor) -> bool:
-    """False for a sparse tensor, and for a subclass that only wraps other tensors."""
+    """Whether the tensor stores its values in strided memory, unlike a sparse tensor or a wrapper subclass."""
     is_wrapper = type(tensor).__torch_dispatch__ is not torch.Tensor.__torch_dispatch__
     return not is_wrapper and is_strided(tensor)
 
 
 def as_plain(tensor: torch.Tensor) -> torch.Tensor:
-    """The same memory, without a subclass's behaviour and without autograd."""
+    """Returns a detached torch.Tensor that shares the tensor's memory, but has none of a subclass's behaviour."""
     return (tensor if type(tensor) in PLAIN_TYPES else tensor.as_subclass(torch.Tensor)).detach()
 
 
 def is_dense(tensor: torch.Tensor) -> bool:
-    """Whether the library can copy the tensor as one block that has each element once."""
+    """Whether the library can copy the tensor as one block of memory, without gaps or repeated elements."""
     return is_addressable(tensor) and _is_one_block(tensor)
 
 
@@ -127,13 +141,16 @@ def is_capturing_a_graph() -> bool:
 
 
 def await_work(device: torch.device | None) -> None:
-    """Waits for all streams of a GPU, as the library does. PyTorch's own copies follow only the current stream."""
+    """Waits for the work on all streams of a CUDA device. Does nothing for other devices, or during a graph capture.
+
+    The C library waits like this before its copies, but PyTorch's own copies wait only for the current stream.
+    """
     if device and device.type == "cuda" and not is_capturing_a_graph():
         torch.cuda.synchronize(device)
 
 
 def as_dense(tensor: torch.Tensor) -> torch.Tensor:
-    """The tensor itself if it is dense, and else a contiguous copy."""
+    """Returns the tensor itself if the library can copy it as one block, and otherwise a contiguous copy."""
     if is_dense(tensor):
         return tensor
     await_work(tensor.device)
@@ -151,9 +168,11 @@ def as_summable(tensor: torch.Tensor) -> torch.Tensor:
 
 
 def _contiguous(tensor: torch.Tensor) -> torch.Tensor:
-    """Returns the tensor in contiguous form. If the GPU has no room for that copy, the host makes it.
+    """Returns a contiguous form of the tensor. If the GPU has no memory for that copy, it is made on the host.
 
-    The tensor then goes to the host with its gaps, since cpu() would first close them in a copy on the GPU."""
+    The tensor is then transferred with the gaps between its elements, because cpu() on the tensor itself would first
+    make a contiguous copy on the GPU.
+    """
     try:
         return tensor.resolve_conj().resolve_neg().contiguous()
     except torch.cuda.OutOfMemoryError:
@@ -163,7 +182,7 @@ def _contiguous(tensor: torch.Tensor) -> torch.Tensor:
 
 
 def order_of(tensor: torch.Tensor) -> list[int]:
-    """The axes in memory, outermost first."""
+    """Returns the tensor's axes in their order in memory, from the largest stride to the smallest."""
     axes = range(tensor.dim())
     return list(axes) if tensor.is_contiguous() else sorted(axes, key=lambda axis: -tensor.stride(axis))
 
@@ -177,7 +196,7 @@ def strides_of(shape: Sequence[int], order: Sequence[int]) -> tuple[int, ...]:
 
 
 def shape_of(parameter: Any) -> tuple[int, ...] | None:
-    """The whole shape, also under DeepSpeed. A lazy parameter has none yet."""
+    """Returns a parameter's full shape, even if DeepSpeed has partitioned it, or None for a lazy parameter."""
     return None if torch.nn.parameter.is_lazy(parameter) else tuple(getattr(parameter, "ds_shape", parameter.shape))
 
 

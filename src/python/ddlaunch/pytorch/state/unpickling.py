@@ -1,4 +1,5 @@
-"""Reads a snapshot's pickles. The program decides which classes and functions they may name, never the file."""
+"""Reads a snapshot's pickles with an allow-list, so that a file can call only classes and functions that are permitted.
+"""
 from __future__ import annotations
 
 import dataclasses
@@ -45,7 +46,10 @@ class Global:
 
 
 class Permits:
-    """What one object's pickles may name beside plain values and torch.serialization's safe globals."""
+    """The allow-list of the classes and functions that one object's pickles may refer to.
+
+    It has the basic types in _PLAIN, the safe globals of torch.serialization, and the names in `known`.
+    """
 
     def __init__(self, allows_anything: bool = False, known: Iterable[Global] = ()) -> None:
         self.allows_anything, self._known = allows_anything, set(map(str, known)) - _PLAIN
@@ -63,7 +67,10 @@ def _safe_globals() -> set[str]:
 
 
 def unpickle(data: bytes, permits: Permits, **replacements: Callable[..., Any]) -> Any:
-    """`replacements` stand in for the functions of those names in rebuilding.py."""
+    """Unpickles `data`, and raises UnpicklingError if it refers to a class or function that `permits` does not allow.
+
+    Each keyword argument replaces the function of the same name in rebuilding.py.
+    """
     def serialized(saved: bytes) -> Any:
         return torch.load(io.BytesIO(saved), weights_only=not permits.allows_anything)
 
@@ -71,7 +78,10 @@ def unpickle(data: bytes, permits: Permits, **replacements: Callable[..., Any]) 
 
 
 class _Unpickler(pickle._Unpickler):
-    """The unpickler in C would let a file set attributes of whatever it may name, such as a function's defaults."""
+    """An unpickler that enforces Permits. It derives from the pure-Python unpickler to intercept the BUILD opcode.
+
+    The C unpickler would let a file set attributes on any allowed object, such as a function's default arguments.
+    """
 
     def __init__(self, data: bytes, permits: Permits, replacements: dict[str, Any]) -> None:
         super().__init__(io.BytesIO(data), fix_imports=False)
@@ -97,10 +107,11 @@ class _Unpickler(pickle._Unpickler):
 
 
 class _Call:
-    """Stands for an object, and only records what a pickle does to it."""
+    """A dummy that _Inspector creates in place of a pickled object. It only records what the pickle does to it."""
 
     received: list[Any]
-    calls: list[Any] | None = None  # in a class that stands for a global: the arguments of each call
+    # Each class or function in a pickle gets its own subclass, which collects the arguments of all calls to it here.
+    calls: list[Any] | None = None
 
     def __new__(cls, *arguments: Any, **keywords: Any) -> Any:
         call = super().__new__(cls)
@@ -131,14 +142,20 @@ class _Inspector(pickle.Unpickler):
 
 
 def globals_in(data: bytes) -> dict[Global, list[Any]]:
-    """What the pickle names, with the arguments of each call to it. Nothing of it is imported or called."""
+    """Returns the classes and functions that a pickle refers to, each with the arguments of all calls to it.
+
+    None of them is imported or called.
+    """
     inspector = _Inspector(data)
     inspector.load()
     return {name: stand_in.calls for name, stand_in in inspector.classes.items()}
 
 
 def canonical_text(data: bytes) -> str:
-    """Equal for pickles of equal values. Their bytes also depend on which values are one object, and on hash seeds."""
+    """Returns a text that is the same for all pickles of equal values.
+
+    The pickles' bytes cannot be compared, since they also depend on object identity and on the hash order of sets.
+    """
     return _text_of(_Inspector(data).load(), ())
 
 

@@ -1,4 +1,7 @@
-"""Writes flat states into a snapshot. Tensor descriptions are cached, since making them is slow."""
+"""Writes the tensors and pickles of FlatState objects into a snapshot.
+
+The descriptions of the tensors are cached between snapshots, since building them is slow.
+"""
 from __future__ import annotations
 
 import dataclasses
@@ -22,24 +25,30 @@ _MAX_STAGED_BYTES = 64 << 20
 
 @dataclasses.dataclass
 class Rules:
-    """What the checks before a snapshot have found."""
+    """The results of the checks before a snapshot, which decide how each tensor is saved."""
 
-    left_out: dict[str, int]  # the checksums of the frozen tensors that get no piece, by name
-    smallest_mesh: int  # a shard on a mesh with fewer ranks is own state, since the other meshes hold other values
-    device: torch.device | None  # that of the training
+    left_out: dict[str, int]  # The checksums of the frozen tensors whose values are not saved, by name.
+    # A DTensor whose mesh has fewer ranks than this is saved as each rank's own tensor, and not as shards of one
+    # tensor, since the ranks outside that mesh hold other values.
+    smallest_mesh: int
+    device: torch.device | None  # The device on which the training runs.
 
 
 class _Tensors:
-    """One section's tensors at one snapshot. The lists have an item for each leaf, and then for each block."""
+    """Collects the tensors of one Section for one snapshot.
+
+    `local`, `addresses`, `sizes` and `twins` have one item for each of `leaves`, followed by one for each of `blocks`.
+    """
 
     def __init__(self, states: list[FlatState]) -> None:
         self.leaves = [(state.holder, leaf) for state in states for leaf in state.leaves.values()]
         self.blocks = [block for state in states for block in state.holder.blocks]
         self.local: list[torch.Tensor] = []
-        self.addresses: list[int | None] = []  # None: the library needs a dense copy
+        # An address is None if the tensor must first be copied into a dense form.
+        self.addresses: list[int | None] = []
         self.sizes: list[int] = []
-        self.twins: list[int] = []  # the number of the first tensor with the same memory
-        self.signature: list[Any] = []  # all that the layout depends on
+        self.twins: list[int] = []  # For each tensor, the index of the first tensor that has the same memory.
+        self.signature: list[Any] = []  # All properties of the tensors that a cached _Layout depends on.
         self._first_users: dict[Any, int] = {}
         for holder, leaf in self.leaves:
             local, twin = leaf.local, self._add(leaf.value, leaf.local)
@@ -53,12 +62,12 @@ class _Tensors:
                                    block.offsets))
 
     def order(self, number: int) -> list[int]:
-        """The order of the axes in the bytes that are written."""
+        """Returns the order of the axes, outermost first, in which the tensor with index `number` is written."""
         local = self.local[number]
         return list(range(local.dim())) if self.addresses[number] is None else order_of(local)
 
     def _add(self, value: Any, local: torch.Tensor) -> int:
-        """Returns the tensor's item of `twins`."""
+        """Appends a tensor to the lists, and returns the index of the first tensor that has the same memory."""
         address, size = local.data_ptr() if is_dense(local) else None, local.numel() * local.element_size()
         twin = self._first_users.setdefault((address, size) if size and address else id(value), len(self.twins))
         self.local.append(local)
@@ -69,12 +78,12 @@ class _Tensors:
 
 
 class _PartLayout:
-    """Where one section's tensors lie in one part."""
+    """Records at which offsets one section's tensors lie in one part (own or replicated) of a snapshot."""
 
     def __init__(self) -> None:
-        self.blocks: list[int] = []  # the numbers of the tensors that are written, in that order
-        self._pieces: list[Piece] = []  # with positions from the section's start
-        self._positions: dict[int, int] = {}  # each block's position in the section
+        self.blocks: list[int] = []  # The indices of the tensors to write, in the order of writing.
+        self._pieces: list[Piece] = []  # The pieces' positions are relative to the start of the section.
+        self._positions: dict[int, int] = {}  # Maps each index in `blocks` to its byte offset in the section.
         self._size = 0
         self._published_start: int | None = None
 
@@ -87,7 +96,10 @@ class _PartLayout:
         self._pieces.append(piece)
 
     def publish(self, part: PartWriter, section: Section) -> None:
-        """Call it before the blocks are written. The library keeps the table for later snapshots."""
+        """Gives the library the section's table of tensors. Call it before the tensors are written.
+
+        The library keeps the table for later snapshots, so it is sent again only if the section's start has moved.
+        """
         start = part.tell()
         if start != self._published_start:
             set_pieces(part, section, [dataclasses.replace(one, position=start + one.position) for one in self._pieces])
@@ -95,7 +107,10 @@ class _PartLayout:
 
 
 class _Layout:
-    """One section's description. It holds no tensor, and is valid as long as the signature and the rules are."""
+    """The cached description of one section's tensors, which holds no reference to any tensor.
+
+    It stays valid as long as _Tensors.signature and the Rules do not change.
+    """
 
     def __init__(self, tensors: _Tensors, rules: Rules) -> None:
         self.signature, self.rules = tensors.signature, rules
@@ -113,7 +128,7 @@ class _Layout:
             lists.setdefault(holder.name, []).append(saved)
             if saved.checksum is None:
                 pieces[number] = saved.piece(box, saved.order)
-            else:  # this mark tells an export what it lacks
+            else:  # This empty marker tells the export of a snapshot that the frozen tensor's values are missing.
                 self.own.add(bytes_piece(f".omitted.{saved.name}", 0), number, 0)
         for number, block in enumerate(tensors.blocks, len(tensors.leaves)):
             pieces[number] = piece_of(block, tensors.order(number))
@@ -182,7 +197,7 @@ class StateWriter:
 
     def _write_section(self, writer: SnapshotWriter, section: Section, tensors: _Tensors,
                        rules: Rules) -> dict[str, bytes]:
-        """Returns each holder's list of tensors."""
+        """Writes one section's tensors, and returns each object's JSON list of tensor descriptions, by object name."""
         layout = self._layouts.get(section)
         if layout is None or layout.signature != tensors.signature or layout.rules != rules:
             layout = self._layouts[section] = _Layout(tensors, rules)
