@@ -1,4 +1,4 @@
-"""Finds and reads the snapshots of release 0.3.0. The trainers use only the names below."""
+"""Finds and reads the snapshots that release 0.3.0 wrote. The trainer adapters use only the names exported here."""
 from .records import OldRecord
 from .trainers import OldSnapshot, find_training
 

@@ -1,7 +1,7 @@
-"""Reads a part without pieces, as release 0.3.0 wrote it. Unpickling it can run code.
+"""Reads one part of a snapshot in the format of release 0.3.0, which has no table of named tensors.
 
-A part holds the sizes of two pickles, the pickles, and then the tensors' memory.
-The first pickle describes the tensors; the second is the state, with a number in place of each tensor.
+A part holds the sizes of two pickles, the pickles, and then the tensors' memory. The first pickle describes the
+tensors. The second is the state, with an index in place of each tensor. Unpickling them can run arbitrary code.
 """
 from __future__ import annotations
 
@@ -25,9 +25,11 @@ _SIZES = struct.Struct("<QQ")
 
 def read_state(part: PartReader, device: torch.device | None = None,
                on_host: Callable[[Any], Any] | None = None) -> Any:
-    """The state, in memory of its own. An accelerator's tensors go to `device`, or else to the current one.
+    """Returns the state that is saved in `part`, with its tensors copied into newly allocated memory.
 
-    `on_host` selects the members of the state whose tensors stay on the host, because the caller copies them."""
+    Tensors that were saved from an accelerator go to `device`, or else to the current device. `on_host` is a function
+    that takes the state and returns the members whose tensors stay on the host, because the caller copies them itself.
+    """
     table_size, state_size = _SIZES.unpack_from(part.data)
     state_start = _SIZES.size + table_size
     shapes, views = pickle.loads(part.data[_SIZES.size:state_start])
@@ -60,11 +62,12 @@ def _unpickle(pickled: memoryview, blocks: list[torch.Tensor], views: Any) -> An
     try:
         return Unpickler(io.BytesIO(pickled)).load()
     finally:
-        tensors.clear()  # a class is only freed by the garbage collector
+        # The local class refers to this list until the garbage collector runs, so release the tensors now.
+        tensors.clear()
 
 
 def digest(state: Any) -> str | None:
-    """Equal for equal small states, such as batches. None for what cannot be pickled."""
+    """Returns a hash of a small value, such as a batch, including its tensors. Returns None if pickling fails."""
     try:
         pickler = _Pickler(state, without_memo=True)
     except (pickle.PicklingError, AttributeError, TypeError, ValueError, RecursionError):
@@ -83,7 +86,10 @@ def _dtensor(local: torch.Tensor, mesh: Any, placements: Any, shape: Any, stride
 
 
 class _Pickler(pickle.Pickler):
-    """Leaves the plain tensors out of `data`. With a memo, the bytes depend on which equal values are one object."""
+    """Pickles `state` into `data`, but collects its plain tensors in `tensors` instead of pickling their values.
+
+    `without_memo` turns off pickle's memo, so that the bytes do not depend on whether equal values are the same object.
+    """
 
     def __init__(self, state: Any, without_memo: bool) -> None:
         file = io.BytesIO()

@@ -1,4 +1,7 @@
-"""Converts the positions that release 0.3.0 has stored. It listed a loader's parts in a fixed order, without names."""
+"""Converts the data loader positions that release 0.3.0 stored to the current format.
+
+That release saved the states of a loader's data set, samplers and generators as a list in a fixed order, without names.
+"""
 from __future__ import annotations
 
 from typing import Any
@@ -12,7 +15,7 @@ from ...data.start import PassStart
 
 
 def loop_position(loader: Loader, saved: dict[str, Any]) -> Position:
-    """Returns the position after the item that resumable() has saved."""
+    """Returns the loader's position just after the batch that resumable() of release 0.3.0 stored in `saved`."""
     old, begin = saved["start"], PassStart()
     if old:
         begin = _start(loader, old["random"], _sources(loader.outer), old["sources"])
@@ -22,7 +25,8 @@ def loop_position(loader: Loader, saved: dict[str, Any]) -> Position:
             begin["epochs"] = {"wrapper0": old["iteration"]}
     position = Position(batch=saved["index"] + 1, start=begin, layout=Layout(length=saved["length"]),
                         loader=saved["state"])
-    # The random state of the last fetches was not stored. That matters only if later batches were loaded in them.
+    # Release 0.3.0 did not store the random state of the last fetches. That matters only for loaders that may have
+    # prefetched later batches. For those, a digest of the saved batch lets the resume detect a difference.
     if loader.has_workers or loader.wrappers or not loader.is_indexed():
         position["digests"] = {saved["index"]: Fingerprint(saved["item"]).digest()}
     return position

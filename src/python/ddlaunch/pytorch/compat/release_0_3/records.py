@@ -1,8 +1,8 @@
 """Finds the snapshots that release 0.3.0 has left, by the rules under which that release would have resumed them.
 
-It described a training by lists of hyper-parameters, in files named training-*.json. A training that is found here gets
-a record of today's kind at its first resume, and its old file is removed. Nothing in this module may change, or those
-snapshots would no longer be found.
+That release identified a training by digests of its hyper-parameters, which it stored in files named training-*.json.
+When such a training is first resumed, it gets a record in the current format, and its old file is removed. The digests
+that this module computes must never change, or the old snapshots would no longer be found.
 """
 from __future__ import annotations
 
@@ -34,15 +34,16 @@ _LIGHTNING_SETTINGS = ("max_epochs", "max_steps", "gradient_clip_val", "precisio
 
 @dataclasses.dataclass
 class Request:
-    description: str  # of the model, the data and the hyper-parameters
-    batch: str  # the settings that a script may adapt to the world size
+    description: str  # A digest of the model, the data and the hyper-parameters.
+    batch: str  # Describes the settings that a script may adapt to the world size, such as the batch size.
 
 
 @dataclasses.dataclass
 class OldRecord:
     path: str
     identity: str  # the identity that release 0.3.0 gave to this training's snapshots
-    foreign: dict[str, int]  # these three as in own_checkpoints.Remarks
+    # `foreign`, `notes` and `world_size` have the same meaning as in the class own_checkpoints.Remarks.
+    foreign: dict[str, int]
     notes: dict[str, Any]
     world_size: int
 
@@ -53,7 +54,10 @@ class OldRecord:
 
 def find(folder: str, describe: Callable[[], Request], call: int = 0,
          checkpoint: str | None = None) -> OldRecord | None:
-    """The unfinished training that the release would have continued. `call` counts the process's earlier trainings."""
+    """Returns the record in `folder` of the unfinished training that release 0.3.0 would have resumed, or None.
+
+    `call` is the number of trainings that this process has run before the current one.
+    """
     paths = glob.glob(os.path.join(glob.escape(folder), "training-*.json"))
     request = describe() if paths else None
     for path in paths:
@@ -100,7 +104,10 @@ def lightning_request(trainer: Any, model: Any, data: Any) -> Request:
 
 
 def _command() -> str:
-    """The script and its arguments, with the numbers in the script and the words in its settings files."""
+    """Returns a text that identifies the command: the script and its arguments, without flags such as --rank.
+
+    It includes digests of the numeric settings in the script, and of the contents of the settings files that it names.
+    """
     words, is_value = [], False
     for word in [os.path.relpath(sys.argv[0] or "."), *sys.argv[1:]]:
         flag = _PLACEMENT_FLAG.match(word)
@@ -118,7 +125,10 @@ def _command() -> str:
 
 
 def _plain_values(values: Mapping[str, Any]) -> list[Any]:
-    """The text of other objects may contain an address."""
+    """Returns the sorted (name, repr) pairs of the numbers, strings, and containers of them in `values`.
+
+    Other objects are left out, because their repr() may contain a memory address, which differs in each run.
+    """
     def is_plain(value: Any) -> bool:
         return all(map(is_plain, value)) if isinstance(value, (list, tuple)) else isinstance(value, (int, float, str))
 

@@ -1,4 +1,4 @@
-"""Loads what resumable() of release 0.3.0 has saved. Those snapshots have no names and no pieces."""
+"""Loads the snapshots that resumable() of release 0.3.0 saved. They store objects by position instead of by name."""
 from __future__ import annotations
 
 from typing import Any
@@ -19,7 +19,10 @@ from .payload import read_state
 
 
 class LoopState(NamedState):
-    """Also loads a snapshot without pieces, in which each part has a tuple with one state for each of `values`."""
+    """A NamedState that can also load the snapshots of release 0.3.0.
+
+    Each part of such a snapshot holds a tuple with one state for each object in `values`, in the same order.
+    """
 
     def __init__(self, objects: dict[str, Any]) -> None:
         super().__init__(objects, unpickles_anything=True)
@@ -35,7 +38,10 @@ class LoopState(NamedState):
         self.values = self._modules + self._optimizers + others
 
     def describe_as_0_3(self) -> str:
-        """It was part of a training's identity, so it must not change."""
+        """Returns the text with which release 0.3.0 described the objects.
+
+        The text must not change, because old snapshots are found by an identity that contains it.
+        """
         named = [pair for module in self._modules for pair in module.named_parameters()]
         shapes = [(name, shape_of(one), one.dtype) for name, one in named]
         return f"{[type(one).__name__ for one in self.values]} {self._is_plain()} {shapes}"
@@ -52,7 +58,10 @@ class LoopState(NamedState):
             self._load_unnamed(snapshot, self.device, self._rank)
 
     def _load_unnamed(self, snapshot: Snapshot, device: torch.device | None, rank: int) -> None:
-        """Models and optimizers copy from the host, so the device never holds their state twice."""
+        """Loads a snapshot of release 0.3.0 into the objects.
+
+        The state of models and optimizers is read into host memory first, so that the GPU never holds it twice.
+        """
         copying = len(self._modules) + len(self._optimizers)
         own = read_state(snapshot.own, device, on_host=lambda part: part["state"][:copying])["state"]
         replicated = read_state(snapshot.replicated, device, on_host=lambda part: part)
@@ -80,7 +89,7 @@ class LoopState(NamedState):
 
 
 def _wrappers(model: Any) -> list[Any]:
-    """The release did not look into Fabric's wrapper."""
+    """Returns the model's wrappers and the model as release 0.3.0 saw them. It did not unwrap Fabric's wrapper."""
     return [model] if type(model).__name__ == "_FabricModule" else wrappers_of(model)
 
 

@@ -1,4 +1,4 @@
-"""Finds a trainer's training of release 0.3.0, and converts its snapshot when it is opened."""
+"""Finds and converts the snapshots that release 0.3.0 took of a Hugging Face or Lightning trainer."""
 from __future__ import annotations
 
 import copy
@@ -18,17 +18,24 @@ from ...state.optimizer import Optimizer
 from . import positions, records
 from .payload import read_state
 
-_calls = itertools.count()  # the release has numbered a process's trainings
+_calls = itertools.count()  # Counts this process's trainings, since release 0.3.0 identified them by that number.
 
 
 def find_training(folder: str, subjects: tuple[Any, ...], checkpoint: str | None) -> records.OldRecord | None:
-    """Call it once for each training. `subjects` is Hugging Face's trainer, or Lightning's with its model and data."""
+    """Returns the record that release 0.3.0 left in `folder` for this training, or None. Call it once per training.
+
+    `subjects` is (trainer,) for Hugging Face, and (trainer, model, data) for Lightning.
+    """
     describe: Any = records.trainer_request if len(subjects) == 1 else records.lightning_request
     return records.find(folder, lambda: describe(*subjects), next(_calls), checkpoint)
 
 
 class OldSnapshot:
-    """A snapshot without pieces. `values` is its small state; the large state stays on the host until load()."""
+    """Reads a trainer's snapshot in the format of release 0.3.0.
+
+    `values` holds the small state, such as the data position. The model and optimizer state stays in host memory until
+    load() copies it.
+    """
 
     def __init__(self, snapshot: Snapshot, device: torch.device, directory: str) -> None:
         self.values = values = read_state(snapshot.own, device, on_host=lambda part: part["model"])
@@ -50,7 +57,7 @@ class OldSnapshot:
             values["check_trainer"] = functools.partial(_check_lightning, facts, directory)
 
     def load(self, state: NamedState) -> None:
-        """The first model in `state` is the trained one."""
+        """Loads the saved model state into the first model in `state`, and the saved optimizer states in order."""
         model = next(one for one in state.holders if isinstance(one, Model))
         model.prepare(self._layout)
         model.load({**self._model, LAYOUT: self._layout})
@@ -59,7 +66,10 @@ class OldSnapshot:
 
 
 def _check_lightning(before: dict[str, Any], directory: str, trainer: Any) -> None:
-    """Compares what Lightning learns only after it has loaded a snapshot."""
+    """Ends the job if the trainer's optimizer classes or data set size differ from the saved ones in `before`.
+
+    This cannot be checked earlier, because Lightning sets these up only after it has loaded a snapshot.
+    """
     facts: dict[str, Any] = {"optimisers": [type(one).__name__ for one in trainer.optimizers]}
     if not trainer.reload_dataloaders_every_n_epochs:
         facts["data size"] = records.length_or_none(getattr(trainer.train_dataloader, "dataset", None))

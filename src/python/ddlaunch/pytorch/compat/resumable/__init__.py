@@ -1,1 +1,1 @@
-"""resumable(), which finds a loop's position and variables by itself."""
+"""Implements resumable(), which saves and restores a training loop's position and variables automatically."""

@@ -1,7 +1,7 @@
-"""resumable(): snapshots for a hand-written training loop. Imports PyTorch only when it is called under ddlaunch.
+"""Defines resumable(), which adds snapshots to a hand-written training loop.
 
-A snapshot is taken just before the loop gets its next step or batch. So a resumed epoch always has a batch left, and no
-code of an epoch that was done runs again.
+PyTorch is imported only when resumable() is called under ddlaunch. A snapshot is taken just before the loop gets its
+next step or batch. So a resumed epoch always has a batch left, and no code of a completed epoch runs again.
 """
 from __future__ import annotations
 
@@ -26,20 +26,20 @@ def resumable(steps: Iterable[Any], *state: Any, loader: Any = None,
         for step in ddlaunch.resumable(range(steps), model, optimizer, scheduler):
         for epoch, loader in ddlaunch.resumable(range(epochs), model, optimizer, scheduler, loader=loader):
 
-    `state` is a DeepSpeed engine, or objects with state_dict(). Random state, the position in the data, and the numbers
-    and tensors that the loop carries in variables come back too. The program's own checkpoint wins if the range starts
-    later than the snapshot, or if the optimizer has made more steps. `identity` names the training in place of its
-    arguments and files. Only a loop that runs to its end finishes the training. Without ddlaunch, the loop runs as it
-    would without this call.
+    `state` is a DeepSpeed engine, or objects with state_dict(). A resume also restores the random state, the position
+    in the data, and the numbers and tensors that the loop carries from one iteration to the next in variables. The
+    program's own checkpoint is preferred if the range starts later than the snapshot, or if the optimizer has made more
+    steps. `identity` identifies the training in place of its arguments and files. The training counts as finished only
+    if the loop runs to its end. Without ddlaunch, the loop runs as it would without this call.
 
-    Leave the loop's body as it is. Variables come back also if a method of `self` or a function of the script changes
-    them. Anything else that the loop changes, such as a flag, best weights, a meter or a reader, does not come back; a
-    line names it, and so does the check of each resume. If the loop's function was edited since the start, or its file
-    cannot be read, snapshots go on without the loop's variables, and a warning says so.
+    The loop's body needs no changes. Variables are restored even if a method of `self` or a function of the script
+    changes them. Anything else that the loop changes, such as a flag, best weights, a meter or a reader, is not
+    restored; a message names it, and so does the check of each resume. If the loop's function was edited since the
+    start, or its file cannot be read, snapshots go on without the loop's variables, and a warning says so.
 
-    If a prefetcher wraps the loader, give the prefetcher as `loader`, or the batches in it are lost. At another world
-    size, data with a length that cannot be divided anew goes on at the same share of its epoch, with a warning that
-    samples may be repeated or missed.
+    If a prefetcher wraps the loader, pass the prefetcher as `loader`, or the prefetched batches are lost. At another
+    world size, data that has a length but cannot be redistributed exactly continues at the same fraction of its epoch,
+    with a warning that samples may be repeated or missed.
 
     DDP's join(), run_elastic, and DeepSpeed with pipelines, AutoEP, NVMe or a curriculum are refused at the start.
     """
@@ -63,7 +63,7 @@ def _plain(steps: Iterable[Any], loader: Any) -> Iterable[Any]:
 
 
 def enumerate(iterable: Iterable[Any], start: int = 0) -> Iterator[tuple[int, Any]]:
-    """Python's enumerate, which also counts the batches that a resumed loop leaves out."""
+    """Works like Python's enumerate(), but also counts the batches that a resumed loop skips."""
     return _counting_skipped(iter(iterable), start) if Progress.may_skip else builtins.enumerate(iterable, start)
 
 

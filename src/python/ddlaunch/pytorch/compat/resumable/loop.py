@@ -1,4 +1,4 @@
-"""The loop behind resumable(): where it continues, and when its Session takes a snapshot."""
+"""Implements the loop behind resumable(). It decides where a resumed loop continues, and when to take a snapshot."""
 from __future__ import annotations
 
 import atexit
@@ -34,7 +34,7 @@ def _refuse(reason: str) -> NoReturn:
 
 
 def _named(objects: tuple[Any, ...]) -> dict[str, Any]:
-    """Names the objects after their kind: model, model_2, optimizer, StepLR."""
+    """Returns the objects in a dict, under names made from their types, such as model, model_2, optimizer or StepLR."""
     if not objects or not hasattr(torch.optim.Optimizer, "register_step_post_hook"):
         _refuse("it needs PyTorch 2.0 or later, and the model and the optimizer as arguments")
     named = {}
@@ -54,7 +54,7 @@ def _named(objects: tuple[Any, ...]) -> dict[str, Any]:
 
 
 class _Loader(StandIn):
-    """Stands in for the program's loader."""
+    """The proxy for the program's loader that resumable() yields. Iterating over it lets the Loop take snapshots."""
 
     def __init__(self, loader: Any, loop: Loop, skipped: int = 0) -> None:
         vars(self).update(_loader=loader, _loop=loop, _skipped=skipped)
@@ -77,7 +77,11 @@ class _Loader(StandIn):
 
 
 class Loop:
-    """Its position is a `number` (a step or an epoch), the `passes` over the loader in that epoch, and the `data`'s."""
+    """Drives the program's loop, takes snapshots between its steps, and resumes it at the saved position.
+
+    A position has three parts: `number` is the step or epoch, `passes` counts the iterations over the loader that have
+    begun in that epoch, and `data` is the position within the loader.
+    """
 
     def __init__(self, steps: Iterable[Any], objects: tuple[Any, ...], loader: Any) -> None:
         self._steps, self._loader = steps, loader
@@ -86,15 +90,18 @@ class Loop:
             self._state = LoopState(named)
         except Unsupported as error:
             _refuse(str(error))
-        if any(engine.pipeline_parallelism for engine in self._state.engines):  # it fetches batches inside its steps
+        # A pipeline engine fetches batches inside its own step, where this loop cannot track them.
+        if any(engine.pipeline_parallelism for engine in self._state.engines):
             _refuse("DeepSpeed with a pipeline is not supported; use ddlaunch.Training")
         self._names = sorted(named)
-        self._is_numbered = isinstance(getattr(steps, "iterable", steps), (range, itertools.count))  # also in tqdm
+        # A tqdm progress bar keeps the range that it wraps in its attribute `iterable`.
+        self._is_numbered = isinstance(getattr(steps, "iterable", steps), (range, itertools.count))
         if loader is not None and not self._is_numbered:
             _refuse("with loader=, the epochs must be a range or an itertools.count")
-        self._statements: list[Statement] = []  # the outer loop's, and the inner loop's while that runs
+        # The program's outer for statement, followed by the inner one while the inner loop runs.
+        self._statements: list[Statement] = []
         self._pending: Resume | None = None      # the snapshot to resume, until the loop has reached its position
-        self._saved: dict[str, Any] = {}        # the loop's position in that snapshot
+        self._saved: dict[str, Any] = {}  # The loop position that is saved in the _pending snapshot.
         self._number = self._passes = self._items_without_step = 0
         self._step = -1  # the last step at which a snapshot could be taken
         self._taken = 0  # the number of snapshots that this process has taken
@@ -122,10 +129,11 @@ class Loop:
         finally:
             self._session.detach()
             self._counter.close()
-            if has_finished:  # a forked child runs no exit handlers
+            if has_finished:  # Close now instead of at exit, because a forked child process runs no exit handlers.
                 self._snapshots.close()
             self._statements, Progress.may_skip = [], False
-            del self._state, self._session, self._counter, self._lost  # the program may want to free its model
+            # Drop all references to the program's objects, so that the program can free its model after the loop.
+            del self._state, self._session, self._counter, self._lost
 
     def _open(self, options: Options) -> None:
         state, form = self._state, f"{self._is_numbered} {self._loader is None}"
@@ -134,7 +142,8 @@ class Loop:
             state.fixed_size_cause = state.fixed_size_cause or fixed_size_cause(data)
         self._session = Session(state, options, f"{state.describe()} {self._names} {form}", [data])
         self._snapshots, self._check = self._session.snapshots, self._session.check
-        atexit.register(self._snapshots.close)  # keeps it alive, so that the last snapshot is completed
+        # The exit handler keeps the Snapshots object alive, so that the last snapshot is completed.
+        atexit.register(self._snapshots.close)
         self._counter = StepCounter(self._session)
         self._look_for_release_0_3(options, f"{state.describe_as_0_3()} {form}")
 
@@ -148,7 +157,11 @@ class Loop:
             self._snapshots._describe(Fact.LEGACY_IDENTITY, self._legacy.identity)
 
     def batches(self, skipped: int) -> Iterator[Any]:
-        """One pass over the loader. Evaluations and looks at a first batch are no part of the position."""
+        """Yields the batches of one pass over the loader, without the first `skipped` batches.
+
+        The pass is tracked for snapshots only if a for statement reads it with gradients enabled. So an evaluation, or
+        a next() call that peeks at the first batch, does not change the saved position.
+        """
         statement = self._statements and torch.is_grad_enabled() and self._consumer()
         if not statement:
             yield from itertools.islice(self._loader, skipped, None)
@@ -173,7 +186,8 @@ class Loop:
                 else:
                     self._number, self._passes = number, 0
                     yield from self._one_step() if self._loader is None else self._one_epoch()
-            self._restore()  # a snapshot of the end
+            # If the snapshot was taken at the end of the loop, every iteration was skipped, so it is loaded here.
+            self._restore()
 
     def _one_step(self) -> Iterator[int]:
         self._restore()
@@ -181,7 +195,11 @@ class Loop:
         yield self._number
 
     def _one_epoch(self) -> Iterator[tuple[int, _Loader]]:
-        """The code before the inner loop runs again. It must see the trained state, but must not change it twice."""
+        """Yields one epoch's number and loader.
+
+        In a resumed epoch, the program's code before the inner loop runs again. The snapshot is loaded before that
+        code, so that it sees the trained state, and again at the saved batch, so that its changes do not apply twice.
+        """
         self._restore(for_good=not self._saved.get("data"))
         yield self._number, _Loader(self._loader, self)
         if self._pending:
@@ -191,7 +209,8 @@ class Loop:
 
     def _items(self) -> Iterator[Any]:
         self._resume(self._counter.steps, 0)
-        if self._pending and not self._saved["data"]:  # a snapshot of the end
+        # The snapshot was taken at the end of the loop, so no items remain.
+        if self._pending and not self._saved["data"]:
             self._restore()
         else:
             yield from self._pass(self._steps)
@@ -199,12 +218,15 @@ class Loop:
     def _pass(self, data: Iterable[Any], skipped: int = 0) -> Iterator[Any]:
         position = LoopPass(data, self._state.device)
         if self._pending:
-            if self._pending.is_new_rank:  # its loader's workers need seeds of their own too
+            # A newly added rank needs its own random state now, so that its loader's workers get distinct seeds.
+            if self._pending.is_new_rank:
                 self._session.load_random_state(self._pending)
             items = position.resume(self._saved["data"], self._pending.snapshot.world_size, self._session.world_size)
             Progress.skipped += position.index - skipped
             if position.mismatch:
-                # Without workers, loading the random state may mend it. The first batch is saved, so the second tells.
+                # The resumed data did not match the snapshot. Without loader workers, restoring the random state may
+                # still correct that. The first batch comes from the snapshot, so two matching steps are needed as
+                # proof.
                 self._check.doubt(position.mismatch, steps=0 if position.has_workers else 2)
         else:
             items = position.begin(skipped)
@@ -214,7 +236,8 @@ class Loop:
             yield item
 
     def _resume(self, checkpoint_step: int, first: int) -> None:
-        if first > 1:  # a loop may count its epochs from 1
+        # A range that starts above 1 shows that the program has loaded its own checkpoint. A new run may start at 1.
+        if first > 1:
             self._snapshots._describe(Fact.CHECKPOINT, "")
         start = self._session.find(checkpoint_step)
         if self._legacy and self._snapshots._choose().is_of_release_0_3:
@@ -232,16 +255,19 @@ class Loop:
             self._session.load(start)
             self._counter.on_loaded(start.snapshot.step)
             self._assign_variables(start)
-            if for_good or start.snapshot.world_size == self._session.world_size:  # or the next load needs the peers
+            # At another world size, mark_loaded() must wait for the final load, which reads other ranks' data again.
+            if for_good or start.snapshot.world_size == self._session.world_size:
                 self._snapshots.mark_loaded()
         if for_good:
             self._pending, self._saved, Progress.may_skip = None, {}, False
 
     def _assign_variables(self, start: Resume) -> None:
-        """Assigns the saved variables in the frames of the program's loops.
+        """Assigns the saved variables in the stack frames of the program's loops.
 
-        They are read anew for each load, since the program may have changed the last ones in place. A new rank gets
-        those of rank 0, but keeps its own value where rank 0 and the last old rank differed."""
+        The values are read from the snapshot for each load, since the program may have changed the previous copies in
+        place. A newly added rank gets rank 0's values, but keeps its own value of any variable that differed between
+        the first and the last rank of the snapshot.
+        """
         snapshot = start.snapshot
         saved = self._session.read_values(snapshot)["variables"]
         others = None
@@ -284,7 +310,10 @@ class Loop:
         self._session.take(step, values, expects_step=bool(self._state.optimizers) and not is_last)
 
     def _looks_for_lost_variables(self) -> bool:
-        """Whether the next snapshot searches for them. That takes about 1 ms, so later ones do it at powers of two."""
+        """Whether the next snapshot should search for loop variables that snapshots do not restore.
+
+        The search takes about 1 ms, so after the first snapshots it runs only when their count is a power of two.
+        """
         return self._session.rank == 0 and (self._taken < _EARLY_SNAPSHOTS or self._taken & (self._taken - 1) == 0)
 
     def _consumer(self) -> Statement | None:

@@ -1,4 +1,4 @@
-"""A pass under resumable(), which takes a snapshot after a batch is fetched and before it is trained on."""
+"""Tracks one pass over the data for resumable(), whose snapshots fall between fetching a batch and training on it."""
 from __future__ import annotations
 
 import itertools
@@ -18,9 +18,10 @@ from ..release_0_3.positions import loop_position
 
 
 def fixed_size_cause(data: Any) -> str | None:
-    """Returns why the position loads only at this world size, or None.
+    """Returns the reason why a position in `data` can be restored only at the current world size, or None.
 
-    Data with a length always loads, since it can at least continue at the same fraction of its epoch."""
+    Data with a length can always be restored, since it can at least continue at the same fraction of its epoch.
+    """
     loader = Loader(data)
     return resize.obstacle(loader) if loader.length() is None else None
 
@@ -44,7 +45,10 @@ class LoopPass:
         return self._pass
 
     def capture(self, item: Any) -> dict[str, Any]:
-        """The item is saved too, since a loader's own state cannot go back before it."""
+        """Returns the data position to save, together with the batch `item` that has just been fetched.
+
+        The batch must be saved, because the loader has already moved past it and cannot go back.
+        """
         return {"item": item, "after": self._pass.position()}
 
     def resume(self, saved: dict[str, Any], old_world_size: int, world_size: int) -> Iterator[Any]:
@@ -65,7 +69,7 @@ class LoopPass:
         return current
 
     def _has_other_batches(self, position: Position) -> bool:
-        # The length of ddlaunch's Sampler is that of the rest of the epoch.
+        # The lengths are not compared for ddlaunch's Sampler, whose length counts only the rest of the epoch.
         has_other_length = not self._loader.sampler and position["layout"]["length"] != self._loader.length()
         return has_other_length or resize.is_divided_differently(self._loader, position)
 
@@ -85,6 +89,8 @@ class LoopPass:
                 begin["workers"] = []
             sampler = getattr(self._loader.batch_sampler, "sampler", None)
             if type(sampler) in (RandomSampler, SubsetRandomSampler, WeightedRandomSampler):
-                begin = PassStart(epochs=begin.get("epochs", {}))  # or this rank would draw an old rank's order
+                # The saved generator states are dropped, or this new rank would shuffle in the same order as an old
+                # rank.
+                begin = PassStart(epochs=begin.get("epochs", {}))
                 self._loader.generators.branch(position.get("generators", {}), batch)
         return Position(batch=batch, start=begin)

@@ -1,4 +1,4 @@
-"""Names the variables that a loop changes, and that no snapshot brings back."""
+"""Reports to the user the variables that a training loop changes, but that snapshots do not restore."""
 from __future__ import annotations
 
 from typing import Any
@@ -9,14 +9,19 @@ from .source import Statement
 
 
 class LostVariables:
-    """`given` has the objects that resumable() was given, and `data` its steps and its loader."""
+    """Finds the loop's variables that a resume would not restore, and collects their names in `names`.
+
+    `given` holds the state objects that were passed to resumable(), and `data` holds its `steps` and `loader`.
+    """
 
     def __init__(self, state: NamedState, given: tuple[Any, ...], data: list[Any]) -> None:
         self.names: list[str] = []
         self._state, self._data = state, data
         parts = [part for one in state.engines for part in (one.module, one.optimizer, one.lr_scheduler)]
         self._known_ids = set(map(id, [*given, *parts]))
-        self._owner_ids: set[int] = set()  # of the loops' `self` objects, whose attributes are compared one by one
+        # The ids of the `self` objects of the methods that contain the loops. Their attributes are compared one by one,
+        # so the objects are not reported as a whole.
+        self._owner_ids: set[int] = set()
 
     def note_objects(self, statements: list[Statement]) -> None:
         """Records the loops' objects for search() to compare. Call it before the loop changes them."""
@@ -26,7 +31,9 @@ class LostVariables:
     def search(self, statements: list[Statement], ignored_ids: set[int]) -> None:
         """Reports each changed variable that no snapshot restores, and adds it to `names`.
 
-        Most objects that change in place are meters, which do not affect the training. So they get no warning."""
+        An object that is changed in place gets a notice instead of a warning, because most such objects are meters that
+        do not affect the training.
+        """
         restored = self._restored_ids(statements)
         for statement in statements:
             for name in statement.left_out(restored):

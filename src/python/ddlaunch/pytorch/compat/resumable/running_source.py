@@ -1,7 +1,7 @@
-"""The source of the code that is running, as far as the file on disk still has it.
+"""Finds the source of running code in its file on disk, even if the file was edited after the program started.
 
-A file may be saved again while its program runs. A function whose bytecode is still the same is found at its new
-place. Of any other, and of a file that cannot be read, nothing is known.
+A function whose bytecode is unchanged is found at its new line. There is no source for a function that was changed, or
+for a file that cannot be read.
 """
 from __future__ import annotations
 
@@ -26,19 +26,25 @@ def nodes_in(file: str) -> list[Any]:
 
 
 def code_on_disk(code: CodeType) -> CodeType | None:
-    """The same code, with the line numbers that it has in nodes_in()."""
+    """Returns the equivalent of `code` compiled from the file on disk, or None if the file no longer has that code.
+
+    The line numbers of the result match the syntax nodes from nodes_in().
+    """
     same = [one for one in _read(code.co_filename).codes if _essence(one) == _essence(code)]
     return min(same, key=lambda one: abs(one.co_firstlineno - code.co_firstlineno), default=None)
 
 
 def line_on_disk(frame: FrameType) -> int | None:
-    """The line in nodes_in() that the frame is executing."""
+    """Returns the line of the file on disk that the frame is executing, or None if that code has been edited."""
     return _line_of_instruction(frame.f_code.co_filename, frame.f_code, frame.f_lasti)
 
 
 @functools.lru_cache(maxsize=256)
 def _line_of_instruction(_file: str, code: CodeType, offset: int) -> int | None:
-    """The file is part of the cache's key, since code objects of two files may be equal."""
+    """Returns the line of the file on disk for the instruction at `offset` in `code`, or None.
+
+    `_file` only serves as part of the cache key, since code objects from two files may compare equal.
+    """
     same = code_on_disk(code)
     starts = dis.findlinestarts(same) if same else ()
     lines = [line for start, line in starts if start <= offset and line]
@@ -53,11 +59,12 @@ def _essence(code: CodeType) -> tuple[Any, ...]:
 def _read(file: str) -> _Source:
     try:
         with warnings.catch_warnings():
-            warnings.simplefilter("ignore")  # the import has shown them already
+            # Python has already shown the file's syntax warnings when it first compiled it.
+            warnings.simplefilter("ignore")
             text = "".join(linecache.getlines(file))
             tree, codes = ast.parse(text), [compile(text, file, "exec", dont_inherit=True)]
     except (SyntaxError, ValueError, OSError):
         return _Source([], [])
-    for code in codes:  # the list grows
+    for code in codes:  # The loop appends to `codes`, so it also visits nested functions.
         codes += [one for one in code.co_consts if isinstance(one, CodeType)]
     return _Source(list(ast.walk(tree))[1:], codes)

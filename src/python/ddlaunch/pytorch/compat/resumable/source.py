@@ -1,8 +1,8 @@
-"""Reads the program's for statement, to find the variables that it carries from one iteration to the next.
+"""Analyses the source of the program's for statement, to find the variables that it carries between iterations.
 
-A step counter or a best loss that began anew after a resume would change the learning rate, or overwrite the program's
-checkpoints. A loop whose source cannot be read has no variables here. What a loop changes and does not get back is
-named.
+Snapshots must restore those variables. If a step counter or a best loss were reset by a resume, the program could use
+the wrong learning rate, or overwrite its best checkpoint. No variables are found if the source cannot be read. This
+module also finds the variables that the loop changes but snapshots cannot restore, so that they can be reported.
 """
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ _UNBOUND = object()
 
 
 def _name(node: Any) -> str:
-    """Such as "self.step", or empty."""
+    """Returns the dotted name that a syntax node refers to, such as "self.step", or "" for other kinds of nodes."""
     if isinstance(node, ast.Attribute) and _name(node.value):
         return f"{_name(node.value)}.{node.attr}"
     return getattr(node, "id", "")
@@ -43,11 +43,15 @@ def _called(node: Any) -> str:
 
 
 class _Callees:
-    """The methods of `self` and the functions of its module that a frame's loop calls. Each is given out once."""
+    """Finds the source of the methods of `self` and the same-module functions that a loop calls.
+
+    enter() returns each function's body only once, which also stops recursion.
+    """
 
     def __init__(self, frame: FrameType, owner: Any) -> None:
         self._globals, self._owner = frame.f_globals, owner
-        self.found: dict[Any, set[str]] = {}  # with the variables that they share with the loop
+        # Maps each function's syntax node to the names that it shares with the loop: `self` and its declared globals.
+        self.found: dict[Any, set[str]] = {}
 
     def enter(self, name: str) -> tuple[list[Any], set[str]]:
         first, _, method = name.partition(".")
@@ -70,9 +74,11 @@ class _Callees:
 
 def _uses(node: Any, callees: _Callees, store: str = "store",
           shared: set[str] | None = None) -> Iterator[tuple[str, str]]:
-    """Names in the order of evaluation, each with "load", "store", or "maybe" for a store under a condition.
+    """Yields (name, use) for each variable access in `node` and the functions that it calls, in evaluation order.
 
-    In a function that the loop calls, only the `shared` variables count."""
+    The use is "load", "store", or "maybe" for a store inside an `if`. Inside a called function, only the variables in
+    `shared` are reported.
+    """
     def own(target: Any, *uses: str) -> list[tuple[str, str]]:
         return [(_name(target), use) for use in uses if shared is None or _name(target).split(".")[0] in shared]
 
@@ -92,7 +98,10 @@ def _uses(node: Any, callees: _Callees, store: str = "store",
 
 
 def _filled(node: Any) -> str:
-    """The container that this changes in place, as in `losses.append(loss)` or `history[name] += [loss]`, or empty."""
+    """Returns the name of the container that the syntax node changes in place, or "" if it changes none.
+
+    Examples are `losses.append(loss)` and `history[name] += [loss]`.
+    """
     if isinstance(node, ast.Call) and isinstance(node.func, ast.Attribute) and node.func.attr in _FILLING:
         node = node.func.value
     elif not (isinstance(node, ast.Subscript) and isinstance(node.ctx, ast.Store)):
@@ -119,7 +128,8 @@ def _refill(container: Any, saved: Any) -> None:
 def _is_data(value: Any) -> bool:
     if type(value) in (list, tuple, dict):
         return all(map(_is_data, value.values() if isinstance(value, dict) else value))
-    if isinstance(value, torch.Tensor):  # a parameter must stay the object that the optimizer knows
+    # A parameter is not saved as a variable, because replacing it would disconnect it from its optimizer.
+    if isinstance(value, torch.Tensor):
         return not (value.is_leaf and value.requires_grad)
     return value is None or isinstance(value, (numbers.Number, str)) or type(value).__module__ == "numpy"
 
@@ -129,12 +139,13 @@ def _is_scalar(value: Any) -> bool:
 
 
 def _lines_of(name: str, context: type, nodes: list[Any]) -> list[int]:
-    """On which the variable is loaded or stored."""
+    """Returns the lines on which `nodes` access the variable `name`. `context` is ast.Load or ast.Store."""
     return [one.lineno for one in nodes if isinstance(getattr(one, "ctx", None), context) and _name(one) == name]
 
 
 def _outlives_its_branch(name: str, loop: ast.For, executed: list[Any], scope: list[Any]) -> bool:
-    """Whether a variable that the loop sets under a condition is read later, as best weights and flags are."""
+    """Whether a variable that the loop assigns inside an `if` is read later outside it, as best weights or flags are.
+    """
     branches = [one for one in executed if isinstance(one, ast.If) and _lines_of(name, ast.Store, list(ast.walk(one)))]
     reads = [line for line in _lines_of(name, ast.Load, scope)
              if not any(one.body[0].lineno <= line <= (one.end_lineno or 0) for one in branches)]
@@ -145,7 +156,7 @@ def _outlives_its_branch(name: str, loop: ast.For, executed: list[Any], scope: l
 
 
 class Statement:
-    """A for statement that runs in `frame`."""
+    """Represents a for statement of the program that is running in `frame`, and reads and assigns its variables."""
 
     def __init__(self, frame: FrameType, node: ast.For | None) -> None:
         self._frame, self._node, self.place = frame, node, f"{frame.f_code.co_filename}:{frame.f_lineno}"
@@ -156,7 +167,8 @@ class Statement:
         # Summaries of the loop's objects, made before the loop changes them.
         self._outlines: dict[str, Any] | None = None
         stored = {name for name, use in uses if use != "load"}
-        clocks: set[str] = set()  # another process, or another host, has another time
+        # Variables that hold a clock reading are not saved, since the reading is meaningless in another process.
+        clocks: set[str] = set()
         executed = [one for top in [*repeated, *callees.found] for one in ast.walk(top)]
         self._executed = executed
         for one in [one for one in executed if isinstance(one, ast.Assign)] * 2:
@@ -172,7 +184,10 @@ class Statement:
 
     @classmethod
     def that_iterates(cls, frame: FrameType) -> Statement | None:
-        """The one that has asked `frame` for an item, also through wrappers. None if next() has asked."""
+        """Returns the for statement that is asking the generator in `frame` for an item, also through other iterators.
+
+        Returns None if the item was requested in another way, such as by a call of next().
+        """
         while frame.f_back and (frame.f_code.co_flags & inspect.CO_GENERATOR or frame.f_code.co_name == "__next__"):
             frame = frame.f_back
         line = line_on_disk(frame)
@@ -187,7 +202,7 @@ class Statement:
         return self._node is not None
 
     def is_in_a_loop(self) -> bool:
-        """Here, or in a caller of the same file."""
+        """Whether this statement runs inside another loop, in its own function or in a caller from the same file."""
         frame, file = self._frame, self._frame.f_code.co_filename
         loops: Any = [one for one in nodes_in(file) if isinstance(one, (ast.For, ast.While)) and one is not self._node]
         while frame and frame.f_code.co_filename == file:
@@ -198,7 +213,10 @@ class Statement:
         return False
 
     def counter(self) -> str | None:
-        """A function between the items and the statement that counts them."""
+        """Returns the name of a call of enumerate(), zip() or islice() that wraps the loop's iterable, or None.
+
+        These functions count the items, and their count would start from 0 again after a resume.
+        """
         if not self._node:
             return None
         earlier = [one for one in self._scope() if isinstance(one, ast.Assign) and one.lineno < self._node.lineno]
@@ -207,14 +225,19 @@ class Statement:
             if _called(node) in ("zip", "islice", "itertools.islice") or (
                     _called(node) == "enumerate" and "enumerate" not in self._frame.f_globals):
                 return _called(node)
-            if isinstance(node, ast.Name):  # such as a progress bar
+            # Follow a variable to its earlier assignments, as in `bar = tqdm(enumerate(loader))`.
+            if isinstance(node, ast.Name):
                 nodes += [one.value for one in earlier if node.id in map(_name, one.targets) and one.value not in nodes]
             elif isinstance(node, ast.Call) and not _called(node).endswith(("resumable", "DataLoader")):
                 nodes += node.args[:1]
         return None
 
     def variables(self, is_last: bool = False) -> dict[str, Any]:
-        """No flags: they often say that this process has set something up. Code after the loop may read more."""
+        """Returns the values of the loop's variables that a snapshot saves, by name.
+
+        Booleans are left out, since they often record that this process has set something up. With `is_last`, more of
+        the variables that the loop assigns are included, because code after the loop may read them.
+        """
         bound = {name: value.detach() if isinstance(value, torch.Tensor) else value
                  for name, value in self._values(self._stored if is_last else self._carried).items()
                  if (self._first_use[name] == "load" or _is_scalar(value)) and _is_data(value)
@@ -225,16 +248,19 @@ class Statement:
         return {**bound, **{name: value for name, value in copies.items() if _is_data(value)}}
 
     def owner(self) -> Any:
-        """The object whose method has the loop, or None."""
+        """Returns the `self` of the method that contains the loop, or None."""
         return self._values(["self"]).get("self")
 
     def note_objects(self, restored: Callable[[], set[int]]) -> None:
-        """Only the first call counts. `restored` gives the ids of the objects that a snapshot holds."""
+        """Records summaries of the objects that the loop uses, for changed_in_place(). Later calls do nothing.
+
+        `restored` returns the ids of the objects that a snapshot restores.
+        """
         if self._outlines is None:
             self._outlines = self._outline_objects(restored())
 
     def left_out(self, restored: set[int]) -> list[str]:
-        """The variables that the loop assigns and needs later, and that no snapshot has."""
+        """Returns the names of the variables that the loop assigns and needs later, but that snapshots do not save."""
         saved, carried = self.variables(), self._values(self._carried)
         closed_files = {id(one) for one in carried.values() if isinstance(one, io.IOBase) and one.closed}
         ignored = restored | closed_files
@@ -242,7 +268,7 @@ class Statement:
         return [name for name in unsaved if self._first_use[name] == "load" or self._outlives_its_branch(name)]
 
     def changed_in_place(self, restored: set[int], ignored_ids: set[int]) -> list[str]:
-        """The objects that have changed since note_objects(), and that no snapshot has either."""
+        """Returns the names of the objects that have changed since note_objects(), but that snapshots do not save."""
         before, now = self._outlines or {}, self._outline_objects(restored)
         names = [name for name, value in self._values(list(now)).items() if id(value) not in ignored_ids]
         return [name for name in names if name in before and has_changed(before[name], now[name])]
@@ -251,7 +277,10 @@ class Statement:
         return [name for name in self._first_use if name.count(".") == name.startswith("self.")]
 
     def _outline_objects(self, restored: set[int]) -> dict[str, Any]:
-        """Without what the loop assigns, which is either saved or named for that reason."""
+        """Returns a summary of each object that the loop uses, by variable name.
+
+        Variables and attributes that the loop assigns are left out, because variables() and left_out() cover those.
+        """
         saved = self.variables()
         restored = restored | {id(value) for value in self._values(list(saved)).values()}
         names = [name for name in self._used_names() if name not in self._assigned]
@@ -266,7 +295,8 @@ class Statement:
         return self._node is not None and _outlives_its_branch(name, self._node, self._executed, scope)
 
     def _scope(self) -> list[Any]:
-        """The nodes of the function that has the loop, or of the whole file."""
+        """Returns the syntax nodes of the function that contains the loop, or of the whole file for a top-level loop.
+        """
         nodes, line = nodes_in(self._frame.f_code.co_filename), self._node.lineno if self._node else 0
         functions = [one for one in nodes if isinstance(one, ast.FunctionDef)]
         around = [one for one in functions if one.lineno < line <= (one.end_lineno or 0)]
@@ -275,7 +305,8 @@ class Statement:
     def assign(self, variables: dict[str, Any]) -> None:
         code = self._frame.f_code
         owners = self._values([name.rpartition(".")[0] for name in variables])
-        containers = self._values(self._filled)  # others may refer to them
+        # These containers are refilled in place, since other variables may refer to them.
+        containers = self._values(self._filled)
         with self._locals() as local:
             for name, value in variables.items():
                 if name in containers:
@@ -302,4 +333,5 @@ class Statement:
         local = self._frame.f_locals
         yield local
         if isinstance(local, dict) and self._frame.f_code.co_flags & inspect.CO_OPTIMIZED:
-            local.clear()  # a copy, which would keep this iteration's tensors alive
+            # In a function this dict is only a copy of the locals. It would keep this iteration's tensors alive.
+            local.clear()

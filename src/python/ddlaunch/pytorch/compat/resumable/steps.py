@@ -16,7 +16,8 @@ class _OptimizerSteps:
         self.hook = unwrapped(optimizer, "optimizer").register_step_post_hook(self._on_step)
 
     def poll(self) -> tuple[int, bool]:
-        """The steps since the last call, and whether gradients wait for the next step."""
+        """Returns the number of steps since the last call, and whether there are gradients that no step has used yet.
+        """
         steps, self._steps = self._steps, 0
         gradient = self._first_gradient()
         return steps, gradient is not None and not (steps and self._gradient and gradient is self._gradient())
@@ -40,7 +41,7 @@ class _EngineSteps:
 
 
 class StepCounter:
-    """`steps` counts the optimizer's steps, or the iterations of a loop without one."""
+    """Counts in `steps` the optimizer steps of a training loop, or its iterations if it has no optimizer."""
 
     def __init__(self, session: Session) -> None:
         self._engines = [_EngineSteps(one) for one in session.state.engines]
