@@ -21,7 +21,8 @@ namespace {
 using NoteAction = wire::NoteRequest::Action;
 
 constexpr std::chrono::seconds kNoteAnswerTimeout(5);
-constexpr std::chrono::hours kNoteListTimeout(24);  // a slow agent must not be taken for one without notes
+// This timeout is very long, so that a slow agent is not mistaken for an agent that keeps no notes.
+constexpr std::chrono::hours kNoteListTimeout(24);
 
 std::optional<wire::NoteAnswer> send_note_request(wire::NoteRequest request, std::size_t remedy_bytes = 0) {
     const Deadline deadline(request.action == NoteAction::kList ? kNoteListTimeout : kNoteAnswerTimeout);

@@ -1,7 +1,8 @@
-// The worker's side of wire/job_note.hpp: the one route of the library's lines, and notes for later rounds.
+// Lets the worker library send messages for the user to its agent, and store notes that later rounds can read. This is
+// the worker's side of the protocol in wire/job_note.hpp.
 //
-// Any thread may call. Each call has a connection of its own, and waits for the agent's answer: for a list of notes
-// as long as the agent lives, and otherwise up to 5 s.
+// Any thread may call these functions. Each call opens its own connection to the agent and waits for the answer:
+// notes_with_prefix() for as long as the agent lives (at most 24 hours), and the other functions for up to 5 s.
 #pragma once
 
 #include <cstdint>
@@ -16,13 +17,14 @@
 
 namespace ddl::worker {
 
-// The agent prints the line and writes it to --events. Without an agent that does so, the line goes to stderr.
+// Sends a log line to the agent, which prints it and writes it to the --events file. If no agent accepts the line, it
+// is written to stderr.
 void tell_user(LogLevel level, const UserMessage& message);
 void tell_user(LogLevel level, std::string_view line);
 
-// A note that is too long for a request is dropped.
+// Stores a note with the agent. The note is silently dropped if its key and text are too long for one request.
 void put_note(std::uint64_t generation, std::string key, std::string text);
-// nullopt: this process has no agent that keeps notes.
+// Returns the notes whose keys begin with `prefix`, or nullopt if this process has no agent that keeps notes.
 [[nodiscard]] std::optional<std::vector<wire::JobNote>> notes_with_prefix(std::string_view prefix);
 
 }  // namespace ddl::worker

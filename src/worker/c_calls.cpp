@@ -101,7 +101,7 @@ ddl_world world_of(const ddlaunch::World& world) {
     return result;
 }
 
-// As much of it as connecting and checkpoints need.
+// Converts the C struct to a World. Only the fields that connecting to the store and checkpoints need are copied.
 ddlaunch::World world_of(const ddl_world& world) {
     ddlaunch::World result;
     result.rank = world.rank;

@@ -1,6 +1,7 @@
-// What the files of the C interface share: its handles, and the way from exceptions to statuses and texts.
+// Defines what the source files of the C interface share: the structs behind its handles, and the helpers that turn C++
+// exceptions into status codes and error messages.
 //
-// No exception passes guarded(). It also keeps the text for ddl_last_error().
+// guarded() catches the exceptions, and also stores the message that ddl_last_error() returns.
 #pragma once
 
 #include <cstdint>
@@ -25,20 +26,21 @@ struct ddl_round {
     ddl_world world;
     std::optional<ddl_store> store;
     ddl::wire::Raised raised;
-    std::vector<std::shared_ptr<void>> kept{};  // until the round's function returns
+    std::vector<std::shared_ptr<void>> kept{};  // keeps these objects alive until the round's training function returns
 };
 
 namespace ddl::worker::c {
 
-[[nodiscard]] DDL_PROCESS_WIDE const char* last_error();  // of this thread
+[[nodiscard]] DDL_PROCESS_WIDE const char* last_error();  // returns the calling thread's last error message
 // Makes `text` the last error, and returns `status`.
 DDL_PROCESS_WIDE ddl_status failed(ddl_status status, const char* text);
-// The same for the exception that is being handled.
+// Makes the message of the exception that is being handled the last error, and returns the matching status.
 DDL_PROCESS_WIDE ddl_status failed_by_exception();
 
-void put(const char* text, char* message, std::size_t size);  // cut to the size; `message` may be null
+// Copies `text` into the buffer `message` of `size` bytes, truncating it if necessary. `message` may be null.
+void put(const char* text, char* message, std::size_t size);
 
-// What `action` throws, as a status; `tell` gets the text.
+// Runs `action` and returns its status. If it throws, passes the message to `tell`, and returns the matching status.
 template <class Action, class Tell>
 ddl_status guarded(Action&& action, Tell&& tell) {
     try {
@@ -59,7 +61,7 @@ ddl_status with_message(char* message, std::size_t message_size, Action&& action
         [&](const char* text) { put(text, message, message_size); });
 }
 
-// Throws what guarded() turns into DDL_INVALID. ("Pointer": also one to a function.)
+// Checks that `argument`, a data or function pointer, is not null. guarded() turns the exception into DDL_INVALID.
 template <class Pointer>
 void need(Pointer argument, const char* name) {
     if (argument == nullptr) {
@@ -68,7 +70,8 @@ void need(Pointer argument, const char* name) {
 }
 
 [[nodiscard]] ddlaunch::Store::Timeout limit(std::int64_t milliseconds);
-ddl_status give(const std::string& value, ddl_bytes* bytes);  // DDL_OK, or throws std::bad_alloc
+// Copies `value` into newly allocated memory in `bytes`, and returns DDL_OK. Throws std::bad_alloc if memory runs out.
+ddl_status give(const std::string& value, ddl_bytes* bytes);
 
 [[nodiscard]] ddl_world world_of(const ddlaunch::World& world);
 [[nodiscard]] ddlaunch::World world_of(const ddl_world& world);

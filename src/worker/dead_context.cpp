@@ -10,10 +10,11 @@ namespace {
 
 struct StickyError {
     int code;
-    std::string_view text;  // of cudaGetErrorString
+    std::string_view text;  // the message that cudaGetErrorString returns for this code
 };
 
-// Those after which driver_types.h asks for a new process, and the two uncorrectable ones.
+// These are the CUDA errors after which, according to CUDA's driver_types.h, the process must be restarted, plus the
+// uncorrectable ECC and NVLink errors.
 constexpr auto kStickyErrors = std::to_array<StickyError>({
     {214, "uncorrectable ECC error encountered"},
     {220, "uncorrectable NVLink error detected"},
@@ -32,7 +33,7 @@ constexpr auto kStickyErrors = std::to_array<StickyError>({
     {911, "in external entity outside of CUDA"},
 });
 
-// The result of asking the device's default stream; 0 if the process has no context there.
+// Returns the CUDA result of querying the device's default stream, or 0 if the process has no context on the device.
 template <class Call>
 int query_device(const Call& call, int device) {
     unsigned flags = 0;
@@ -52,7 +53,8 @@ int query_device(const Call& call, int device) {
 
 }  // namespace
 
-// The text counts too, since a program may use a context of its own.
+// Querying the devices covers only their primary contexts. A program may use a context of its own, so the message
+// `error` is also searched for the text of a sticky error.
 bool has_dead_cuda_context(std::string_view error) {
     void* const driver = ::dlopen("libcuda.so.1", RTLD_LAZY | RTLD_NOLOAD);
     const auto call = [driver]<class... Arguments>(const char* name, Arguments... arguments) {
@@ -60,7 +62,7 @@ bool has_dead_cuda_context(std::string_view error) {
         return function != nullptr ? reinterpret_cast<int (*)(Arguments...)>(function)(arguments...) : -1;
     };
     int devices = 0;
-    call("cuDeviceGetCount", &devices);  // fails before cuInit
+    call("cuDeviceGetCount", &devices);  // fails and leaves the count at 0 if the program has not called cuInit
     for (int device = 0; device < devices; ++device) {
         if (std::ranges::count(kStickyErrors, query_device(call, device), &StickyError::code) > 0) {
             return true;

@@ -1,7 +1,7 @@
-// The descriptors that this process has open, among them the sockets of other libraries.
+// Lists the file descriptors that this process has open, including the sockets of other libraries.
 //
-// Reads /proc/self/fd; without it the list is empty. A descriptor may be closed by the time the caller uses it, and its
-// number used again.
+// The list comes from /proc/self/fd, and is empty if that cannot be read. By the time the caller uses a descriptor, it
+// may have been closed and its number reused.
 #pragma once
 
 #include <vector>

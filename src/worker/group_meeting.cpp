@@ -1,4 +1,6 @@
-// The protocols of meetings and splits. README.md has their keys, and what ranks of earlier releases need of them.
+// Implements two protocols over the store: a "meeting", in which the ranks of a group wait for each other before they
+// create a communicator, and a "split", which divides ranks into groups by colour as MPI_Comm_split does. README.md
+// lists their keys, and what must stay the same for ranks that run earlier releases.
 #include "ddlaunch/group_meeting.hpp"
 
 #include <algorithm>
@@ -23,14 +25,16 @@ constexpr char kArrivals[] = "arrivals";
 constexpr char kAbsent[] = "absent";
 constexpr char kUnreadable[] = "cannot read from the store which ranks are ready";
 constexpr char kNotReady[] = "all ranks arrived, but these are not ready: ";
-// The count of arrivals just before its key is removed. What is added to it then is lost.
+// The arrival counter is set to this value just before its key is removed. A rank that increments it then gets a
+// negative count, and so knows that its increment is lost and must be repeated.
 constexpr char kRetired[] = "-1000000000000000000";
 
 std::string entry_of(int rank) {
     return concat({std::to_string(rank), " "});
 }
 
-// Rows and columns may have the same name and colour, and must not count each other's arrivals.
+// Returns a hash of the group's members for its key prefix. Two groups, such as a row and a column of a grid of ranks,
+// may have the same name and colour, and must not count each other's arrivals.
 std::string members_hash(const Group& group) {
     std::uint64_t hash = 0xcbf29ce484222325ULL;  // FNV-1a
     for (const int member : group.members) {
@@ -39,8 +43,9 @@ std::string members_hash(const Group& group) {
     return std::to_string(hash);
 }
 
-// False if the last rank has come meanwhile. The answer of compare_set does not tell which of two equal writes has won,
-// so each rank pads the count with its own mark; add() reads the digits in front of it.
+// Takes this rank's arrival back after a timeout. Returns false if the last rank has arrived meanwhile.
+// The reply to compare_set does not tell which of two identical writes has won, so each rank appends its rank number to
+// the count that it writes. add() reads only the digits before that suffix.
 bool withdraw(StoreSteps& steps, std::int64_t full, int rank) {
     constexpr int kTries = 4;
     std::string count = steps.peek(kArrivals);
@@ -55,7 +60,7 @@ bool withdraw(StoreSteps& steps, std::int64_t full, int rank) {
             return true;
         }
     }
-    // Many are leaving, and only one of them wins each round of compare_set.
+    // Many ranks are withdrawing at once, and only one of them wins each compare_set. Fall back to a plain decrement.
     if (steps.add(kArrivals, -1) + 1 < full) {
         return true;
     }
@@ -91,7 +96,8 @@ std::string ready_key(int rank) {
     return concat({"ready/", std::to_string(rank)});
 }
 
-// The caller has its communicator, so it gives up within kResyncLimit once no further rank gets ready.
+// Waits until all ranks have set their ready keys, and returns whether they have. The caller already has its
+// communicator and waits only to clean up, so this gives up within kResyncLimit once no further rank gets ready.
 bool await_ready_keys(StoreSteps& steps, std::span<const std::string> keys) {
     const ddl::worker::Deadline deadline = steps.deadline();
     for (std::size_t list_size = 0; !keys.empty();) {
@@ -118,7 +124,8 @@ std::string group_key(int colour) {
     return concat({"group/", std::to_string(colour)});
 }
 
-// The members of each colour, as a list. Nullopt: the deadline has passed.
+// Reads all ranks' colours, and returns for each colour the list of its ranks, separated by spaces. Returns nullopt if
+// the deadline passes first.
 std::optional<std::map<int, std::string>> combine_colours(StoreSteps& steps, int ranks) {
     std::vector<std::string> keys;
     for (int rank = 0; rank < ranks; ++rank) {
@@ -163,7 +170,8 @@ std::optional<std::map<int, std::string>> combine_colours(StoreSteps& steps, int
     throw StoreError(StoreErrc::kTimeout, concat({"group ", name, ": timed out waiting for ", why}));
 }
 
-// Only in a key space that no later split uses. True: this rank was the last to leave, and has removed the keys.
+// Counts this rank as finished with a split. The last rank to finish removes the split's keys, and only that rank gets
+// true. Call this only for a key space that no later split uses.
 bool leave_split(const Store& store, int ranks, milliseconds timeout) {
     bool was_last = false;
     StoreSteps::tidy(store, timeout, nullptr, [&](StoreSteps& steps) {
@@ -187,13 +195,14 @@ bool leave_split(const Store& store, int ranks, milliseconds timeout) {
 
 }  // namespace
 
-// The first rank to come combines the colours.
+// Publishes this rank's colour, and returns the group of the ranks with that colour. The first rank to arrive reads all
+// colours and publishes the groups.
 Group split_by_colour(const World& world, const Store& store, const std::string& name, const Colour& own,
                       milliseconds timeout) {
     const std::string rank = std::to_string(world.rank);
     const bool has_colour = own.colour != Colour::kNoColour;
     StoreSteps steps(store, timeout, concat({"group ", name}));
-    steps.spare_connection();  // each step may be repeated
+    steps.spare_connection();  // keep the connection after a timeout; each of these requests may safely be repeated
     steps.set(colour_key(world.rank), colour_text(own));
     steps.forget_diagnosis(kAbsent, world.world_size);
     steps.post_compare_set("combiner", "", rank);
@@ -239,7 +248,7 @@ Meeting::Meeting(const World& world, const Store& store, const std::string& kind
         return;
     }
     group_ = find_group(world, nullptr, name, {}, timeout);
-    wait_for_all();  // or the colours of an earlier call would be read
+    wait_for_all();  // without this barrier, a rank could read the colours that an earlier call left
     group_ = {};
     group_ = split_by_colour(world, space_, name, *colouring.own, timeout);
     if (leave_split(space_, world.world_size, timeout)) {
@@ -260,7 +269,8 @@ void Meeting::wait_for_all() {
     if (!StoreSteps::retry(steps.deadline(), [&] { return (arrivals = steps.add(kArrivals, 1)) > 0; })) {
         give_up("a rank has not finished the previous call with this name");
     }
-    // No rank gets to the next meeting before this one is full, so the count of arrivals numbers the meetings.
+    // No rank reaches the next meeting before all have arrived at this one. So the count of arrivals, rounded up to a
+    // multiple of the group size, identifies the meeting.
     full_ = (arrivals + size - 1) / size * size;
     space_ = counter_.prefixed(std::to_string(full_));
     steps.append(key("came"), entry_of(rank_));
@@ -271,7 +281,9 @@ void Meeting::wait_for_all() {
         return;
     }
     bool has_left = withdraw(steps, full_, rank_);
-    if (has_left && steps.has(key("full"))) {  // another rank's withdrawal had lowered a full count for a moment
+    // If all ranks did arrive, undo the withdrawal. It succeeded only because another rank's withdrawal had lowered the
+    // full count for a moment.
+    if (has_left && steps.has(key("full"))) {
         steps.add(kArrivals, 1);
         has_left = false;
     }
@@ -305,7 +317,8 @@ void Meeting::sign_if_possible(const char* list) {
 
 void Meeting::throw_if_store_is_lost() {
     if (StoreAccess::connection(space_).seems_lost()) {
-        static_cast<void>(space_.check({"full"}, std::max(timeout_, Store::kResyncLimit)));  // finds out why
+        // The request fails on a lost connection, and its exception tells the reason.
+        static_cast<void>(space_.check({"full"}, std::max(timeout_, Store::kResyncLimit)));
     }
 }
 
@@ -334,7 +347,8 @@ void Meeting::leave(const std::vector<std::string>& own_keys, bool is_space_in_u
     }
 }
 
-// The list serves the diagnosis of a failure. The store can wait for keys, but not for the length of a list.
+// Marks this rank as ready, both in a list and with a key of its own. The list is read to diagnose a failure. The key
+// is needed because the store can wait for keys, but not for a list to reach some length.
 void Meeting::sign_ready() {
     StoreSteps::tidy(space_, Store::kResyncLimit, nullptr, [&](StoreSteps& steps) {
         steps.append(kReadyList, entry_of(rank_));
@@ -354,7 +368,8 @@ void Meeting::remove_when_ready(const std::vector<std::string>& keys, const std:
     }
 }
 
-// Without the count of arrivals the numbering begins anew, so it stays while any meeting has keys.
+// Removes this meeting's keys. The arrival counter numbers the meetings, and removing it restarts the numbering. So the
+// counter is removed only when no meeting has keys any more.
 void Meeting::remove_keys(int size, const std::vector<std::string>& keys, bool is_space_in_use) {
     StoreSteps::tidy(counter_, timeout_, nullptr, [&](StoreSteps& steps) {
         for (const std::string& each : keys) {
@@ -368,7 +383,7 @@ void Meeting::remove_keys(int size, const std::vector<std::string>& keys, bool i
             return;
         }
         steps.post_compare_set(kArrivals, std::to_string(full_), kRetired);
-        if (steps.blob() == kRetired) {  // else a rank has come to the next meeting
+        if (steps.blob() == kRetired) {  // otherwise a rank has already arrived at the next meeting
             steps.remove("removed");
             steps.remove(kArrivals);
         }

@@ -1,7 +1,8 @@
-// Tells whether the processor can read an address that the program has passed, which may be that of a GPU's memory.
+// Tells whether the CPU can read an address that the program has passed, which might point into GPU memory.
 //
-// One system call, in which the kernel reads as the program would. process_vm_readv would refuse pinned and managed
-// memory, which can be read. Where the kernel does not answer, the address counts as readable.
+// The test is one system call, in which the kernel reads the address just as the program would. process_vm_readv is
+// unsuitable, because it refuses pinned and managed memory, which the CPU can read. If the system call fails for any
+// reason other than a bad address, the address counts as readable.
 #pragma once
 
 #include <sys/syscall.h>
@@ -12,7 +13,8 @@
 
 namespace ddl::worker {
 
-// The kernel copies a set of signals before it refuses the operation.
+// Passes the address to rt_sigprocmask as the signal set, with an invalid operation. The kernel copies the set before
+// it rejects the operation, so the call changes nothing, and fails with EFAULT if the address is unreadable.
 [[nodiscard]] inline bool is_host_memory(const void* address) {
     constexpr long kNoOperation = -1;
     constexpr std::uintptr_t kSetBytes = 8;

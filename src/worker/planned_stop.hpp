@@ -1,6 +1,7 @@
-// The planned stops of ddlaunch/checkpoint.hpp as Snapshots sees them, beside a program that may ask about them too.
+// Lets the Snapshots class take part in planned stops (see ddlaunch/checkpoint.hpp), without disturbing a program that
+// also asks about these stops itself.
 //
-// Implemented in checkpoint.cpp, and called from the thread that asks about steps.
+// The functions are implemented in checkpoint.cpp. Unless noted, call them from the thread that reports the steps.
 #pragma once
 
 #include <cstdint>
@@ -9,26 +10,26 @@
 
 namespace ddl::worker {
 
-// Tells the agent of this step, and returns a number for the stop that is due at it or before; 0: none is. The
-// program's own checkpoint_requested() is still told of that stop.
+// Reports `step` to the agent. Returns a number that identifies the planned stop that is due at or before this step, or
+// 0 if none is due. The program's own checkpoint_requested() still reports that stop.
 [[nodiscard]] DDL_PROCESS_WIDE std::uint64_t planned_stop_at(std::uint64_t step) noexcept;
 [[nodiscard]] DDL_PROCESS_WIDE std::uint64_t
-planned_stop_reached() noexcept;  // the same for the last step that was asked about
+planned_stop_reached() noexcept;  // like planned_stop_at(), for the step that was reported last
 
-// Any thread may call these two.
+// Any thread may call is_node_leaving() and is_stop_near().
 [[nodiscard]] DDL_PROCESS_WIDE bool
-is_node_leaving() noexcept;  // its agent has had a stop signal, and waits for the last snapshot
+is_node_leaving() noexcept;  // whether this node's agent got a stop signal, and waits for the last snapshot
 [[nodiscard]] DDL_PROCESS_WIDE bool
-is_stop_near() noexcept;  // that, or the job has asked for a snapshot before another node's stop
+is_stop_near() noexcept;  // whether this node is leaving, or the job wants a snapshot before another node stops
 
-// Tells the agent that this rank's state is safe. False: the stop is held, or the program asks for itself, and its next
-// call does that.
+// Tells the agent that this rank's state is saved, so that the planned stop may proceed. Returns false without doing so
+// if a StopHold exists, or if the program asks about stops itself. The program's next call then tells the agent.
 DDL_PROCESS_WIDE bool pass_planned_stop() noexcept;
 
 [[nodiscard]] DDL_PROCESS_WIDE bool
-is_stop_a_rehearsal() noexcept;  // the stop that is due comes from `ddlaunch restart`
+is_stop_a_rehearsal() noexcept;  // whether the stop that is due was requested by `ddlaunch restart`
 
-// While one of these exists, this process does not pass its planned stop.
+// While a StopHold exists, this process does not tell the agent that the planned stop may proceed.
 class DDL_PROCESS_WIDE StopHold {
 public:
     StopHold() noexcept;

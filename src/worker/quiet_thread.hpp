@@ -1,7 +1,7 @@
-// A thread of the library in somebody else's process.
+// Starts the library's background threads so that they do not disturb the user's program.
 //
-// It takes none of the program's signals. The caller's own mask is the same afterwards, also where the thread cannot be
-// started (std::system_error).
+// start_quiet_thread() blocks all signals in the new thread, so that it receives none of the program's signals. The
+// caller's signal mask is restored afterwards, even if starting the thread throws std::system_error.
 #pragma once
 
 #include <pthread.h>
@@ -26,7 +26,8 @@ template <class Function>
     return std::thread(std::move(function));
 }
 
-// The calling thread will not take the processor from the training thread that wakes it. It keeps its fair share.
+// Switches the calling thread to SCHED_BATCH, so that it does not preempt the training thread that wakes it. It still
+// gets its fair share of CPU time.
 inline void yield_to_training() {
     const sched_param no_priority{};
     ::pthread_setschedparam(::pthread_self(), SCHED_BATCH, &no_priority);

@@ -16,7 +16,7 @@ struct CurrentAlarm {
     std::shared_ptr<const RoundAlarm> alarm;
 };
 
-// Never destroyed: other threads may connect while the process exits.
+// The instance is never destroyed, because other threads may connect to the store while the process exits.
 CurrentAlarm& current_alarm() {
     static auto* const current = new CurrentAlarm;
     return *current;

@@ -1,7 +1,8 @@
-// What ends every wait for a round's store when that round is broken: a descriptor that becomes readable.
+// A RoundAlarm is a file descriptor that becomes readable when a round breaks, and so ends every wait for that round's
+// store.
 //
-// run_elastic makes one for each round. A connection that is made to the round's store meanwhile, by any thread, takes
-// it and polls it beside its socket, also while it is still connecting.
+// run_elastic creates one alarm for each round. Every connection that any thread opens to the round's store during the
+// round polls the alarm together with its socket, even while it is still connecting.
 #pragma once
 
 #include <cstdint>
@@ -17,8 +18,8 @@ class DDL_PROCESS_WIDE RoundAlarm {
 public:
     RoundAlarm(std::string host, std::uint16_t port);  // throws std::system_error
 
-    static void set_current(std::shared_ptr<const RoundAlarm> alarm);  // null: no round runs
-    // Null: that is not the store of the current round.
+    static void set_current(std::shared_ptr<const RoundAlarm> alarm);  // pass null when no round is running
+    // Returns the current round's alarm if `host` and `port` are the address of that round's store, and otherwise null.
     [[nodiscard]] static std::shared_ptr<const RoundAlarm> of_store(const std::string& host, std::uint16_t port);
 
     void ring() const;

@@ -1,6 +1,6 @@
-// What run_elastic has in common with other parts of the library.
+// Declares the internal types that run_elastic shares with other parts of the library.
 //
-// RoundLimits is implemented beside the heartbeats and sections that it ends, in progress.cpp.
+// RoundLimits is implemented in progress.cpp, together with the heartbeats and timed sections that it ends.
 #pragma once
 
 #include <cstddef>
@@ -13,7 +13,8 @@
 
 namespace ddlaunch::detail {
 
-// Round::broken() and Round::check() for the library itself: they do not count as checks by the program.
+// Gives the library its own versions of Round::broken() and Round::check(). Unlike those, they do not count as the
+// program's checks for an abort (see nccl/result_checks.hpp).
 class RoundAccess {
 public:
     [[nodiscard]] static bool is_broken(const Round& round);
@@ -25,8 +26,9 @@ public:
 
 namespace ddl::worker {
 
-// Lives as long as the training function runs, in its thread. At its end no time counts any more in any thread, but for
-// the sections around run_elastic. A heartbeat limit from before run_elastic counts again from the next heartbeat.
+// Confines hang timeouts to one round. The object lives in the training function's thread while that function runs. Its
+// destructor stops the heartbeat and section timeouts of all threads, except for sections that enclose run_elastic. A
+// heartbeat timeout that was set before run_elastic applies again from the next heartbeat.
 class DDL_PROCESS_WIDE RoundLimits {
 public:
     RoundLimits() noexcept;
@@ -34,7 +36,8 @@ public:
     RoundLimits(const RoundLimits&) = delete;
     RoundLimits& operator=(const RoundLimits&) = delete;
 
-    // No round follows, so nobody is waited for: limits from before run_elastic go on without a gap.
+    // Records that no further round follows. The process then waits for no other rank, so the timeouts that were set
+    // before run_elastic continue without a pause.
     void training_is_done() noexcept {
         done_ = true;
     }
@@ -44,7 +47,7 @@ private:
     bool done_ = false;
 };
 
-// How a training function in C leaves with an error; never seen by a program.
+// The library throws this internally when a training function in C returns an error. A program never sees it.
 struct TrainFailed : std::exception {
     explicit TrainFailed(wire::Raised said) : raised(std::move(said)) {
     }

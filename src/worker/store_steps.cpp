@@ -10,7 +10,8 @@ namespace op = wire::op;
 using ddlaunch::Store;
 using ddlaunch::detail::StoreAccess;
 
-constexpr std::size_t kKeysPerRead = 4096;  // a request holds up the server's other clients
+// Large reads are split into requests of this many keys, because one request blocks the server's other clients.
+constexpr std::size_t kKeysPerRead = 4096;
 constexpr std::int64_t kSmallGroup = 128;
 constexpr std::string_view kAbsent = "?";
 
@@ -88,7 +89,8 @@ bool StoreSteps::has(std::string_view key) {
     return byte() == wire::reply::kReady;
 }
 
-// GET of an absent key makes PyTorch's old server close the connection. COMPARE_SET echoes what was expected.
+// This avoids GET, because PyTorch's old server closes the connection on a GET of an absent key. For an absent key,
+// COMPARE_SET returns the expected value instead.
 std::string StoreSteps::peek(std::string_view key) {
     post_compare_set(key, kAbsent, kAbsent);
     std::string value = blob();
@@ -121,7 +123,8 @@ std::optional<std::vector<std::string>> StoreSteps::read_all(const std::vector<s
     return values;
 }
 
-// The store only tells whether all of some keys exist. So a range grows while they do, and shrinks while not.
+// The store only tells whether all keys of a set exist. So the search checks a range of keys, and enlarges the range
+// after a success and shrinks it after a failure, until it has isolated an absent key.
 std::vector<std::size_t> StoreSteps::find_absent(const std::vector<std::string>& keys, std::size_t most) {
     std::vector<std::size_t> absent;
     for (std::size_t first = 0, size = 1; first < keys.size() && absent.size() < most;) {
@@ -156,7 +159,7 @@ void StoreSteps::tidy(const std::function<void()>& steps) {
     try {
         steps();
         settle();
-    } catch (const ddlaunch::StoreError&) {  // the next call reports a lost connection
+    } catch (const ddlaunch::StoreError&) {  // if the connection was lost, the next call reports that
     }
 }
 
@@ -165,7 +168,7 @@ void StoreSteps::tidy(const Store& store, Store::Timeout timeout, std::function<
     try {
         StoreSteps own(store, timeout, "removing keys", std::move(check_abort));
         own.tidy([&] { steps(own); });
-    } catch (const ddlaunch::StoreError&) {  // it did not get the connection
+    } catch (const ddlaunch::StoreError&) {  // the connection was not available, so the keys stay in the store
     }
 }
 

@@ -28,7 +28,8 @@ _Unwind_Reason_Code note_call(_Unwind_Context* frame, void* context) {
     return _URC_NO_REASON;
 }
 
-// Only the stack reader reads the mark, so the compiler must not drop the writes.
+// Marks a ThrowSite as valid while this object exists. Only the stack reader, another process, reads the mark. So the
+// mark is volatile, to keep the compiler from dropping the writes.
 class ThrowMark {
 public:
     explicit ThrowMark(wire::ThrowSite& site) : mark_(site.mark) {
@@ -46,7 +47,8 @@ private:
 
 }  // namespace
 
-// The Itanium C++ ABI defines the signature, in "Exception Handling", section 1.6.
+// This is the personality routine of ThrowWatch::call(). It records the stack of the throw. The Itanium C++ ABI defines
+// the signature, in "Exception Handling", section 1.6.
 extern "C" __attribute__((used, visibility("hidden"))) _Unwind_Reason_Code ddlaunch_note_throw(
     int /*version*/, _Unwind_Action actions, std::uint64_t /*kind*/, _Unwind_Exception* /*exception*/,
     _Unwind_Context* /*frame*/) {
@@ -66,11 +68,12 @@ ThrowWatch::~ThrowWatch() {
     watched_site = nullptr;
 }
 
-// The routine runs no destructors, so this function must have none, not even ThreadSanitizer's. The directive comes
-// last, which also rules out a tail call. 0x1b is the address encoding DW_EH_PE_pcrel | DW_EH_PE_sdata4.
+// The personality routine ddlaunch_note_throw runs no destructors, so this function must need no cleanup, not even
+// ThreadSanitizer's. The .cfi_personality directive comes last, which also rules out a tail call. 0x1b is the address
+// encoding DW_EH_PE_pcrel | DW_EH_PE_sdata4.
 __attribute__((noinline, no_sanitize("thread"))) void ThrowWatch::call(
     const std::function<void(ddlaunch::Round&)>& function, ddlaunch::Round& round) {
-    // An optimiser that knew the function to always throw would remove the directive.
+    // Hide the function from the optimiser. If it knew that the function always throws, it would drop the directive.
     const auto* const volatile unknown = &function;
     (*unknown)(round);
 #ifdef __GCC_HAVE_DWARF2_CFI_ASM
@@ -78,7 +81,8 @@ __attribute__((noinline, no_sanitize("thread"))) void ThrowWatch::call(
 #endif
 }
 
-// If a caller catches it, the mark is the first thing to be unwound, so a later crash is reported where it happens.
+// If a caller catches the exception, unwinding clears the mark first. A later crash is then reported where it happens,
+// and not at the old throw.
 void ThrowWatch::rethrow() {
     const ThrowMark mark(site_);
     throw;

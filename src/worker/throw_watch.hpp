@@ -1,9 +1,9 @@
-// Notes where an exception of the training function was thrown, for the report of the crash that it may end in.
+// Records where an exception of the training function was thrown, for the crash report in case it ends the process.
 //
-// run_elastic must catch an exception to learn whose fault it is, and catching unwinds the stack. But the runtime first
-// searches for a handler with the stack intact, and asks each frame's personality routine on the way. call() has a
-// frame whose routine copies the return addresses and handles nothing. Other exceptions cost nothing more than before,
-// and no function of the runtime is replaced.
+// run_elastic must catch an exception to learn whether this rank or a peer is at fault, and catching unwinds the stack.
+// But the C++ runtime first searches for a handler with the stack intact, and calls each frame's personality routine on
+// the way. The frame of call() has a personality routine that copies the return addresses and handles nothing.
+// Exceptions that do not reach that frame cost nothing extra, and no function of the runtime is replaced.
 #pragma once
 
 #include <functional>
@@ -14,7 +14,8 @@
 
 namespace ddl::worker {
 
-// It must be a local variable of the thread that trains, because only that thread's stack is in the crash record.
+// A ThrowWatch must be a local variable of the training thread, because the crash record holds only that thread's
+// stack.
 class DDL_PROCESS_WIDE ThrowWatch {
 public:
     ThrowWatch() noexcept;
@@ -22,10 +23,10 @@ public:
     ThrowWatch(const ThrowWatch&) = delete;
     ThrowWatch& operator=(const ThrowWatch&) = delete;
 
-    // Calls the function. Its exception passes unchanged.
+    // Calls `function` and records where any exception from it was thrown. The exception propagates unchanged.
     static void call(const std::function<void(ddlaunch::Round&)>& function, ddlaunch::Round& round);
 
-    // Throws the exception that is being handled again. If that aborts the process, the report has the first throw.
+    // Rethrows the exception that is being handled. If that aborts the process, the report shows the original throw.
     [[noreturn]] void rethrow();
 
 private:

@@ -1,4 +1,4 @@
-// collectives.h: each function is a call of run_collective(), with its exceptions turned into values.
+// Implements the C interface collectives.h. Each function calls run_collective(), and turns exceptions into statuses.
 #include "ddlaunch/collectives.h"
 #include "worker/c_calls.hpp"
 #include "worker/collectives/records.hpp"
@@ -63,7 +63,7 @@ ddl_status ddl_all_gather(const void* own, void* all, size_t size, int64_t timeo
 
 ddl_status ddl_all_reduce(const void* in, void* out, size_t count, ddl_type type, ddl_reduction reduction,
                           int64_t timeout_ms) {
-    // A count that would overflow is still far over the limit.
+    // Clamp the count so that the multiplication cannot overflow. A clamped count is still rejected as too large.
     const size_t size = std::min<size_t>(count, PTRDIFF_MAX / sizeof(double)) * ddl::worker::size_of_type(type);
     return ddl::worker::run_into_buffer({CollectiveKind::kAllReduce, size, 0, type, reduction}, in, out, timeout_ms);
 }

@@ -14,11 +14,13 @@ namespace {
 using ddlaunch::StoreErrc;
 using ddlaunch::StoreError;
 
-constexpr std::string_view kSessionClosed = "x";  // no result begins with it
+// This marker is appended to a session's result keys to close the session. No real result begins with it.
+constexpr std::string_view kSessionClosed = "x";
 constexpr std::string_view kLastSession = "last";
-// Behind the records of step 0, where release 0.2.0 does not look.
+// A rank appends this marker to its records of step 0 to show that it is newer than release 0.2.0. That release ignores
+// anything after a record.
 constexpr char kCurrentRelease = '+';
-constexpr std::uint64_t kFirstSafeStep = 2;  // closing a session touches only those before it
+constexpr std::uint64_t kFirstSafeStep = 2;  // closing a session touches only the keys of steps 0 and 1
 constexpr std::int64_t kMaxNamedRanks = 16;
 constexpr std::int64_t kMaxExactCount = 64;
 constexpr char kCollective[] = "collective";
@@ -57,7 +59,7 @@ std::vector<std::string> CollectiveChannel::run(const CollectiveCall& call, cons
 }
 
 std::string CollectiveChannel::decide(const std::string& own, const Decider& decider, const Deadline& deadline) {
-    static_cast<void>(request_or_throw({}, {}, rank_, world_size_));  // refuses too many ranks
+    static_cast<void>(request_or_throw({}, {}, rank_, world_size_));  // throws if the world has too many ranks
     return store_ ? result_of("", own, decider, deadline) : decider({own});
 }
 
@@ -91,7 +93,7 @@ std::string CollectiveChannel::result_of(const std::string& name, const std::str
 void CollectiveChannel::claim_rank() {
     session_ = std::max(session_, store_->add(kLastSession, 0, reply_limit_));
     while (store_->add(key(0, "claim" + std::to_string(rank_)), 1, reply_limit_) > 1) {
-        // Appending wakes those who wait, and spares a result that they have yet to read.
+        // Close the session. Appending wakes the ranks that wait, and preserves a result that they have yet to read.
         store_->append(key(0, "result"), kSessionClosed, reply_limit_);
         store_->append(key(1, "result"), kSessionClosed, reply_limit_);
         ++session_;
@@ -100,11 +102,13 @@ void CollectiveChannel::claim_rank() {
     claimed_ = true;
 }
 
-// Returns all requests if this rank combines them. Any other waits until the result is there.
+// Stores this rank's request for the current step. On the rank that combines the requests, returns the requests of all
+// ranks. Every other rank waits until the result exists, and gets an empty vector.
 std::vector<std::string> CollectiveChannel::post_and_wait(const std::string& name, const std::string& request,
                                                           bool is_decided, const Deadline& deadline) {
     const std::string result = key(step_, "result");
-    for (std::string missing;; missing = missing_ranks()) {  // the step may end during the search
+    // After a timeout, look up which ranks are missing and then check once more, since the step may end meanwhile.
+    for (std::string missing;; missing = missing_ranks()) {
         StoreSteps steps(*store_, deadline.left(), kCollective);
         if (!std::exchange(posted_, true)) {
             steps.set(key(step_, std::to_string(rank_)), request);
@@ -125,7 +129,8 @@ std::vector<std::string> CollectiveChannel::post_and_wait(const std::string& nam
     }
 }
 
-// The result leaves with this rank's next requests.
+// Combines the requests into the result. The write of the result is only queued, and is sent to the store together with
+// this rank's next requests.
 std::string CollectiveChannel::combine(const std::vector<std::string>& requests, const Decider& decider) {
     std::string result =
         decider ? decider(requests) : encode_result(combine_requests(requests), step_ > 0 && are_all_current_);
@@ -143,7 +148,8 @@ std::string CollectiveChannel::combine(const std::vector<std::string>& requests,
     return result;
 }
 
-// Reads the result, unless this rank has made it. A closed session keeps its keys, which a rank may yet combine.
+// Ends the current step: returns the result, which is read from the store unless this rank has computed it, and deletes
+// this rank's keys. The keys of a closed session are left alone, because a rank may still combine them.
 std::string CollectiveChannel::finish_step(std::optional<std::string> result) {
     StoreSteps steps(*store_, reply_limit_, kCollective);
     if (!result) {
@@ -180,7 +186,8 @@ std::string CollectiveChannel::finish_step(std::optional<std::string> result) {
     return *std::move(result);
 }
 
-// Ranks that miss the same number of others share one search. Of very many, about the same number will do.
+// Returns a text that names the ranks which have not made the current call. Ranks that count the same number of missing
+// ranks share one search. Above kMaxExactCount, they share it if their counts have the same order of magnitude.
 std::string CollectiveChannel::missing_ranks() {
     StoreSteps steps(*store_, {}, kCollective);
     const std::int64_t absent = world_size_ - steps.add(key(step_, "count"), 0);

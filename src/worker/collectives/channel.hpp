@@ -1,15 +1,19 @@
-// One rank's sequence of collectives over the store. Used by one thread at a time; throws StoreError.
+// Runs one rank's sequence of collectives (barrier, broadcast and so on) through the key-value store. Only one thread
+// at a time may use a channel. Its functions throw StoreError.
 //
-// In each step a rank sets its request and counts itself. The last one combines the requests and sets the result. Each
-// rank then deletes its request and counts itself again, and the last to do so deletes the rest.
+// Each collective is one numbered step. Every rank stores its request and increments the step's counter. The last rank
+// to arrive combines the requests and stores the result. Every rank then deletes its request and increments the counter
+// again, and the last rank to do so deletes the step's remaining keys.
 //
-// The store may hold the keys of earlier processes: torchrun keeps it across restarts, and a script may run several
-// programs. So steps belong to a numbered session, in which each rank can be claimed once. A process that finds its
-// rank claimed closes the session and tries the next. Step 0 waits for all claims, so that no process which had ended
-// before the last claim can have a request in step 1, the first real one. After that step a rank sends later processes
-// to the next session, and deletes its claim. That number is the one key that stays.
+// The store may hold keys of earlier processes: torchrun keeps it across restarts, and a script may run several
+// programs. So steps belong to a numbered session, in which each rank number can be claimed once. A process that finds
+// its rank already claimed closes that session and tries the next. Step 0 only waits for all claims, so that a process
+// that ended before the last claim cannot have a request in step 1, the first real collective. After step 1, a rank
+// deletes its claim and advances the session number at which later processes start. That number is the only key that
+// stays in the store.
 //
-// Ranks of release 0.2.0 take part. They do not count themselves again, so each step also deletes the one before.
+// Ranks that run release 0.2.0 can take part. They do not increment the counter a second time, so each step also
+// deletes the keys of the previous step.
 #pragma once
 
 #include <cstdint>
@@ -25,24 +29,26 @@
 
 namespace ddl::worker {
 
-// Throws kInvalid.
+// Returns the result of encode_request(), or throws StoreError with kInvalid if the call's arguments are wrong.
 [[nodiscard]] std::string request_or_throw(const CollectiveCall& call, std::string_view data, int rank, int world_size);
 
 class CollectiveChannel {
 public:
     using Decider = std::function<std::string(const std::vector<std::string>&)>;
 
-    // `store` has a prefix for this purpose. A world of one needs none. `is_private`: no other processes ever use the
-    // prefix, and no rank is of release 0.2.0. Such a channel needs no session, and leaves no key.
+    // `store` must have a key prefix that is reserved for this channel. It may be nullopt if the world size is 1.
+    // `is_private` promises that no other processes ever use the prefix, and that no rank runs release 0.2.0. A private
+    // channel needs no session, and leaves no key behind.
     CollectiveChannel(const std::optional<ddlaunch::Store>& store, int rank, int world_size, bool is_private = false);
 
-    // After kTimeout, the next call must be the same.
+    // Runs one collective and returns its values. After it has thrown kTimeout, the next call must repeat that request.
     std::vector<std::string> run(const CollectiveCall& call, const std::string& request, const Deadline& deadline);
-    // Only for a private channel. Rank 0 gets what all ranks pass, in their order, and all get what it makes of that.
+    // Gathers every rank's `own` on rank 0, which passes them to `decider` in rank order. Returns the decider's result
+    // on all ranks. Only a private channel supports this.
     std::string decide(const std::string& own, const Decider& decider, const Deadline& deadline);
 
 private:
-    // `name` begins the message of an error.
+    // Runs one collective through the store, and returns its encoded result. `name` is the prefix of error messages.
     [[nodiscard]] std::string result_of(const std::string& name, const std::string& request, const Decider& decider,
                                         const Deadline& deadline);
     void claim_rank();
@@ -57,15 +63,20 @@ private:
     std::optional<ddlaunch::Store> store_;
     int rank_;
     int world_size_;
-    ddlaunch::Store::Timeout reply_limit_{};  // for requests that wait for no rank
+    ddlaunch::Store::Timeout reply_limit_{};  // the timeout for store requests that do not wait for another rank
     std::int64_t session_ = 0;
     std::uint64_t step_;
     bool claimed_;
-    bool are_all_current_;                   // no rank is of release 0.2.0
-    bool posted_ = false;                    // in this step
-    bool combines_ = false;                  // likewise
-    std::optional<std::string> unfinished_;  // the request of a call that has timed out
-    std::set<std::string> diagnoses_;        // the keys of this step's timeouts
+    // Whether it is known that no rank runs release 0.2.0.
+    bool are_all_current_;
+    // Whether this rank has already stored its request for the current step.
+    bool posted_ = false;
+    // Whether this rank is the one that combines the requests of the current step.
+    bool combines_ = false;
+    // The request of a call that has timed out, and that the caller must repeat.
+    std::optional<std::string> unfinished_;
+    // The store keys that hold the explanations of this step's timeouts. They are deleted when the step ends.
+    std::set<std::string> diagnoses_;
 };
 
 }  // namespace ddl::worker

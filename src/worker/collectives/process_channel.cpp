@@ -39,10 +39,11 @@ struct ProcessChannel {
     }
 };
 
-// A call that is under way in another thread keeps its channel when the round ends.
+// Holds the channel that the process currently uses. The pointer is shared, so that a call in progress on another
+// thread keeps its channel when the round ends.
 class CurrentChannel {
 public:
-    // Never destroyed, so that a program's own static destructors can make calls.
+    // The instance is never destroyed, so that a program can call collectives from its own static destructors.
     static CurrentChannel& of_process() {
         static auto* const instance = new CurrentChannel;
         return *instance;

@@ -1,14 +1,15 @@
-// The channel that this process's public collectives use, and its connection to the store.
+// Manages the CollectiveChannel that this process's public collectives use, and its connection to the store.
 //
-// It is opened by the first call. run_elastic gives each round a channel of its own, so that no call pairs with one of
-// another round, or with one from outside the training function.
+// The first collective call opens the channel. run_elastic gives each round its own channel, so that a call is never
+// matched with another rank's call from a different round, or from outside the training function.
 #pragma once
 
 #include "worker/process_wide.hpp"
 
 namespace ddl::worker {
 
-// Lives as long as the training function runs.
+// While this object exists, the process's collectives use a channel of the current round. It lives as long as the
+// training function runs.
 class DDL_PROCESS_WIDE RoundCollectives {
 public:
     RoundCollectives();

@@ -19,7 +19,7 @@ constexpr char kValuesTag = 'v';
 constexpr char kPackedTag = 'p';
 constexpr char kErrorTag = 'e';
 
-// Integers are added and multiplied without a sign, which wraps around.
+// Reduces two numbers. Integers are added and multiplied as unsigned, so that an overflow wraps around.
 template <class Number>
 Number reduce_pair(Number a, Number b, std::int64_t reduction) {
     using Wide = std::conditional_t<std::is_integral_v<Number>, std::uint64_t, Number>;
@@ -90,7 +90,7 @@ bool sends_data(const CollectiveCall& call, std::int64_t rank) {
     return is_broadcast(call) ? rank == call.root : call.kind != CollectiveKind::kBarrier;
 }
 
-// Empty: nothing is wrong with a call in which this rank has `size` bytes.
+// Returns what is wrong with a call in which this rank passes `size` bytes, or an empty string if the call is valid.
 std::string mistake_in(const CollectiveCall& call, std::size_t size, std::int64_t world_size) {
     const std::size_t element = size_of_type(call.type);
     if (call.kind == CollectiveKind::kAllReduce &&
@@ -123,7 +123,7 @@ std::optional<CollectiveCall> call_in(std::string_view request) {
                           number(4)};
 }
 
-// Empty: all requests are sound, and are for the same call.
+// Returns an error message if a request is damaged or the ranks make different calls, and otherwise an empty string.
 std::string disagreement_in(const std::vector<std::string>& requests) {
     for (std::int64_t rank = 0; rank < std::ssize(requests); ++rank) {
         const std::string& request = requests[static_cast<std::size_t>(rank)];
@@ -141,7 +141,7 @@ std::string disagreement_in(const std::vector<std::string>& requests) {
     return {};
 }
 
-// `bytes` begin with their tag.
+// Decodes `count` values from `bytes`, whose first byte is the record's tag. Returns nullopt if `bytes` is too short.
 std::optional<std::vector<std::string>> decode_values(std::string_view bytes, std::size_t count) {
     const bool is_packed = bytes.starts_with(kPackedTag);
     bytes.remove_prefix(1);

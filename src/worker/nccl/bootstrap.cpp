@@ -1,7 +1,8 @@
-// Makes a communicator, for the C and the C++ interface: the ranks meet, exchange the unique ids, and initialise NCCL.
+// Creates an NCCL communicator for the C and C++ interfaces: the ranks wait for each other, exchange NCCL's unique ids
+// through the store, and initialise NCCL.
 //
-// NCCL keeps some sockets of an initialisation that never got through its bootstrap. So no rank enters NCCL
-// before all ranks are past the program's own on_start.
+// NCCL leaks some sockets if an initialisation never completes its bootstrap. So no rank enters NCCL before the
+// program's on_start callback has returned on all ranks.
 #include <algorithm>
 #include <mutex>
 #include <optional>
@@ -27,15 +28,17 @@ using ddlaunch::nccl::detail::Request;
 
 constexpr char kAllEntered[] = "all entered";
 
-// NCCL keeps the pointer for the life of a communicator, which the program may own.
+// Returns a copy of `name` that is never freed. NCCL keeps the pointer for the life of the communicator, and the
+// program may own the communicator for any length of time.
 const char* permanent_copy(const std::string& name) {
     static auto* const names = new std::pair<std::mutex, std::set<std::string>>;
     const std::lock_guard<std::mutex> lock(names->first);
     return names->second.insert(name).first->c_str();
 }
 
-// Marks that a thread of this rank is making the communicator with this name. The meeting would take a second such
-// thread for another rank, and all ranks would wait until their deadlines. So the constructor refuses that thread.
+// Marks that a thread of this rank is creating the communicator with this name. If a second thread did the same, the
+// meeting of the ranks would count it as another rank, and all ranks would wait until their deadlines. So the
+// constructor throws for the second thread.
 class NameInUse {
 public:
     NameInUse(const ddlaunch::World& world, const std::string& name)
@@ -64,7 +67,8 @@ private:
     std::string key_;
 };
 
-// The group in which each process of `group` is `count` ranks, as its rank number `index` sees it.
+// Expands a group of processes into the group in which each process holds `count` consecutive ranks, one per device.
+// The result's own rank is the `index`-th rank of this process.
 ddlaunch::Group widened(const ddlaunch::Group& group, int count, int index) {
     ddlaunch::Group wide{group.name, {}, group.rank * count + index};
     wide.members.reserve(group.members.size() * static_cast<std::size_t>(count));
@@ -74,8 +78,8 @@ ddlaunch::Group widened(const ddlaunch::Group& group, int count, int index) {
     return wide;
 }
 
-// One attempt to make one communicator, with a rank for each of this process's devices. Without a store the world is
-// this process.
+// Makes one attempt to create one communicator, which has a rank for each of this process's devices. If there is no
+// store, this process is the only member.
 class Bootstrap {
 public:
     Bootstrap(const ddl_nccl_calls& calls, const Request& request, DeviceRequest devices, const ddlaunch::World& world,
@@ -173,10 +177,11 @@ private:
         return *std::move(ids);
     }
 
-    // Two round trips for most ranks. Nullopt: the deadline has passed.
+    // Exchanges the unique ids of NCCL's bootstrap roots through the store, and returns them concatenated. Most ranks
+    // need two round trips for this. Returns nullopt if the deadline passes.
     std::optional<std::string> exchange_ids(const ddlaunch::Store& space) {
         StoreSteps steps(space, request_.timeout, who_, check_abort_);
-        steps.spare_connection();  // a later attempt has other keys
+        steps.spare_connection();  // keep the connection after a timeout; a later attempt uses other keys
         StoredIds stored(roots_, group_.rank);
         const bool needs_all = devices_.count > 1 || root_of(group_.rank, ranks(), roots_) >= 0;
         steps.append(shared::kEnteredList, std::to_string(world_.rank) + " ");
@@ -198,7 +203,7 @@ private:
         if (needs_all && !steps.wait_for(kAllEntered)) {
             return std::nullopt;
         }
-        // NCCL would wait until the deadline for ranks that disagree on their number.
+        // Fail early if the processes disagree on the total number of ranks. NCCL would just wait until the deadline.
         if (devices_.count > 1 && steps.add("devices", 0) != ranks()) {
             throw Error(Errc::kInvalid, who_ + ": this process has " + std::to_string(devices_.count) +
                                             " devices, and another has a different number");
@@ -211,7 +216,8 @@ private:
         return stored.collect(steps, who_);
     }
 
-    // A rank that does not wait for others is itself the one that is stuck.
+    // Throws the timeout error. If this rank was waiting for others, it first records that in the store, so that they
+    // do not blame it. A rank that was not waiting for others is itself the one that is stuck.
     [[noreturn]] void give_up(bool waits_for_others) {
         if (meeting_ && waits_for_others) {
             meeting_->sign_if_possible(shared::kTimedOutList);
@@ -226,12 +232,14 @@ private:
     const ddlaunch::World& world_;
     const ddlaunch::Store* store_;
     std::optional<shared::Meeting> meeting_;
-    ddlaunch::Group alone_;  // without a meeting
+    ddlaunch::Group alone_;  // this process's group when there is no store, and therefore no meeting
     const ddlaunch::Group& group_;
     std::string who_;
     int roots_ = 1;
-    bool removes_keys_ = false;         // it was the last to enter, and no rank has a released library
-    std::vector<std::string> own_ids_;  // of the roots that this process has started
+    // Whether this rank removes the attempt's keys from the store. That is the last rank to enter, unless some rank
+    // runs an earlier release of the library, which does not count itself under "removers".
+    bool removes_keys_ = false;
+    std::vector<std::string> own_ids_;  // the unique ids of the bootstrap roots that this process has started
     SupervisedComm::Set comms_;
     const std::function<void()> check_abort_ = [this] {
         comms_.front()->refuse_aborted("initialisation");
@@ -271,7 +279,8 @@ std::vector<Made> make_supervised_set(const ddl_nccl_calls& calls, const Request
         name_in_use.emplace(world, request.name);
     }
     std::optional<Store> own;
-    // Threads that shared a connection would keep each other from their meetings.
+    // Only the round's own thread uses the round's store connection. Threads that shared a connection would block each
+    // other while they wait for other ranks.
     if (store == nullptr && round != nullptr && ddlaunch::detail::RoundAccess::is_in_its_thread(*round)) {
         store = &round->store(ddlaunch::detail::connect_within(request.timeout));
     } else if (store == nullptr && world.launched) {

@@ -1,4 +1,4 @@
-// The C interface of <ddlaunch/nccl.h>: a supervised communicator is made, and its handle is given to the program.
+// Implements the C interface <ddlaunch/nccl.h>. It creates a SupervisedComm and gives its NCCL handle to the program.
 #include <algorithm>
 #include <memory>
 #include <mutex>
@@ -37,9 +37,10 @@ Request request_of(const ddl_nccl_request& given) {
     return request;
 }
 
-// Within a round the supervisor stays until the round ends, to interrupt the communicator if the round breaks.
+// Gives the NCCL handle to the program. Within a round, the SupervisedComm is kept until the round ends, so that it can
+// interrupt the communicator if the round breaks.
 ncclComm* lend(const std::shared_ptr<SupervisedComm>& comm, ddl_round* round) {
-    static std::mutex mutex;  // the threads of a round may each adopt a communicator
+    static std::mutex mutex;  // several threads of a round may adopt communicators at the same time
     if (round != nullptr) {
         const std::lock_guard<std::mutex> lock(mutex);
         round->kept.emplace_back(nullptr, [comm](void* /*nothing*/) { comm->disown(); });
@@ -47,7 +48,7 @@ ncclComm* lend(const std::shared_ptr<SupervisedComm>& comm, ddl_round* round) {
     return comm->lend();
 }
 
-// All or none.
+// Writes the handles of all the communicators to `comms`. If one of them fails, all are aborted and none is written.
 void hand_over(const std::vector<Made>& made, ddl_round* round, ncclComm** comms) {
     const auto supervisor_of = [](const Made& one) {
         return std::static_pointer_cast<SupervisedComm>(one.supervisor);

@@ -14,7 +14,8 @@
 namespace ddl::worker::nccl {
 namespace {
 
-// Only the driver knows; the CUDA runtime has loaded it by now.
+// Whether this process has a CUDA context on `device`. Only the driver API can tell, and the CUDA runtime has loaded
+// the driver by now.
 bool has_context(int device) {
     using GetState = int (*)(int device, unsigned* flags, int* active);
     static const auto get_state = [] {
@@ -27,7 +28,8 @@ bool has_context(int device) {
     return get_state != nullptr && get_state(device, &flags, &active) == kSuccess ? active != 0 : device != 0;
 }
 
-// Equal for ranks that see the same devices. The MIG instances of a GPU have one bus id, so their names count too.
+// Returns a store key that is equal for ranks that see the same devices. All MIG instances of a GPU have the same bus
+// id, so the key also contains the instance's name.
 std::string visible_devices_key(const ddl_nccl_calls& calls, const ddlaunch::World& world, int visible,
                                 const std::string& who) {
     std::array<char, 64> first{};
@@ -71,7 +73,7 @@ std::vector<int> claim_devices(const ddl_nccl_calls& calls, const ddlaunch::nccl
     const bool is_told = wanted.numbers != nullptr || request.device >= 0;
     std::vector<int> devices;
     for (int index = 0; index < wanted.count; ++index) {
-        // A process with too few devices asks for one that is not there.
+        // If the process sees too few devices, ask for one that does not exist, so that choose_device() throws.
         const int usual = request.device >= 0                        ? request.device + index
                           : index < visible || request.share_devices ? -1
                                                                      : index;
@@ -83,7 +85,7 @@ std::vector<int> claim_devices(const ddl_nccl_calls& calls, const ddlaunch::nccl
         meet();
         return devices;
     }
-    // One list for the whole round, so that ranks of different groups find each other too.
+    // All groups of the round share one list of users per set of devices, so that sharing across groups is found too.
     ddlaunch::Store users = ddlaunch::detail::round_space(*store, world, "devices", "users");
     const std::string key = visible_devices_key(calls, world, visible, who);
     const std::string entry = std::to_string(world.rank) + " ";

@@ -65,7 +65,7 @@ int ddl_driver_get_device(int* device) {
     return 0;
 }
 
-// One reference to each context is kept, as the runtime keeps one.
+// Makes the device's primary context current. Like the CUDA runtime, this keeps one reference to each such context.
 int ddl_driver_set_device(int device) {
     using ddl::worker::nccl::call_driver;
     static std::atomic<std::uint64_t> retained{0};

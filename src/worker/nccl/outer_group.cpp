@@ -32,7 +32,7 @@ struct GroupEnd {
     std::optional<int> result;
 };
 
-// Enters one communicator's call() after the other, and ends the group inside the last.
+// Recursively nests the call() of each communicator inside the previous one, and ends the group in the innermost.
 int end_inside_calls(GroupEnd* ending) {
     if (ending->not_entered.empty()) {
         return ending->result.emplace(ending->end(ending->context));
@@ -50,7 +50,8 @@ int end_supervised(const Comms& comms, GroupEnd ending) {
     try {
         return end_inside_calls(&ending);
     } catch (const Error& error) {
-        if (!ending.result && error.code() == Errc::kInvalid) {  // one was closed or released inside the group
+        // A communicator was closed or released while the group was open, so end the group without supervision.
+        if (!ending.result && error.code() == Errc::kInvalid) {
             return ending.end(ending.context);
         }
         for (const auto& comm : comms) {

@@ -52,7 +52,7 @@ void ResultChecks::on_wait_passed() {
     most = std::max(most, launches_);
     ++habit_.checks_passed;
     is_setting_up_ = false;
-    aborted_ = false;  // the program knows of it, and goes on
+    aborted_ = false;  // the program knows of the abort, and has chosen to go on
     stopped_by_check_ = false;
     launches_ = 0;
     saved_step_.reset();
@@ -102,8 +102,9 @@ bool ResultChecks::checks_each_step() const {
     return habit_.checks_passed >= 2 && launches_ <= usual && !has_saved_two_steps_;
 }
 
-// A refused save loses one checkpoint, so here a habit of checking is not enough, nor a wait for one of several
-// streams.
+// Whether a checkpoint may be saved now. A refused save loses only one checkpoint, so this is stricter than doubt():
+// after an abort, a failed check or call must have stopped the program. It is not enough that the program usually
+// checks, or that it has waited for one stream, since it may use several.
 bool ResultChecks::may_save() const {
     const bool is_at_risk = may_have_garbage() || (round_broken_ && has_launched_);
     return !is_at_risk || (stopped_by_check_ && doubt().empty());

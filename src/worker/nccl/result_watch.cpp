@@ -22,7 +22,7 @@ struct WatchedResults {
     std::atomic<bool> has_communicator_of_round{false};
 };
 
-// Never destroyed: a communicator's thread may still be running while the process exits.
+// The instance is never destroyed, because a communicator's thread may still be running while the process exits.
 WatchedResults& watched_results() {
     static auto* const instance = new WatchedResults;
     return *instance;
@@ -30,7 +30,8 @@ WatchedResults& watched_results() {
 
 thread_local bool trains = false;
 
-// From NCCL 2.19 on, each communicator's proxy has an abstract socket of this name (src/misc/ipcsocket.cc there).
+// Whether `fd` belongs to an NCCL communicator. From NCCL 2.19 on, each communicator's proxy has an abstract Unix
+// socket whose name contains "tmp/nccl-socket-" (see src/misc/ipcsocket.cc in NCCL).
 bool is_nccl_socket(int fd) {
     sockaddr_un address{};
     socklen_t size = sizeof address;

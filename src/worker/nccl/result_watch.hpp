@@ -1,4 +1,4 @@
-// The ResultChecks of this process, which rounds, communicators and checkpoints share.
+// Gives access to the process's only ResultChecks object, which rounds, communicators and checkpoints share.
 //
 // Any thread may call these functions. They take one mutex, and no other while they hold it.
 #pragma once
@@ -11,17 +11,18 @@
 
 namespace ddl::worker {
 
-// Holds the mutex while it lives: ResultWatch()->on_abort().
+// Locks the process's ResultChecks for as long as it exists. Use it as a temporary: ResultWatch()->on_abort().
 class DDL_PROCESS_WIDE ResultWatch {
 public:
     ResultWatch();
     ResultChecks* operator->() const;
 
-    // Forgets the last round, and makes this a training thread.
+    // Resets the checks for a new round, and marks the calling thread as a training thread.
     static void begin_round(std::uint64_t generation);
 
-    // Only the checks of training threads count: the thread of run_elastic's function, and those that have used a
-    // communicator. A data loader that polls the round says nothing about the results of collectives.
+    // Marks the calling thread as a training thread. Only checks by training threads count: the thread that runs
+    // run_elastic's function, and the threads that have used a communicator. If a data loader's thread polls the round,
+    // that says nothing about the results of collectives.
     static void add_training_thread();
     [[nodiscard]] static bool is_training_thread();
 

@@ -1,6 +1,6 @@
-// The results of NCCL and CUDA that the library tells apart, and their texts.
+// Defines the result codes of NCCL and CUDA that the library distinguishes, and turns such codes into errors.
 //
-// The library includes neither nccl.h nor CUDA's headers. These numbers are part of their binary interfaces.
+// The library includes neither nccl.h nor CUDA's headers. It can repeat the numbers, because they are part of the ABI.
 #pragma once
 
 #include <string>

@@ -10,7 +10,7 @@
 namespace ddl::worker::nccl {
 namespace {
 
-// The id is opaque, so the address is searched for in all of it.
+// Whether `socket` listens at the address in `unique_id`. The id's layout is opaque, so the whole id is searched.
 bool listens_for(int socket, std::string_view unique_id) {
     sockaddr_storage address{};
     socklen_t size = sizeof address;
@@ -25,7 +25,7 @@ bool listens_for(int socket, std::string_view unique_id) {
 }  // namespace
 
 void stop_root_listener(std::string_view unique_id) noexcept {
-    // With this variable the id holds the user's address, where something else may listen.
+    // If NCCL_COMM_ID is set, the id holds an address that the user chose, where something other than NCCL may listen.
     if (unique_id.empty() || std::getenv("NCCL_COMM_ID") != nullptr) {
         return;
     }
@@ -33,7 +33,8 @@ void stop_root_listener(std::string_view unique_id) noexcept {
         if (!listens_for(descriptor, unique_id)) {
             continue;
         }
-        // NCCL may close the descriptor at any time, and its number may be reused. A copy cannot change.
+        // NCCL may close the descriptor at any time, and its number may be reused. So duplicate it and check again: the
+        // duplicate keeps referring to the same socket.
         const os::Fd copy(::fcntl(descriptor, F_DUPFD_CLOEXEC, 0));
         if (copy && listens_for(copy.get(), unique_id)) {
             ::shutdown(copy.get(), SHUT_RDWR);

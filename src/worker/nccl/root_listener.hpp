@@ -1,8 +1,9 @@
-// Stops the socket on which one of NCCL's bootstrap roots listens in this process.
+// Shuts down the socket on which one of NCCL's bootstrap roots listens in this process. This is called when an attempt
+// to create a communicator has failed. It never blocks, and closes none of NCCL's descriptors.
 //
-// ncclGetUniqueId starts a thread that waits there for every rank. NCCL has no call that ends it, so it would stay for
-// good if a rank died first. Shutting the socket down makes its accept() fail; NCCL then closes it and ends the thread.
-// Called when an attempt to make a communicator has failed. It never blocks, and closes no descriptor of NCCL.
+// ncclGetUniqueId starts a thread that waits on that socket for every rank. NCCL has no call that ends the thread, so
+// it would stay forever if a rank died before connecting. Shutting the socket down makes the thread's accept() fail;
+// NCCL then closes the socket and ends the thread.
 #pragma once
 
 #include <string_view>

@@ -9,7 +9,7 @@
 namespace ddl::worker::nccl {
 namespace {
 
-constexpr int kScalableVersion = 22300;  // brought ncclCommInitRankScalable
+constexpr int kScalableVersion = 22300;  // NCCL 2.23 introduced ncclCommInitRankScalable
 constexpr std::size_t kIdBytes = 128;    // NCCL_UNIQUE_ID_BYTES
 
 }  // namespace

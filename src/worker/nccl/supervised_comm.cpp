@@ -24,12 +24,13 @@ using namespace std::chrono_literals;
 
 // From this version on, ncclCommAbort inside a group leaves the freeing to ncclGroupEnd.
 constexpr int kGroupedAbortVersion = 22200;
-// Where interrupting a call is not safe, the call first gets this long to return by itself.
+// Where interrupting an NCCL call is not safe, the call first gets this long to return by itself.
 constexpr auto kCallGrace = 250ms;
-// NCCL's teardown joins a thread that polls every 500 ms.
+// These waits for an abort and a teardown must exceed 500 ms: NCCL's teardown joins a thread that polls at that rate.
 constexpr auto kAbortWait = 1s;
 constexpr auto kTeardownWait = 2s;
-// A rank that leaves with an error closes alone, while its peers wait for it in a collective.
+// This limits how long a destructor waits for a close. A rank that exits with an error closes alone while its peers
+// wait for it in a collective, so its close would not finish.
 constexpr auto kCloseWait = 2s;
 constexpr auto kUnexplainedExitWait = 5s;
 constexpr int kMaxGroupDepth = 16;
@@ -42,13 +43,14 @@ struct Registry {
     std::optional<int> exit_status;
 };
 
-// Never destroyed: a teardown may still be running while the process exits.
+// The registry is never destroyed, because a teardown may still be running while the process exits.
 Registry& registry() {
     static auto* const instance = new Registry;
     return *instance;
 }
 
-// Yields first, then sleeps in growing steps: a collective takes microseconds, a failure is noticed in a millisecond.
+// Paces a polling loop: it yields at first, and then sleeps for growing times of up to 1 ms. This keeps the latency low
+// for a collective that takes microseconds, and still notices a failure within a millisecond.
 class Backoff {
 public:
     void pause() {
@@ -111,7 +113,8 @@ void SupervisedComm::guard(const Step& step, bool end_groups) {
     }
 }
 
-// `step` fails if the communicator is aborted.
+// Runs `step` under guard(), and reports an error to ResultChecks as a failed check. `step` must throw if the
+// communicator is aborted.
 template <class Step>
 void SupervisedComm::guard_check(const Step& step) {
     ResultWatch::add_training_thread();
@@ -149,7 +152,8 @@ void SupervisedComm::recover(const Error& error, bool end_groups) {
     }
 }
 
-// Runs `work` while the handle cannot be freed. Returns whether NCCL is still in progress.
+// Calls `work` with the handle, and keeps the handle from being freed meanwhile. Returns true if NCCL reports that the
+// operation is still in progress.
 template <class Work>
 bool SupervisedComm::use(const char* what, bool timed, const Work& work) {
     Lock lock(registry().mutex);
@@ -159,7 +163,9 @@ bool SupervisedComm::use(const char* what, bool timed, const Work& work) {
     if (timed && !outer_deadline) {
         call_deadline_ = Deadline(timeout_).end();
     }
-    if (timed && blocking_) {  // the group of a non-blocking communicator ends at once, and wait() has the deadline
+    // Only a blocking communicator needs its ncclGroupEnd supervised. For a non-blocking one that call returns at once,
+    // and wait() enforces the deadline.
+    if (timed && blocking_) {
         note_use_in_group(*this);
     }
     const auto leave = [&] {
@@ -223,7 +229,8 @@ void SupervisedComm::wait(int (*query)(void*), void* stream, std::chrono::millis
     guard_check([&] {
         const Deadline deadline(timeout);
         for (Backoff backoff;; backoff.pause()) {
-            // A stream is also empty before NCCL has launched the work, and after an abort has ended it.
+            // An empty stream alone does not prove success: it is also empty before NCCL has launched the work, and
+            // after an abort. So the communicator's state is checked before and after the query.
             const int state = in_progress("wait") ? kCudaNotReady : query(stream);
             if (state == kSuccess && !in_progress("wait")) {
                 return;
@@ -271,16 +278,17 @@ void SupervisedComm::start_step(const char* what, std::function<int()> step) {
         --calls_inside_;
         background_result_ = result;
         if (closing_until_) {
-            mark_aborted();  // nothing, if it is closed
+            mark_aborted();  // has no effect if the close has succeeded
         }
         registry().changed.notify_all();
-        // Older versions of NCCL keep a non-blocking call's state in its thread's storage, and an abort reads it.
+        // Older versions of NCCL keep a non-blocking call's state in thread-local storage, and an abort reads it. So
+        // after a failure this thread stays alive until the watchdog has finished.
         registry().changed.wait(own, [&] { return result == kSuccess || blocking_ || !watching_; });
     });
     ++calls_inside_;
 }
 
-// False at the deadline; the thread goes on then.
+// Waits for the thread of start_step(). Returns false at the deadline, and leaves the thread running in that case.
 bool SupervisedComm::finish_step(const char* what, const Deadline& deadline) {
     Lock lock(registry().mutex);
     registry().changed.wait_until(lock, deadline.end(), [this] { return background_result_ || aborted_at_; });
@@ -297,7 +305,7 @@ bool SupervisedComm::finish_step(const char* what, const Deadline& deadline) {
     return result.has_value();
 }
 
-// The final result of a call that may have returned kInProgress.
+// If `result` is kInProgress, polls the communicator until the call has ended or is aborted. Returns the last result.
 int SupervisedComm::until_ready(ncclComm* comm, int result) {
     if (result != kInProgress) {
         return result;
@@ -311,7 +319,8 @@ int SupervisedComm::until_ready(ncclComm* comm, int result) {
             return asked;
         }
     }
-    if (result == kSuccess) {  // NCCL 2.18 joins its thread only at the next group
+    // NCCL 2.18 joins the thread of a non-blocking call only at the next group, so run an empty group.
+    if (result == kSuccess) {
         calls_.group_start();
         calls_.group_end();
     }
@@ -331,7 +340,7 @@ bool SupervisedComm::open(const Set& set, const std::function<int(int, ncclComm*
         });
         ++index;
     }
-    // The others wait in vain for one that has failed.
+    // Wait until all ranks of the set are done, or until one has failed: the others would wait for that rank in vain.
     Lock lock(registry().mutex);
     for (const auto& each : set) {
         each->set_ = token;
@@ -347,7 +356,7 @@ bool SupervisedComm::open(const Set& set, const std::function<int(int, ncclComm*
     });
     lock.unlock();
     if (failed != nullptr) {
-        failed->finish_step(kWhat, deadline);  // throws
+        failed->finish_step(kWhat, deadline);  // throws the error of the rank that has failed
     }
     if (!std::ranges::all_of(set, [&](const auto& each) { return each->finish_step(kWhat, deadline); })) {
         return false;
@@ -390,8 +399,10 @@ int SupervisedComm::finalize_and_destroy(ncclComm* comm) {
     return kSuccess;
 }
 
-// False: the caller goes on waiting. Of destructors in a row only the first waits in vain. A newer NCCL also waits for
-// the other ranks in this process, which the same thread may close next.
+// Decides whether to leave a close that has been started to the background. Returns true if so, and false if the caller
+// must go on waiting for it. When several destructors run in a row, only the first waits for kCloseWait. In newer
+// versions of NCCL a close also waits for this process's other ranks of the communicator. The same thread may be about
+// to close those, so it does not wait at all then.
 bool SupervisedComm::leave_closing(Wait wait, const Deadline& deadline) {
     Lock lock(registry().mutex);
     const auto sibling = std::ranges::find_if(
@@ -441,7 +452,8 @@ void SupervisedComm::close_within(std::chrono::milliseconds timeout, Wait wait) 
 }
 
 void SupervisedComm::end(bool unwinding) noexcept {
-    if (::getpid() != process_) {  // a forked child has none of its threads, but shares its sockets
+    // A forked child must leave the communicator alone: it lacks NCCL's threads, but shares the parent's sockets.
+    if (::getpid() != process_) {
         return;
     }
     Lock lock(registry().mutex);
@@ -453,14 +465,15 @@ void SupervisedComm::end(bool unwinding) noexcept {
         lock.unlock();
         try {
             return close_within(timeout_, exit_status ? Wait::kToTheEnd : Wait::kBriefly);
-        } catch (const std::exception&) {  // aborted below
+        } catch (const std::exception&) {  // the code below aborts a communicator that failed to close
         }
         lock.lock();
     }
     mark_aborted_on_request();
     allow_free();
     await_interruption(lock);
-    // A survivor has little time to leave its round. The next make_communicator waits for the teardown instead.
+    // In a round, do not wait for the teardown: a surviving worker has little time to leave a broken round. The next
+    // make_communicator waits for the teardown instead.
     stop_watchdog(lock, in_round_ ? Clock::now() : *aborted_at_ + kAbortWait);
 }
 
@@ -476,8 +489,9 @@ void SupervisedComm::stop_watchdog(Lock& lock, Clock::time_point limit) {
 
 // ---- the end of the process -------------------------------------------------------------------------------------
 
-// The exit handlers of NCCL and CUDA should not run during a teardown. They are registered by now, so this one is
-// earlier. Unlike atexit, on_exit does not follow a dlclose, so this code has to stay loaded.
+// Registers the exit handler that waits for teardowns, during which the exit handlers of NCCL and CUDA must not run.
+// Their handlers are registered by now, so this handler runs before them. Unlike with atexit, dlclose does not remove a
+// handler of on_exit, so this library is pinned in memory.
 void SupervisedComm::watch_exit() {
     static const pid_t owner = ::getpid();
     [[maybe_unused]] static const int registered = [] {
@@ -489,8 +503,9 @@ void SupervisedComm::watch_exit() {
     }();
 }
 
-// Only now is it known whether a destructor's rank has failed. One that has not must stay for peers that are merely
-// later, because NCCL's threads in this process may still carry their data.
+// Runs when the process exits, and only the exit status tells whether this rank has failed. A rank that has succeeded
+// waits for the closes that are still running in the background. Its peers may merely be slower, and NCCL's threads in
+// this process may still carry their data.
 void SupervisedComm::on_exit(int status) {
     Lock lock(registry().mutex);
     registry().exit_status = status;
@@ -567,7 +582,7 @@ std::shared_ptr<SupervisedComm> SupervisedComm::adopt(const ddl_nccl_calls& call
                                                       const std::string& label, std::chrono::milliseconds timeout) {
     Lock lock(registry().mutex);
     for (const SupervisedComm* each : registry().all) {
-        // The address of an aborted one may be in use again.
+        // Only open communicators count, because NCCL may have reused the address of an aborted one.
         if (each->is_open() && each->comm_ == comm) {
             throw Error(Errc::kInvalid, label + ": ddlaunch has this handle already, as " + each->label_);
         }
@@ -600,8 +615,8 @@ void SupervisedComm::join(ddlaunch::Round& round) {
     round.on_broken([token = std::move(token)] { abort_round(); });
 }
 
-// All are marked before any kernel ends, so that no wait() takes an aborted stream for a finished one. A process is in
-// one round at a time.
+// Aborts all communicators of the current round; a process is in one round at a time. All of them are marked as aborted
+// before any kernel ends, so that no wait() mistakes an aborted stream for a finished one.
 void SupervisedComm::abort_round() {
     const Lock lock(registry().mutex);
     for (SupervisedComm* each : registry().all) {
@@ -611,7 +626,8 @@ void SupervisedComm::abort_round() {
     }
 }
 
-// The agent's mark comes before its message. A peer may have aborted already, and sent garbage.
+// The agent marks a broken round in shared memory before its message about that arrives. This checks the mark, because
+// a peer may have aborted already and sent garbage.
 void SupervisedComm::abort_if_round_is_broken() {
     if (ResultWatch()->is_round_broken()) {
         abort_round();
@@ -637,7 +653,8 @@ void SupervisedComm::abort() noexcept {
         return;
     }
     await_interruption(lock);
-    // Another thread may be inside an NCCL group that holds the handle. It is freed at that thread's next call.
+    // Free the handle now only if no other thread can be using it. Another thread may be inside an NCCL group that
+    // holds the handle, which is then freed at that thread's next call.
     if (user_ == std::this_thread::get_id() && calls_inside_ == 0 && !exposed_) {
         allow_free();
         stop_watchdog(lock, *aborted_at_ + kAbortWait);
@@ -647,7 +664,8 @@ void SupervisedComm::abort() noexcept {
 bool SupervisedComm::aborted() const {
     abort_if_round_is_broken();
     const Lock lock(registry().mutex);
-    if (user_ == std::this_thread::get_id() && stage_ == Stage::kOpen) {  // a check, like Round::broken()
+    // On the thread that uses the communicator, this call counts as a check for aborts, as Round::broken() does.
+    if (user_ == std::this_thread::get_id() && stage_ == Stage::kOpen) {
         aborted_at_ ? ResultWatch()->on_check_failed() : ResultWatch()->on_check_passed();
     }
     return aborted_at_.has_value();
@@ -707,7 +725,8 @@ void SupervisedComm::mark_aborted(const std::string& cause, bool is_deliberate) 
     }
 }
 
-// A thread that aborts its own communicator knows which results it has waited for.
+// Marks an abort that the program has asked for. If the request comes from the thread that uses the communicator, the
+// state is not put in doubt, because that thread knows which results it has waited for.
 void SupervisedComm::mark_aborted_on_request() {
     mark_aborted("", user_ == std::this_thread::get_id());
 }
@@ -721,7 +740,8 @@ void SupervisedComm::note_if_all_idle() {
     }
 }
 
-// A communicator that is still being made has no kernels that others could wait for.
+// Aborts all open communicators of the process after `failure`. A communicator that is still initialising is left
+// alone, because it has no kernels that other work could be waiting for.
 void SupervisedComm::abort_others(const std::string& failure) {
     for (SupervisedComm* each : registry().all) {
         if (each->stage_ == Stage::kOpen) {
@@ -773,7 +793,9 @@ void SupervisedComm::start_watchdog() {
     watching_ = true;
 }
 
-// A call that starts during a sleep of `timeout_` is not due before its end, so call() never has to wake this thread.
+// Sleeps until the communicator is aborted or gone, and aborts it if a call is overdue. While idle, the thread sleeps
+// for `timeout_`. A call that starts during that sleep is not due before the sleep ends, so call() never has to wake
+// this thread.
 void SupervisedComm::watch(Lock& lock) {
     while (!aborted_at_ && stage_ != Stage::kGone) {
         if (call_deadline_ && Clock::now() >= *call_deadline_) {
@@ -814,7 +836,8 @@ void SupervisedComm::tear_down(Lock& lock) {
         lock.lock();
     }
     changed.wait(lock, unused);
-    // The group of a disowned handle stays open and ends with this thread, so NCCL never frees the handle.
+    // Ending the NCCL group frees the handle. For a handle that now belongs to the program alone, the group is left
+    // open and vanishes with this thread, so that NCCL never frees the handle.
     if (two_steps && stage_ != Stage::kGone) {
         lock.unlock();
         calls_.group_end();

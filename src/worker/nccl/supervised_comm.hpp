@@ -1,13 +1,14 @@
-// One NCCL communicator with deadlines and aborts, although NCCL's calls on it block.
+// Wraps one NCCL communicator so that calls on it have deadlines and can be aborted, although NCCL's calls block.
 //
-// Collectives run on the caller's thread. Initialising and closing run in a short-lived thread, which the caller leaves
-// at the deadline. A watchdog thread sleeps until a call is overdue or an abort is requested, and aborts in two steps:
+// Collectives run on the caller's thread. Initialising and closing run in a short-lived thread, for which the caller
+// stops waiting at the deadline. A watchdog thread sleeps until a call is overdue or an abort is requested, and then
+// aborts the communicator in two steps:
 //
 //   interrupt   ncclGroupStart, ncclCommAbort   sets NCCL's abort flags: kernels end and blocked calls return
 //   free        ncclGroupEnd                    may block without limit; runs once no thread can be using the handle
 //
-// NCCL before 2.22 does both at once, so a blocked call races with the freeing there. One mutex guards all
-// communicators of the process. It is never held during a call of NCCL or CUDA.
+// NCCL before 2.22 does both steps at once, so with those versions a blocked call races with the freeing. One mutex
+// guards all communicators of the process. It is never held during a call into NCCL or CUDA.
 #pragma once
 
 #include <sys/types.h>
@@ -32,22 +33,24 @@ class DDL_PROCESS_WIDE SupervisedComm final : public ddlaunch::nccl::detail::Sup
                                               public std::enable_shared_from_this<SupervisedComm> {
 public:
     using Set = std::vector<std::shared_ptr<SupervisedComm>>;
-    // How long closing is waited for. What is left goes on in the background, and an exit with 0 waits for it.
+    // Says how long the caller waits for the communicator to close. An unfinished close continues in the background,
+    // and the process waits for it when it exits with status 0.
     enum class Wait { kToTheEnd, kBriefly };
 
     // `label` starts the text of each error.
     SupervisedComm(const ddl_nccl_calls& calls, std::string label, int device, std::chrono::milliseconds timeout);
     ~SupervisedComm() override;
 
-    // Aborts it when the round breaks, together with the round's other communicators.
+    // Registers this communicator with `round`. When the round breaks, all its communicators are aborted together.
     void join(ddlaunch::Round& round);
 
-    // Initialises this process's ranks of one communicator, which are aborted together from now on. Runs `init`, which
-    // owns all that it uses, in a thread for each. False at the deadline. Throws kNccl or kAborted. After a failure the
-    // caller calls abandon().
+    // Initialises `set`, which holds this process's ranks of one communicator. From now on they are aborted together.
+    // `init` runs in one thread per rank and may outlive this call, so it must own everything that it uses. Returns
+    // false at the deadline, and throws kNccl or kAborted. After either failure, the caller must call abandon().
     [[nodiscard]] static bool open(const Set& set, const std::function<int(int index, ncclComm**)>& init,
                                    const Deadline& deadline);
-    // For a handle that the program has made and may still use. Throws kNccl, or kInvalid if it has a supervisor.
+    // Starts to supervise a handle that the program has created and may still use directly. Throws kNccl, or kInvalid
+    // if the handle is already supervised.
     [[nodiscard]] static std::shared_ptr<SupervisedComm> adopt(const ddl_nccl_calls& calls, ncclComm* comm,
                                                                const std::string& label,
                                                                std::chrono::milliseconds timeout);
@@ -56,25 +59,27 @@ public:
     }
     // Whether NCCL's initialisation got as far as waiting for other ranks.
     [[nodiscard]] bool has_handle() const;
-    // Aborts it and lets the watchdog free it. Does not block.
+    // Aborts the communicator and lets the watchdog thread free it. Does not block.
     void abandon() noexcept;
-    // Throws kAborted after an abort.
+    // Throws Error with kAborted if the communicator has been aborted. `what` names the operation in the message.
     void refuse_aborted(const char* what) const;
-    // If it is aborted, its next use throws `error`, which the caller could not throw.
+    // If the communicator is aborted, makes its next use throw `error`. This is for a caller that cannot throw.
     void defer(const Error& error);
 
-    // The program has the handle, and may launch work on it unseen.
+    // Records that the program has the raw handle, and may launch work on it without this class noticing.
     void expose();
-    // The program owns the handle from now on. An abort only interrupts it, until take_back() or disown().
+    // Returns the handle, which the program owns from now on. Until take_back() or disown(), an abort interrupts the
+    // communicator's calls but does not free it.
     [[nodiscard]] ncclComm* lend();
     void disown() noexcept;
-    [[nodiscard]] static std::shared_ptr<SupervisedComm> find_lent(ncclComm* comm);  // null: it was not lent
-    // The supervisor of a handle that was lent, or a new one for any other handle.
+    // Returns the supervisor that has lent the handle `comm` to the program, or null if there is none.
+    [[nodiscard]] static std::shared_ptr<SupervisedComm> find_lent(ncclComm* comm);
+    // Takes `comm` back from the program. Returns the supervisor that lent it, or a new one if it was not lent.
     [[nodiscard]] static std::shared_ptr<SupervisedComm> take_back(const ddl_nccl_calls& calls, ncclComm* comm);
     void close_within(std::chrono::milliseconds timeout, Wait wait = Wait::kToTheEnd);
 
-    // Gives aborted communicators time to free their memory: until `limit`, and for each at most two seconds in all.
-    // Returns early if `round` breaks.
+    // Waits for aborted communicators to free their memory. The wait ends at `limit`, or earlier if `round` breaks. No
+    // communicator is waited for beyond two seconds after its freeing was allowed.
     static void await_teardowns(const Deadline& limit, const ddlaunch::Round* round = nullptr);
 
     [[nodiscard]] ncclComm* get() override;
@@ -91,7 +96,7 @@ public:
 private:
     using Clock = Deadline::Clock;
     using Lock = std::unique_lock<std::mutex>;
-    // kDestroying: ncclCommDestroy has the handle. kGone: it is destroyed, or the program's.
+    // In kDestroying, ncclCommDestroy is running. In kGone, the handle is destroyed or belongs to the program alone.
     enum class Stage { kOpening, kOpen, kDestroying, kGone };
 
     static void watch_exit();
@@ -99,7 +104,7 @@ private:
     static void abort_round();
     static void abort_if_round_is_broken();
 
-    // The user's thread.
+    // These functions run on the thread that uses the communicator.
     template <class Step>
     void guard(const Step& step, bool end_groups = false);
     template <class Step>
@@ -113,16 +118,16 @@ private:
     bool leave_closing(Wait wait, const Deadline& deadline);
     void stop_watchdog(Lock& lock, Clock::time_point limit);
 
-    // The short-lived thread.
+    // These functions run on the short-lived thread that initialises or closes the communicator.
     int until_ready(ncclComm* comm, int result);
     int finalize_and_destroy(ncclComm* comm);
 
-    // The watchdog's thread.
+    // These functions start the watchdog thread or run on it.
     void start_watchdog();
     void watch(Lock& lock);
     void tear_down(Lock& lock);
 
-    // With the mutex held.
+    // These functions must be called with the mutex held.
     [[nodiscard]] bool is_open() const;
     void require_open(const char* what) const;
     [[nodiscard]] Error aborted_error(const char* what) const;
@@ -141,23 +146,24 @@ private:
     const bool aborts_in_two_steps_;
     const pid_t process_;
 
-    ncclComm* comm_ = nullptr;  // NCCL writes it at the start of its initialisation, without our mutex
+    ncclComm* comm_ = nullptr;  // NCCL sets this at the start of its initialisation, without holding our mutex
     Stage stage_ = Stage::kOpening;
     bool blocking_ = true;
-    bool exposed_ = false;  // the program may have kept the handle
+    bool exposed_ = false;  // whether the program may have kept a copy of the raw handle
     bool lent_ = false;
     bool is_closing_ = false;
     bool in_round_ = false;
-    std::weak_ptr<const void> round_;  // alive while the round can break
-    std::shared_ptr<const void> set_;  // equal for those that were opened together
+    std::weak_ptr<const void> round_;  // expires once the round that this communicator has joined can no longer break
+    std::shared_ptr<const void> set_;  // a token that is shared by the communicators that were opened together
     std::thread::id user_;
 
-    int calls_inside_ = 0;  // calls of NCCL that use the handle now
+    int calls_inside_ = 0;  // the number of NCCL calls that are using the handle now
     std::optional<Clock::time_point> call_deadline_;
     bool overdue_ = false;
     std::thread background_;
     std::optional<int> background_result_;
-    std::optional<Clock::time_point> closing_until_;  // set: it is being closed, and nobody waits for that
+    // The deadline of a close that continues in the background. It is set only once the caller has stopped waiting.
+    std::optional<Clock::time_point> closing_until_;
     bool failed_ = false;
     bool invalid_argument_ = false;
 
