@@ -1,8 +1,9 @@
-// What a process leaves of its crash: the registers and the stack of one thread, and its memory map.
+// Defines the record that a crashing process leaves: the registers and stack of one thread, and the memory map.
 //
-// Written into a memory file of the agent, by the shim in its signal handler or by the stack reader for a process that
-// it traces. The stack is unwound after the process has died, which needs no ptrace and does not prolong its life.
-// Everything here is async-signal-safe, and for one thread at a time.
+// The record goes into an in-memory file of the agent. It is written by the signal handler of the preloaded shim
+// (src/modules/shim.cpp), or by the stack reader process for a worker that it traces. The stack is unwound only after
+// the process has died, which needs no ptrace and does not delay the exit. Everything here is async-signal-safe, but
+// only one thread at a time may use it.
 #pragma once
 
 #include <fcntl.h>
@@ -19,19 +20,22 @@ namespace ddl::stacks {
 inline constexpr std::array kCrashSignals{SIGSEGV, SIGBUS, SIGILL, SIGFPE, SIGABRT, SIGTRAP};
 inline constexpr std::size_t kCrashPageBytes = 4096;
 
-// Followed by the stack, and then by the text of /proc/PID/maps up to the end of the file.
+// The header of the record's file. The stack's bytes follow it, and then the text of /proc/PID/maps up to the end.
 struct CrashRecord {
-    int pid = 0;  // 0: the record is incomplete
+    int pid = 0;  // 0 if the record is incomplete
     int thread = 0;
     Registers registers{};
     std::uint64_t stack_address = 0;
     std::uint64_t stack_bytes = 0;
 };
 
-// `append_page(address)` adds that page of the process to `file`, or returns false. `maps`: a descriptor.
+// Writes a crash record to `file`. `maps` is an open descriptor of the process's /proc/PID/maps. `append_page(address)`
+// must append that page of the process's memory to `file`, or return false if it cannot.
 inline void write_crash_record(int file, CrashRecord record, int maps, const auto& append_page) {
     constexpr std::uint64_t kMaxStackBytes = 8U << 20U;
-    constexpr std::uint64_t kMaxOverflowBytes = 256U << 20U;  // a large local array leaps far past the stack's end
+    // After a stack overflow, the stack pointer may lie far beyond the stack's end, for example because of a large
+    // local array. This limits the search for the first readable page.
+    constexpr std::uint64_t kMaxOverflowBytes = 256U << 20U;
     constexpr std::uint64_t kRedZoneBytes = 128;
     ::lseek(file, sizeof record, SEEK_SET);
     const std::uint64_t top = (record.registers.values[Registers::kStackPointer] - kRedZoneBytes) & -kCrashPageBytes;
@@ -45,7 +49,7 @@ inline void write_crash_record(int file, CrashRecord record, int maps, const aut
             break;
         }
     }
-    static std::array<char, kCrashPageBytes> text;  // a signal stack may be small
+    static std::array<char, kCrashPageBytes> text;  // static, because the signal stack may be small
     ssize_t size = 0;
     while ((size = ::read(maps, text.data(), text.size())) > 0 &&
            ::write(file, text.data(), static_cast<std::size_t>(size)) == size) {

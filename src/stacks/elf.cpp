@@ -11,7 +11,7 @@
 namespace ddl::stacks {
 namespace {
 
-// Whole entries only: fewer at the end of the file.
+// Reads `count` entries at `offset`. If the file ends earlier, returns only the entries that are complete.
 template <class Entry>
 std::vector<Entry> read_table(const ReadAt& read, std::uint64_t offset, std::size_t count) {
     const std::string bytes = read(offset, count * sizeof(Entry));
@@ -27,7 +27,7 @@ std::string read_string(const ReadAt& read, std::uint64_t offset, std::size_t li
     return bytes.substr(0, bytes.find('\0'));
 }
 
-// Any other file has no segments and no symbols.
+// Reads a 64-bit little-endian ELF file. Any other file appears to have no segments and no symbols.
 struct ElfFile {
     explicit ElfFile(const ReadAt& reader) : read(reader) {
         const auto headers = read_table<Elf64_Ehdr>(read, 0, 1);
@@ -42,7 +42,7 @@ struct ElfFile {
         return all;
     }
 
-    // What a process adds to the file's addresses.
+    // Returns the offset that the process adds to the file's virtual addresses, given one mapping of the file.
     [[nodiscard]] std::optional<std::uint64_t> load_bias(const Mapping& mapping) const {
         for (const Elf64_Phdr& segment : segments(PT_LOAD)) {
             if (segment.p_offset - mapping.offset < mapping.end - mapping.begin) {
@@ -52,7 +52,7 @@ struct ElfFile {
         return std::nullopt;
     }
 
-    // Calls visit(symbol, the section of its name) for those that the file exports.
+    // Calls visit(symbol, string table section) for each symbol that the file exports.
     void for_each_symbol(const auto& visit) const {
         constexpr std::uint64_t kMaxSymbols = 16U << 20U;
         constexpr std::uint64_t kAtOnce = 1U << 15U;

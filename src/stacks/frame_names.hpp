@@ -1,6 +1,6 @@
-// Makes frames from what libdw and py-spy tell, without addresses or what means nothing to a user.
+// Turns the output of libdw and py-spy into stack frames for the user, without addresses and other noise.
 //
-// Called by Unwinder and Tracer. Pure.
+// Unwinder and Tracer call these functions, which do no I/O.
 #pragma once
 
 #include <span>
@@ -12,21 +12,25 @@
 
 namespace ddl::stacks {
 
-// One return address.
+// Describes the code at one return address of a native stack.
 struct NativeFrame {
-    wire::Frames calls;    // the inlined ones first, without those of the C++ library
-    std::string entry;     // its name as a thread's function; empty: it only starts threads
-    bool is_task = false;  // a std::function has called it
+    // The functions at this address, inlined ones first. Those of the C++ standard library are left out.
+    wire::Frames calls;
+    // The name that a thread gets if it began in this function. Empty if the function only serves to start threads.
+    std::string entry;
+    bool is_task = false;  // whether this is the handler through which a std::function calls its target
     bool calls_task = false;
 
     void add(const CodePlace& place);
 };
 
-// `frames`: innermost first. Of the C and C++ runtimes only the function that was called stays, and of a recursion one
-// round. Its `thread` is the function that the thread was started with, or in a pool its task. That tells
-// threads of one kind.
+// Builds the stack that the user sees from `frames`, which are innermost first. Of frames in the C and C++ runtimes,
+// only the function that the program called is kept, and of a recursion only one cycle. The result's `thread` names the
+// function that the thread was started with or, in a thread pool, its task. Threads of the same kind thus get the same
+// name.
 [[nodiscard]] wire::Stack native_stack(std::span<const NativeFrame* const> frames);
 
-[[nodiscard]] wire::Frames frames_of_py_spy(std::string_view dump);  // of the main thread
+// Returns the frames of the main thread from the output of `py-spy dump`.
+[[nodiscard]] wire::Frames frames_of_py_spy(std::string_view dump);
 
 }  // namespace ddl::stacks

@@ -19,7 +19,8 @@
 namespace ddl::stacks {
 namespace {
 
-// The C library's function that sleeps in a futex has no name, or one of many.
+// Puts a frame named "futex" on top of the stack of a thread that sleeps in a futex. The C library's own function
+// cannot be used to recognize that wait, because it has no symbol, or one of many names.
 void mark_futex(wire::Frames& frames) {
     const wire::Frame futex{std::string(core::kFutexFrame), "kernel"};
     if (frames.front().function.starts_with("0x")) {
@@ -46,7 +47,9 @@ std::vector<pid_t> NativeProcess::threads_by_interest() {
     std::ranges::sort(ids);
     std::erase_if(threads_, [&ids](const auto& entry) { return !std::ranges::binary_search(ids, entry.first); });
     std::erase_if(ids, [this](pid_t id) { return threads_[id].is_of_library; });
-    const SystemCall of_main(read_system_call(pid_, pid_));  // a join waits for the thread's id to be cleared
+    // Find the thread that the main thread joins: pthread_join waits in a futex whose expected value is that thread's
+    // id.
+    const SystemCall of_main(read_system_call(pid_, pid_));
     std::map<pid_t, std::int64_t> interest;
     for (const pid_t id : ids) {
         const bool is_joined = of_main.is(SYS_futex) && of_main.argument(2) == static_cast<std::uint64_t>(id);
@@ -58,7 +61,8 @@ std::vector<pid_t> NativeProcess::threads_by_interest() {
     return ids;
 }
 
-// Between two sleeps of one transfer, /proc says only that the thread runs. So it matters where it was seen before.
+// Whether the thread may be stopped now without disturbing it. A stop can cut a long read or write short, and between
+// two sleeps of such a transfer /proc says only that the thread runs. So earlier observations count too.
 bool NativeProcess::Thread::may_stop(StackRequest::Kind kind, const SystemCall& now, bool has_woken) {
     transfer_until = now.transfers_all() ? os::now() + std::chrono::milliseconds(200) : transfer_until;
     const Sighting before = std::exchange(sighting, !now.is_blocked()  ? Sighting::kRunning
@@ -101,10 +105,11 @@ int NativeProcess::update(pid_t id, Thread& thread, StackRequest::Kind kind) {
     }
     wire::Stack& stack = thread.last.stack;
     stack = unwinder_.stack_of(addresses);
-    thread.call = stops || kind != StackRequest::Kind::kWatched ? text : "";  // The next request may get more frames.
+    // Forget the call if a kWatched request did not stop the thread, so that the next request tries for more frames.
+    thread.call = stops || kind != StackRequest::Kind::kWatched ? text : "";
     if (id == pid_) {
         stack.thread.clear();
-    } else if (stack.thread.empty()) {  // only a runtime's frames: a pool's idle thread
+    } else if (stack.thread.empty()) {  // only runtime frames are on the stack, as in an idle thread of a pool
         stack.frames.resize(stack.frames.size() > 1 ? stack.frames.size() : 0);
         stack.thread = "without a name";
     }
@@ -119,11 +124,12 @@ StackAnswer NativeProcess::answer(const StackRequest& request) {
     if (request.kind == StackRequest::Kind::kAddresses) {
         std::vector<std::uint64_t> addresses(request.addresses.begin(), std::ranges::find(request.addresses, 0U));
         for (std::size_t caller = 1; caller < addresses.size(); ++caller) {
-            --addresses[caller];  // the call, not what comes after it
+            --addresses[caller];  // point into the call instruction, not at the instruction after it
         }
         return {{{unwinder_.stack_of(addresses)}}};
     }
-    memory_.reset(::open(("/proc/" + std::to_string(pid_) + "/mem").c_str(), O_RDONLY | O_CLOEXEC));  // an exec ends it
+    // Reopen the memory file for each request, because an exec makes the old descriptor useless.
+    memory_.reset(::open(("/proc/" + std::to_string(pid_) + "/mem").c_str(), O_RDONLY | O_CLOEXEC));
     constexpr std::size_t kMaxThreads = 128;
     std::vector<pid_t> ids = request.thread == 0 ? threads_by_interest() : std::vector{request.thread};
     ids.resize(std::min(ids.size(), kMaxThreads));

@@ -1,8 +1,8 @@
-// Reads the stacks of a living process's threads.
+// Reads the native stacks of a running process's threads. The stack reader owns one NativeProcess per process.
 //
-// Owned by the stack reader, one for each process. It stops one thread at a time, for about 0.1 ms, and not again while
-// that thread stays in one system call. A thread that cannot or should not be stopped is unwound from what /proc tells,
-// which ends at the first frame that needs another register than the stack pointer.
+// It stops one thread at a time, for about 0.1 ms, and does not stop a thread again while it stays in the same system
+// call. A thread that cannot or should not be stopped is unwound from the stack pointer and program counter in /proc.
+// Such a stack ends at the first frame that needs any other register.
 #pragma once
 
 #include <map>
@@ -16,7 +16,7 @@
 
 namespace ddl::stacks {
 
-// `error`: an errno of ptrace. The text names the usual remedies.
+// Returns the message for a ptrace call that was refused with errno `error`. It names the usual remedies.
 [[nodiscard]] std::string ptrace_refusal(int error);
 
 class NativeProcess {
@@ -30,17 +30,21 @@ private:
 
     struct Thread {
         ThreadStack last;
-        std::string call;          // /proc/PID/task/TID/syscall, when `last` was read
-        std::uint64_t sleeps = 0;  // as the kernel will count them if it does not wake up
-        Instant transfer_until{};  // it may still be in a call that a stop would cut short
+        // The text of /proc/PID/task/TID/syscall at the time when `last` was read.
+        std::string call;
+        // The kernel's count of the thread's sleeps that is expected as long as the thread does not wake up by itself.
+        std::uint64_t sleeps = 0;
+        // Until this time, the thread may still be in a read or write that a ptrace stop would cut short.
+        Instant transfer_until{};
         bool is_of_library = false;
-        Sighting sighting{};  // at the last request
+        Sighting sighting{};  // what the thread was doing at the previous request
 
         [[nodiscard]] bool may_stop(StackRequest::Kind kind, const SystemCall& now, bool has_woken);
     };
 
     [[nodiscard]] std::vector<pid_t> threads_by_interest();
-    [[nodiscard]] int update(pid_t id, Thread& thread, StackRequest::Kind kind);  // an errno if ptrace is forbidden
+    // Refreshes the stack in `thread.last`. Returns 0, or an errno if ptrace is forbidden.
+    [[nodiscard]] int update(pid_t id, Thread& thread, StackRequest::Kind kind);
 
     TracedThreads& traced_;
     pid_t pid_;

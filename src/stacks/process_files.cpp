@@ -12,7 +12,8 @@ std::vector<Mapping> mappings_of(pid_t pid) {
     return parse_memory_map(os::read_whole("/proc/" + std::to_string(pid) + "/maps").value_or(""));
 }
 
-// After a chroot, the path is still as this process sees it.
+// If the target process has called chroot, /proc shows its paths relative to our own root. So the plain path is tried
+// if the file is not found below /proc/PID/root.
 os::Fd open_mapped_file(pid_t pid, const std::string& path) {
     constexpr int kFlags = O_RDONLY | O_CLOEXEC | O_NONBLOCK;
     const int fd = ::open(("/proc/" + std::to_string(pid) + "/root" + path).c_str(), kFlags);

@@ -1,6 +1,6 @@
-// Reads what another process has mapped: the list, the files, and its memory.
+// Reads another process's list of memory mappings, the mapped files, and its memory.
 //
-// Whatever is gone, or may not be read, reads as empty.
+// If something no longer exists, or may not be read, the result is empty.
 #pragma once
 
 #include "os/fd.hpp"
@@ -9,9 +9,9 @@
 namespace ddl::stacks {
 
 [[nodiscard]] std::vector<Mapping> mappings_of(pid_t pid);
-// Also in another mount namespace. `path`: of a Mapping.
+// Opens the file at a Mapping's `path`, even if the process is in another mount namespace.
 [[nodiscard]] os::Fd open_mapped_file(pid_t pid, const std::string& path);
-// `file` must outlive the result.
+// Returns a function that reads from `file` at an offset. `file` must outlive that function.
 [[nodiscard]] ReadAt reader_of(const os::Fd& file);
 
 }  // namespace ddl::stacks

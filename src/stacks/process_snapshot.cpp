@@ -17,7 +17,8 @@ namespace {
 
 using wire::WaitKind;
 
-// A pipe without a name was made by the worker or its children, unless the worker has inherited it.
+// Classifies a wait on the descriptor whose link in /proc is `target`. An unnamed pipe that is not one of the worker's
+// standard streams was created by the worker or its children, so a wait on it counts like a wait for a lock.
 WaitKind wait_at_descriptor(const std::string& target, pid_t worker) {
     for (const int stream : {STDIN_FILENO, STDOUT_FILENO, STDERR_FILENO}) {
         if (target == os::descriptor_target(worker, stream)) {
@@ -44,7 +45,7 @@ WaitKind wait_of_thread(const os::ProcessFacts& thread, const SystemCall& call, 
     if (thread.state == 'Z' || call.waits_without_timeout()) {
         return WaitKind::kLock;
     }
-    if (call.is(SYS_restart_syscall)) {  // A stop has hidden which call it is.
+    if (call.is(SYS_restart_syscall)) {  // after a stop, /proc no longer shows the original system call
         return os::read_wait_channel(thread.pid).find("poll") == std::string::npos ? WaitKind::kTimer
                                                                                    : WaitKind::kSocket;
     }
@@ -63,8 +64,9 @@ WaitKind wait_of_thread(const os::ProcessFacts& thread, const SystemCall& call, 
     return call.is_blocked() ? WaitKind::kFile : WaitKind::kUnknown;
 }
 
-// The C library keeps the block that a pthread_t points to at the top of that thread's stack. So the thread is the one
-// whose stack pointer lies closest below it. `by_stack_pointer` has the sleeping threads.
+// Returns the thread whose pthread_t is `handle`, or null. The C library keeps the block that a pthread_t points to at
+// the top of the thread's stack, so this is the thread whose stack pointer lies closest below `handle`.
+// `by_stack_pointer` holds the sleeping threads.
 core::ThreadSnapshot* thread_with_handle(std::uint64_t handle,
                                          const std::map<std::uint64_t, core::ThreadSnapshot*>& by_stack_pointer) {
     constexpr std::uint64_t kMaxDepth = std::uint64_t{1024} * 1024;

@@ -1,6 +1,6 @@
-// The registers from which a thread's stack is unwound, in DWARF's numbering for this machine.
+// Holds the registers from which a thread's stack is unwound, in DWARF's numbering for this architecture.
 //
-// Shared by the launcher, the unwinding module and the shim, so it needs no C++ runtime.
+// The launcher, the unwinding module and the preloaded shim all include this header, so it must need no C++ runtime.
 #pragma once
 
 #include <sys/ucontext.h>
@@ -22,7 +22,7 @@ struct Registers {
 
     std::array<std::uint64_t, kCount> values{};
     std::uint64_t pc = 0;
-    bool is_complete = true;  // false: only pc and the stack pointer are known
+    bool is_complete = true;  // false if only `pc` and the stack pointer are known
 };
 
 #if defined(__x86_64__)
@@ -42,7 +42,7 @@ inline Registers registers_of(const mcontext_t& context) {
     return registers;
 }
 #else
-// Of a user_regs_struct or an mcontext_t.
+// `context` is a user_regs_struct or an mcontext_t, whose members have the same names on this architecture.
 inline Registers registers_of(const auto& context) {
     Registers registers{.pc = context.pc};
     for (unsigned number = 0; number < Registers::kStackPointer; ++number) {

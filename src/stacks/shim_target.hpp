@@ -1,7 +1,7 @@
-// Decides whether a program can load the shim (src/modules/shim.cpp) without harm.
+// Decides whether the shim library (src/modules/shim.cpp) can safely be preloaded into a program.
 //
-// Called by the agent for a worker, and by the shim for what a shell or a wrapper executes. It reads the program's
-// file and allocates nothing, so it may run between vfork and exec.
+// The agent asks this for a worker, and the shim asks it for each program that a shell or a wrapper executes. The code
+// reads the program's file and allocates no memory, so it may run between vfork and exec.
 #pragma once
 
 #include <fcntl.h>
@@ -22,8 +22,9 @@
 
 namespace ddl::stacks {
 
-// "AGENT RECORD RECORD_INODE STDOUT_INODE": the agent's pid and its descriptor of the crash record, which is -1 if
-// crashes are not to be caught. The last tells which stdout is to be line-buffered.
+// This environment variable configures the shim. Its value is "AGENT RECORD RECORD_INODE STDOUT_INODE". AGENT is the
+// agent's pid. RECORD is the agent's descriptor of the crash record, or -1 if crashes are not to be caught, and
+// RECORD_INODE is that file's inode. The shim line-buffers stdout while its inode is STDOUT_INODE.
 inline constexpr char kShimVariable[] = "DDLAUNCH_SHIM";
 
 enum class ShimTarget : std::uint8_t { kLoadsIt, kStaticGlibc, kPython, kOther };
@@ -35,7 +36,7 @@ bool read_at(int fd, std::uint64_t offset, Value& value) {
     return ::pread(fd, &value, sizeof value, static_cast<off_t>(offset)) > 0;
 }
 
-// A program with another loader has another C library or architecture.
+// Whether the program uses the same dynamic loader as this process. If not, it has another C library or architecture.
 inline bool has_our_loader(int fd, const ElfW(Phdr) & interpreter) {
     std::array<char, 256> name{};
     const std::span own(reinterpret_cast<const ElfW(Phdr)*>(::getauxval(AT_PHDR)), ::getauxval(AT_PHNUM));
@@ -46,8 +47,8 @@ inline bool has_our_loader(int fd, const ElfW(Phdr) & interpreter) {
                         name.size()) == 0;
 }
 
-// A sanitizer's runtime wants to be the first library, and reports crashes itself. A program names it as a library,
-// or else exports its interceptors.
+// Whether the program was built with a sanitizer, whose runtime must be the first library and reports crashes itself.
+// Such a program either lists the runtime as a needed library, or exports the runtime's interceptors.
 inline bool is_sanitized(int fd, const ElfW(Phdr) & dynamic, const ElfW(Phdr) & first_load) {
     std::array<ElfW(Dyn), 256> entries{};
     read_at(fd, dynamic.p_offset, entries);
@@ -63,7 +64,7 @@ inline bool is_sanitized(int fd, const ElfW(Phdr) & dynamic, const ElfW(Phdr) & 
            });
 }
 
-// glibc's start files add that note; programs of Go and musl lack it.
+// Whether the note segment has the GNU ABI tag. glibc's start files add that tag; Go and musl programs lack it.
 inline bool has_abi_tag(int fd, const ElfW(Phdr) & notes) {
     constexpr ElfW(Nhdr) kTag{sizeof ELF_NOTE_GNU, 16, NT_GNU_ABI_TAG};
     std::array<char, 256> bytes{};
@@ -90,7 +91,7 @@ inline ShimTarget elf_target(int fd, const ElfW(Ehdr) & header) {
 
 }  // namespace shim_detail
 
-// A script counts as its interpreter.
+// Classifies the program at `path`. A script with a "#!" line is classified by its interpreter.
 inline ShimTarget shim_target(const char* path, bool may_be_script = true) {
     const char* const slash = std::strrchr(path, '/');
     if (std::string_view(slash == nullptr ? path : slash + 1).starts_with("python")) {
@@ -118,7 +119,7 @@ inline ShimTarget shim_target(const char* path, bool may_be_script = true) {
     return target;
 }
 
-// Of the program that execvp() would run, with these folders as PATH.
+// Classifies the program that execvp() would run for `name` if PATH were `folders`.
 inline ShimTarget shim_target_in_path(const char* name, const char* folders) {
     if (std::strchr(name, '/') != nullptr) {
         return shim_target(name);

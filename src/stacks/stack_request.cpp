@@ -6,7 +6,7 @@
 namespace ddl::stacks {
 namespace {
 
-// Names come from the user's files, and may hold anything.
+// Returns one tab-separated line. The cells are made printable, because names from the user's files may hold any byte.
 std::string row(std::initializer_list<std::string> cells) {
     std::string text;
     for (const std::string& cell : cells) {
@@ -38,7 +38,7 @@ std::string encode(const StackAnswer& answer) {
     return bytes;
 }
 
-// The number of its cells tells what a row is.
+// The number of cells tells a row's kind: 2 for the header, 3 for a thread, and 4 for a frame.
 StackAnswer decode_stack_answer(std::string_view bytes) {
     StackAnswer answer;
     for (const std::string_view line : split(bytes, '\n')) {

@@ -1,6 +1,7 @@
-// What the agent asks its stack reader, and the answer: one packet each way, between two forks of one program.
+// Defines the request that the agent sends to its stack reader process, and the answer. Each is one packet. Both
+// processes are forks of the same program, so they always agree on the format.
 //
-// Sent by run::StackReader and by StackSampler's thread. Pure.
+// run::StackReader and StackSampler's thread send the requests. This file does no I/O.
 #pragma once
 
 #include <sys/types.h>
@@ -17,33 +18,45 @@
 
 namespace ddl::stacks {
 
-// Sent as its bytes.
+// This struct is sent as its raw bytes.
 struct StackRequest {
     enum class Kind : std::uint8_t {
-        kHung,       // the threads of a process that is about to be ended
-        kRunning,    // the same, without stopping a thread whose system call would show it
-        kWatched,    // as kRunning, but nobody has asked: a stop needs two sightings outside any transfer
-        kAddresses,  // names for the return addresses that a worker has reported
+        // Read the threads of a process that is about to be killed. Any thread may be stopped for that.
+        kHung,
+        // Read the threads of a healthy process. A thread is not stopped if that would disturb its system call.
+        kRunning,
+        // Like kRunning, but more careful, because no user has asked for the stacks. A thread is stopped only if two
+        // requests in a row have seen it outside any read or write.
+        kWatched,
+        // Look up the function names for return addresses that a worker has reported.
+        kAddresses,
         kCrash
     };
 
     Kind kind = Kind::kHung;
     pid_t pid = 0;
-    pid_t thread = 0;                                         // 0: all of the program's own
-    int record = -1;                                          // the agent's descriptor of a crash record
-    bool with_lines = true;                                   // of a crash
-    std::array<std::uint64_t, wire::kMaxFrames> addresses{};  // up to the first 0
+    // The thread to read, or 0 for all threads except those of libraries.
+    pid_t thread = 0;
+    // For kCrash, the agent's descriptor of the crash record.
+    int record = -1;
+    // For kCrash, whether to look up source files and lines.
+    bool with_lines = true;
+    // For kAddresses, the return addresses. The first 0 ends the list.
+    std::array<std::uint64_t, wire::kMaxFrames> addresses{};
 };
 
 struct ThreadStack {
     wire::Stack stack{};
-    char state = 'S';           // as /proc has it
-    std::uint64_t wakeups = 0;  // changes when the thread has slept anew, but not through our stops
+    char state = 'S';  // the thread's state letter in /proc
+    // A counter that grows when the thread has woken up and slept again. Our own ptrace stops do not count.
+    std::uint64_t wakeups = 0;
 };
 
 struct StackAnswer {
-    std::vector<ThreadStack> threads{};  // the main thread, the one that it joins, and then the busiest first
-    std::string error{};                 // one line, about what holds for all processes
+    // The main thread comes first, then the thread that it joins, and then the others with the busiest first.
+    std::vector<ThreadStack> threads{};
+    // A one-line error about a problem that affects all processes, such as forbidden ptrace. Empty on success.
+    std::string error{};
     Duration cpu_time{};
 };
 
@@ -52,7 +65,7 @@ inline constexpr std::size_t kMaxAnswerBytes = 128U << 10U;
 // Returns the native call in which a Python thread of `answer` waits, or no frames if none does.
 [[nodiscard]] wire::Frames native_wait_in(const StackAnswer& answer);
 
-// Leaves out the threads that do not fit.
+// Encodes the answer in at most kMaxAnswerBytes. Threads that do not fit are left out.
 [[nodiscard]] std::string encode(const StackAnswer& answer);
 [[nodiscard]] StackAnswer decode_stack_answer(std::string_view bytes);
 

@@ -24,14 +24,15 @@ namespace ddl::stacks {
 namespace {
 
 constexpr Duration kSampleInterval = std::chrono::milliseconds(20);
-constexpr Duration kUntilNextRequest = std::chrono::seconds(5);  // one may take 3 s to come round
+// Sampling goes on for this long after the requested window, because the next request may take 3 s to arrive.
+constexpr Duration kUntilNextRequest = std::chrono::seconds(5);
 constexpr int kRestPerWork = 19;
 
-// Blocks until the stack reader answers or ends.
+// Gets native stacks from the stack reader process. Each call blocks until the reader answers or exits.
 class NativeSampler {
 public:
     std::shared_ptr<const os::Fd> socket;
-    Duration cpu_time{};  // of the reader, so far
+    Duration cpu_time{};  // the CPU time that the reader has spent on these requests so far
 
     [[nodiscard]] StackAnswer ask(pid_t pid, pid_t thread) {
         const StackRequest request{StackRequest::Kind::kRunning, pid, thread};
@@ -41,7 +42,7 @@ public:
         buffer_.resize(kMaxAnswerBytes);
         const ssize_t size = std::max<ssize_t>(::recv(socket->get(), buffer_.data(), buffer_.size(), 0), 0);
         StackAnswer answer = decode_stack_answer({buffer_.data(), static_cast<std::size_t>(size)});
-        // The first answers read debug information, which says nothing about the later ones.
+        // Cap the cost. The first answers are slow because they load debug information, and must not slow the sampling.
         cpu_time += std::min<Duration>(answer.cpu_time, std::chrono::milliseconds(5));
         return answer;
     }
@@ -64,7 +65,8 @@ class SampledProcess {
 public:
     explicit SampledProcess(pid_t pid) : pid_(pid) {
     }
-    // Repeated, because the process may have started another program, or reused the memory of its functions.
+    // Looks for a Python interpreter in the process, every 10 s. That is repeated because the process may have executed
+    // another program, or reused the memory of Python functions whose names are cached.
     void open_if_due() {
         if (os::now() >= open_at_) {
             auto opened = os::bounded_read(pid_, PythonProcess::open);
@@ -92,10 +94,12 @@ public:
     }
 
 private:
-    // Only native frames show a wait for the GPU, and reading them stops the thread for a moment. So they are read at
-    // the first sample, and then once whenever Python has stood in one line for a second.
+    // Returns the Python stack, topped by the native call in which it waits, if any. Only native frames show a wait for
+    // the GPU, but reading them stops the thread for a moment. So they are read at the first sample, and then once each
+    // time that Python has stayed on one line for a second.
     wire::Frames python_sample(NativeSampler& native) {
-        constexpr std::size_t kMaxFrames = 200;  // callers are compared, so the outermost frames must be there
+        constexpr std::size_t kMaxFrames =
+            200;  // stacks are grouped by caller, so the outermost frames must be included
         wire::Frames frames = python_ ? python_->stack(kMaxFrames).value_or(wire::Frames()) : wire::Frames();
         std::vector<wire::Stack> threads;
         if (python_ && core::leaves_work_to_threads(frames)) {
@@ -117,11 +121,11 @@ private:
 
     pid_t pid_;
     core::ThreadChoice choice_;
-    bool is_locked_ = false;  // its memory map
+    bool is_locked_ = false;  // whether the last attempt to read the process blocked on its memory map's lock
     std::optional<PythonProcess> python_;
     bool is_interpreter_ = false;
     Instant open_at_{};
-    std::optional<wire::Frames> last_frames_;  // of Python
+    std::optional<wire::Frames> last_frames_;  // the Python stack of the previous sample
     std::optional<Instant> read_native_at_;
     wire::Frames native_wait_;
 };
@@ -159,7 +163,8 @@ struct StackSampler::Shared {
         const auto is_gone = [this](const auto& entry) {
             return std::ranges::find(pids, entry.first) == pids.end();
         };
-        Duration usual_cost{};  // a pause that followed from the last sample alone would favour shallow stacks
+        // A moving average of the cost of sampling. A pause based on the last sample alone would favour shallow stacks.
+        Duration usual_cost{};
         std::unique_lock lock(mutex);
         while (os::now() < until) {
             std::erase_if(processes, is_gone);
@@ -171,7 +176,7 @@ struct StackSampler::Shared {
             native.socket = reader;
             lock.unlock();
             usual_cost += (sample_all(processes, native) - usual_cost) / 32;
-            // An even beat could fall in step with the training loop.
+            // Randomize the pause, because a fixed interval could fall into step with the training loop.
             std::this_thread::sleep_for(pause * std::uniform_int_distribution(50, 150)(random) / 100);
             lock.lock();
         }
@@ -202,7 +207,7 @@ void StackSampler::sample(std::vector<pid_t> pids, Duration window, std::shared_
         try {
             worker::start_quiet_thread([shared = shared_] { shared->run(); }).detach();
         } catch (const std::system_error&) {
-            shared_->has_thread = false;  // the asker is told that there are no samples
+            shared_->has_thread = false;  // profile() then reports that there are no samples
         }
     }
 }

@@ -1,8 +1,9 @@
-// Samples this node's workers while somebody looks at the job: of each the thread that matters.
+// Samples the stacks of this node's workers while a user inspects the job. For each worker it samples the one thread
+// that best shows what the rank is doing. RankReports owns the sampler.
 //
-// Owned by RankReports. For Python it only reads /proc, so no worker is stopped or signalled; for native code it asks
-// the stack reader. Either can block on the worker's page faults, so a thread does it. The thread ends by itself, and
-// together with the reader keeps to about 5% of a core.
+// Python stacks are read through /proc, which neither stops nor signals a worker. Native stacks come from the stack
+// reader process. Both can block on the worker's page faults, so a background thread does the sampling. That thread
+// ends by itself, and together with the stack reader uses about 5% of a core at most.
 #pragma once
 
 #include <sys/types.h>
@@ -24,14 +25,15 @@ public:
     StackSampler& operator=(const StackSampler&) = delete;
     ~StackSampler();
 
-    // Samples these processes for `window` from now, and a little longer. Never blocks. `reader`: its socket, or null.
+    // Starts or continues to sample these processes, for `window` from now and a little longer. Never blocks. `reader`
+    // is the socket to the stack reader process, or null if there is none.
     void sample(std::vector<pid_t> pids, Duration window, std::shared_ptr<const os::Fd> reader);
-    // Of the last `window`; nullopt if there is no sample.
+    // Returns the profile of the process over the last `window`, or nullopt if there is no sample.
     [[nodiscard]] std::optional<wire::Profile> profile(pid_t pid, Duration window, std::size_t stack_bytes) const;
 
 private:
     struct Shared;
-    std::shared_ptr<Shared> shared_;  // with the thread; null until the first request
+    std::shared_ptr<Shared> shared_;  // the state shared with the sampling thread; null until the first request
 };
 
 }  // namespace ddl::stacks

@@ -39,7 +39,7 @@ StackAnswer crash_stack(const UnwindTable& module, const StackRequest& request) 
 
 class StackService {
 public:
-    // False: the socket is closed.
+    // Reads one request from `socket` and answers it. Returns false if the socket is closed.
     bool answer(int socket) {
         StackRequest request;
         if (::recv(socket, &request, sizeof request, 0) != sizeof request) {
@@ -84,7 +84,7 @@ private:
     Result<const UnwindTable*> module_ = load_unwind_module();
     TracedThreads traced_;
     std::map<pid_t, NativeProcess> processes_;
-    std::string refusal_;  // to follow a worker
+    std::string refusal_;  // the error message if ptrace has refused to trace a worker
 };
 
 }  // namespace

@@ -12,7 +12,7 @@
 namespace ddl::stacks {
 namespace {
 
-// Newer architectures have only the successors of these calls.
+// Newer architectures, such as aarch64, lack pause, poll, select and epoll_wait, and have only their successors.
 #if defined(__x86_64__)
 constexpr long kPauseCall = SYS_pause;
 constexpr long kPollCall = SYS_poll;

@@ -1,6 +1,7 @@
 // The system call in which a thread sleeps, as /proc/PID/task/TID/syscall shows it without stopping the thread.
 //
-// NativeProcess asks whether a stop would show, and process_snapshot.hpp asks what could end the wait.
+// NativeProcess uses it to decide whether a ptrace stop would disturb the thread. process_snapshot.hpp uses it to tell
+// what the thread is waiting for.
 #pragma once
 
 #include <sys/types.h>
@@ -14,12 +15,12 @@
 
 namespace ddl::stacks {
 
-// Returns an empty text if the thread is gone, or may not be traced.
+// Returns the text of the thread's syscall file, or an empty text if the thread is gone or may not be traced.
 [[nodiscard]] std::string read_system_call(pid_t pid, pid_t thread);
 
 class SystemCall {
 public:
-    // proc(5): the text is "running", or "-1 SP PC", or the call's number, six arguments, SP and PC.
+    // Parses `text`, which is "running", or "-1 SP PC", or the call's number, six arguments, SP and PC. See proc(5).
     explicit SystemCall(std::string_view text);
 
     [[nodiscard]] bool is_blocked() const {
@@ -29,13 +30,16 @@ public:
     [[nodiscard]] std::uint64_t argument(std::size_t index) const {
         return numbers_.at(index + 1);
     }
-    [[nodiscard]] Registers registers() const;  // of a blocked thread
+    // Returns the stack pointer and the program counter. Call this only if is_blocked() is true.
+    [[nodiscard]] Registers registers() const;
 
-    // The call sleeps until all bytes are moved, so a stop makes it return a short count.
+    // Whether the call sleeps until all bytes are transferred, so that a ptrace stop would make it return a short
+    // count.
     [[nodiscard]] bool transfers_all() const;
-    // The call only waits, and goes on after a stop as if there had been none, whatever its descriptors are.
+    // Whether the call only waits, and resumes after a ptrace stop as if nothing had happened, whatever its
+    // descriptors.
     [[nodiscard]] bool only_waits() const;
-    // The call goes on after a stop, unless a socket's timeout or a file system's own rules interfere.
+    // Whether the call resumes after a ptrace stop, unless a socket's timeout or a file system's own rules interfere.
     [[nodiscard]] bool resumes_unchanged() const;
 
     // The thread waits without a timeout for a lock, another thread or a child.

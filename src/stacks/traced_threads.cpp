@@ -25,8 +25,9 @@ bool transfer_registers(__ptrace_request request, pid_t thread, user_regs_struct
     return ::ptrace(request, thread, long{NT_PRSTATUS}, &bytes) == 0;
 }
 
-// Calls such as epoll_wait() fail with EINTR after a stop (signal(7)). With the kernel's own code ERESTARTNOHAND they
-// begin again instead, unless a signal handler runs. Other machines decide that before the stop.
+// Makes a system call restart that our stop has interrupted. Calls such as epoll_wait() would fail with EINTR after a
+// stop (signal(7)). With the kernel's internal code ERESTARTNOHAND they restart instead, unless a signal handler runs.
+// This works only on x86-64; on other architectures the kernel decides before the stop.
 void restart_interrupted_call([[maybe_unused]] pid_t thread) {
 #if defined(__x86_64__)
     constexpr long kRestartUnlessHandled = -514;
@@ -61,7 +62,7 @@ int TracedThreads::while_stopped(pid_t thread, Duration limit, const std::functi
     for (const Instant deadline = os::now() + limit; (found = ::waitpid(thread, &status, WNOHANG | __WALL)) == 0;) {
         const Duration left = deadline - os::now();
         if (left <= Duration::zero()) {
-            return ETIMEDOUT;  // handle_events() will let it go
+            return ETIMEDOUT;  // handle_events() releases the thread once it has stopped
         }
         wait_for_event(left);
     }
@@ -119,7 +120,8 @@ void TracedThreads::resume(pid_t thread, int status) {
     }
 }
 
-// A signal that has a handler may be no crash. If it is one, the handler will send it again.
+// Writes the crash record for a thread that has received a crash signal. A signal that has a handler is skipped,
+// because it may not be a crash. If it is one, the handler will raise the signal again.
 void TracedThreads::record_crash(pid_t thread, int signal) const {
     const pid_t pid = os::read_activity(thread).value_or(os::ThreadActivity()).process;
     pid_t worker = pid;

@@ -42,7 +42,8 @@ void Unwinder::open_session() {
     opened_at_ = os::now();
 }
 
-// A program that was built again while it runs is still there as /proc/PID/exe. Opening a GPU's device has effects.
+// Opens a file that the process has mapped. The program itself is opened as /proc/PID/exe, which still works if it was
+// rebuilt while running. Device files are not opened, because opening a GPU's device has side effects.
 int Unwinder::open_file(const std::string& path) const {
     const std::string program = "/proc/" + std::to_string(pid_) + "/exe";
     std::error_code error;
@@ -64,7 +65,8 @@ bool Unwinder::read_word(std::uint64_t address, std::uint64_t& word) {
     return is_there;
 }
 
-// Unknown code may be a library that was loaded since, or another program after an exec.
+// After an address in unknown code, the session is reopened, at most once a second. The process may have loaded a new
+// library, or executed another program.
 std::vector<std::uint64_t> Unwinder::unwind(const Registers& registers) {
     constexpr std::size_t kMaxDepth = 4000;
     if ((has_met_unknown_code_ || session_ == nullptr) && os::now() - opened_at_ > std::chrono::seconds(1)) {

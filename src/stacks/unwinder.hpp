@@ -1,7 +1,7 @@
-// Makes stacks of one process from registers and addresses, with the module that links libdw.
+// Turns registers and return addresses of one process into readable stacks, using the module that links libdw.
 //
-// Used in the stack reader's process, because libdw reads files that may be large, damaged or on a stalled disk. It
-// stops no thread. What it has learnt of an address it keeps.
+// It runs in the stack reader's process, because libdw reads files that may be large, damaged or on a stalled disk. It
+// stops no thread. It caches the description of each address.
 #pragma once
 
 #include <sys/types.h>
@@ -19,20 +19,20 @@
 
 namespace ddl::stacks {
 
-// Error: one line that names the missing file or package.
+// Loads ddlaunch-unwind.so. On failure, the error is one line that names the missing file or package.
 [[nodiscard]] Result<const UnwindTable*> load_unwind_module();
 
 class Unwinder {
 public:
-    // `pid` 0: the process has ended, and had the memory map `maps`.
+    // For a process that has already ended, pass 0 as `pid`, and the text of its memory map as `maps`.
     Unwinder(const UnwindTable& module, pid_t pid, ReadAt memory, std::string maps = "", bool with_lines = true);
     Unwinder(const Unwinder&) = delete;
     Unwinder& operator=(const Unwinder&) = delete;
     ~Unwinder();
 
-    // Innermost first. The thread must stand still meanwhile.
+    // Returns the address of each frame, innermost first. The thread must not run during the call.
     [[nodiscard]] std::vector<std::uint64_t> unwind(const Registers& registers);
-    // Its `thread` is the function that the thread was started with.
+    // Looks up the names of `addresses`. The result's `thread` is the function that the thread was started with.
     [[nodiscard]] wire::Stack stack_of(std::span<const std::uint64_t> addresses);
 
 private:
@@ -47,7 +47,7 @@ private:
     std::string maps_;
     bool with_lines_;
     void* session_ = nullptr;
-    std::map<std::uint64_t, std::string> pages_;  // of the stack that is being unwound
+    std::map<std::uint64_t, std::string> pages_;  // cached memory pages of the stack that is being unwound
     std::map<std::uint64_t, NativeFrame> frames_;
     bool has_met_unknown_code_ = false;
     Instant opened_at_{};
