@@ -34,7 +34,7 @@ struct Reading {
     }
 };
 
-// The thread takes no signal.
+// Starts the reading thread with all signals blocked. Returns false if no thread could be created.
 bool start_reading(const std::shared_ptr<Reading>& reading) {
     sigset_t all;
     sigset_t before;
@@ -54,7 +54,8 @@ bool start_reading(const std::shared_ptr<Reading>& reading) {
 
 bool run_bounded(pid_t pid, std::function<void()> read) {
     constexpr auto kLookPause = std::chrono::milliseconds(5);
-    constexpr int kMaxLooks = 400;  // also a lock that is contended ends the wait
+    // This caps the whole wait, because a thread on a contended lock wakes up often, and so never looks stuck.
+    constexpr int kMaxLooks = 400;
     thread_local std::map<pid_t, std::shared_ptr<Reading>> blocked;
     std::erase_if(blocked, [](const auto& entry) { return entry.second->has_ended.load(); });
     if (blocked.contains(pid)) {

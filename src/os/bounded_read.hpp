@@ -1,8 +1,9 @@
-// Reads of another process's memory, map, arguments or environment, which the caller gives up on if they block.
+// Reads another process's memory, memory map, arguments or environment, and gives up if the read blocks.
 //
-// These files of /proc wait for the lock of that process's memory map, and a driver or a file system may hold it for
-// ever. So a thread reads, and is left behind once it has slept for 100 ms in a row. While it sleeps, further reads of
-// that process fail at once, and those of other processes get 10 ms. A thread that only lacks a CPU is waited for.
+// These files in /proc wait for the lock of that process's memory map, which a driver or a file system may hold
+// forever. So the read runs in a separate thread, which is abandoned once it has slept for 100 ms without a break.
+// While that thread is stuck, further reads of the same process fail at once, and reads of other processes get only 10
+// ms. A thread that merely waits for a CPU is given up to 2 s.
 #pragma once
 
 #include <sys/types.h>
@@ -15,7 +16,8 @@
 
 namespace ddl::os {
 
-// False: `read` has not ended, and may go on later. So it must own all that it touches.
+// Runs `read` in a separate thread, and returns false if it has not finished in time. It may then still run later, so
+// it must own everything that it touches.
 [[nodiscard]] bool run_bounded(pid_t pid, std::function<void()> read);
 
 template <class Read>

@@ -17,7 +17,8 @@ namespace {
 constexpr std::uint64_t kCopyPieceBytes = std::uint64_t{1} << 20U;
 constexpr std::uint64_t kWritebackWindowBytes = std::uint64_t{8} << 20U;
 
-// Sets `name`. On failure errno says why.
+// Creates a temporary file beside `path`, and stores its name in `name`. On failure, returns an empty Fd and sets
+// errno.
 Fd create_unfinished(const std::string& path, std::string& name) {
     std::uint64_t random = 0;
     if (::getentropy(&random, sizeof random) != 0) {
@@ -42,7 +43,7 @@ int write_in_place(const std::string& path, const DurableWriter::Fill& fill) {
     const int error = file ? fill_and_close(std::move(file), fill, true) : errno;
     if (error == 0) {
         ::unlink(mark.c_str());
-    } else if (is_absent(mark)) {  // without its mark, the file would pass for a whole one
+    } else if (is_absent(mark)) {  // without its marker, the partial file would be taken for a complete one
         ::unlink(path.c_str());
     }
     return error;
@@ -116,7 +117,8 @@ int DurableWriter::write(const std::string& path, const Fill& fill) {
     return is_final ? error : write_in_place(path, fill);
 }
 
-// Empty files need this too: Mountpoint for S3 otherwise stores them late, and refuses to remove them until then.
+// Even empty files need the fsync. Otherwise Mountpoint for S3 uploads them late, and refuses to remove them until
+// then.
 int sync_and_close(Fd file) {
     return ::fsync(file.get()) != 0 || ::close(file.release()) != 0 ? errno : 0;
 }
@@ -133,7 +135,7 @@ bool is_absent(const std::string& path) {
     return ::access(path.c_str(), F_OK) != 0 && errno == ENOENT;
 }
 
-// A read-only file system also refuses to remove a file that it does not have.
+// On a read-only file system, unlink() fails with EROFS even for a missing file. So absence is checked separately.
 int remove_file(const std::string& path) {
     const int error = ::unlink(path.c_str()) == 0 ? 0 : errno;
     return error == 0 || error == ENOENT || is_absent(path) ? 0 : error;
@@ -148,7 +150,7 @@ int sync_directory(const std::string& path) {
     return ::fsync(directory.get()) == 0 || is_unsupported_call(errno) || errno == EBADF || errno == EACCES ? 0 : errno;
 }
 
-// The device writes one window while the next is copied.
+// The copy proceeds in windows of kWritebackWindowBytes. The device writes one window while the next is being copied.
 int copy_uncached(int from, int to, ByteRange range, const std::function<bool(std::uint64_t)>& on_piece) {
     for (ByteRange window{range.begin, range.begin}; window.end < range.end;) {
         window = {window.end, std::min(window.end + kWritebackWindowBytes, range.end)};

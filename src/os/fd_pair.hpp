@@ -1,4 +1,4 @@
-// Pipes and socket pairs between this process and a child.
+// Creates pipes and socket pairs for talking to a child process.
 //
 // Both ends are close-on-exec.
 #pragma once
@@ -18,6 +18,6 @@ struct SocketPair {
     Fd ours;
     Fd theirs;
 };
-[[nodiscard]] Result<SocketPair> make_socket_pair(int type);  // as socketpair() takes it
+[[nodiscard]] Result<SocketPair> make_socket_pair(int type);  // `type` is a socket type, such as SOCK_STREAM
 
 }  // namespace ddl::os

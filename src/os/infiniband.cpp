@@ -17,8 +17,8 @@ std::filesystem::directory_iterator entries_of(const std::filesystem::path& fold
 
 constexpr const char* kAdapters = "/sys/class/infiniband";
 
-// The adapters whose /dev/infiniband/uverbsN these processes have open. One that has none may be a wrapper script, so
-// its children are searched.
+// Returns the adapters whose /dev/infiniband/uverbsN one of these processes has open. A process that has no adapter
+// open may be a wrapper script, so its children are searched too.
 std::set<std::string> open_adapters(std::vector<int> pids) {
     std::set<std::string> adapters;
     for (std::size_t next = 0; next < pids.size(); ++next) {

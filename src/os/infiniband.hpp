@@ -1,6 +1,6 @@
-// The ports of this machine's InfiniBand and RoCE adapters, as /sys/class/infiniband shows them.
+// Reads the state of this machine's InfiniBand and RoCE ports from /sys/class/infiniband.
 //
-// Called by whoever judges the node's hardware. Reading a port asks the adapter's firmware, so it may block.
+// The node's hardware checks call this. Reading a port queries the adapter's firmware, so it may block.
 #pragma once
 
 #include <vector>

@@ -22,7 +22,7 @@
 namespace ddl::os {
 namespace {
 
-// As in asm-generic/unistd.h and linux/sched.h; x86-64 has the same numbers.
+// These numbers come from asm-generic/unistd.h and linux/sched.h. They are the same on x86-64.
 constexpr long kPidfdSendSignal = 424;
 constexpr long kPidfdOpen = 434;
 constexpr long kClone3 = 435;
@@ -39,7 +39,8 @@ Fd open_pidfd(pid_t pid) {
     return Fd(static_cast<int>(::syscall(kPidfdOpen, pid, 0U)));
 }
 
-// Only a kernel that has the call objects to the pid; an older one says ENOSYS, a sandbox that or EPERM.
+// Calls pidfd_open with an invalid pid. Only a kernel that has the call fails with EINVAL. An older kernel fails with
+// ENOSYS, and a sandbox with ENOSYS or EPERM.
 bool has_pidfds() {
     static const bool kHas = !open_pidfd(-1) && errno == EINVAL;
     return kHas;
@@ -84,7 +85,7 @@ Fd watch_by_thread(pid_t child) {
     return ended;
 }
 
-// The limit of descriptors may be a billion, so only those that /proc lists are closed.
+// Closes the descriptors from `first` on that /proc lists. Trying every number could take a billion calls.
 bool close_listed_from(int first) {
     const Fd folder(::open("/proc/self/fd", O_RDONLY | O_DIRECTORY | O_CLOEXEC));
     std::array<char, 1024> entries{};

@@ -1,6 +1,7 @@
-// What came with Linux 5.1 to 5.9 (pidfds, clone3, close_range), and what stands in for it on 4.18 and in sandboxes.
+// Wraps the system calls that came with Linux 5.1 to 5.9 (pidfds, clone3, close_range), with fallbacks for Linux 4.18
+// and for sandboxes.
 //
-// The only place that makes these calls. It needs no headers newer than those of 4.18, which packages are built with.
+// No other code makes these calls. This code compiles with the kernel headers of 4.18, which packages are built with.
 #pragma once
 
 #include <sys/types.h>
@@ -9,23 +10,25 @@
 
 namespace ddl::os {
 
-// CLONE_PIDFD where the kernel has pidfds that can be polled, else 0.
+// Returns CLONE_PIDFD if the kernel has pidfds that can be polled, and otherwise 0.
 [[nodiscard]] int clone_pidfd_flag();
 
-// As vfork() with a copy of the memory, into the cgroup of that directory. -1 where the kernel does not do it.
+// Starts a child in the cgroup whose directory is open as `cgroup`. As with vfork(), the parent waits until the child
+// executes or exits, but the child gets a copy of the memory. Returns -1 if the kernel cannot do this.
 [[nodiscard]] pid_t fork_into_cgroup(int cgroup, int& pidfd);
 
-// Readable once the child has ended; does not reap it. Empty, with errno, if descriptors or threads have run out.
-// Without pidfds a thread, all signals blocked, waits for as long as the child lives.
+// Returns a descriptor that becomes readable once the child has ended, without reaping the child. If descriptors or
+// threads have run out, returns an empty Fd and sets errno. Without pidfds, this uses a thread that has all signals
+// blocked, and that waits for as long as the child lives.
 [[nodiscard]] Fd watch_child(pid_t child);
 
-// Names a process even if its pid is given to another one. Without pidfds it is the pid alone, and as good as the
-// caller's last look at it.
+// Refers to a process in a way that stays correct if its pid is reused. Without pidfds it holds only the pid, and so
+// cannot detect a reuse since the caller last checked the process.
 class PinnedProcess {
 public:
     explicit PinnedProcess(pid_t pid);
 
-    // False, with errno, if it is gone or not ours to signal.
+    // Sends a signal to the process. Returns false and sets errno if the process is gone, or may not be signalled.
     [[nodiscard]] bool signal(int number) const;
 
 private:

@@ -14,11 +14,12 @@
 namespace ddl::os {
 namespace {
 
-constexpr std::int64_t kUnlimitedMemory = std::int64_t{1} << 62U;  // version 1 shows no limit as a number above this
+// Cgroup version 1 reports "no limit" as a number above this value.
+constexpr std::int64_t kUnlimitedMemory = std::int64_t{1} << 62U;
 
 struct LimitFile {
     const char* name;
-    bool kills;  // false: a program above this limit only gets slower
+    bool kills;  // false if a program above this limit is only slowed down, and not killed
 };
 
 constexpr LimitFile kVersion1Limit{"memory.limit_in_bytes", true};
@@ -33,7 +34,7 @@ struct UsageFiles {
 constexpr UsageFiles kVersion1Usage{"memory.usage_in_bytes", "total_"};
 constexpr UsageFiles kVersion2Usage{"memory.current", ""};
 
-// The number behind a word.
+// Returns the number that follows the word `label` in `text`, or nullopt if there is none.
 std::optional<std::int64_t> labelled_amount(std::string_view text, const std::string& label) {
     const std::string word = label + ' ';
     for (std::size_t at = text.find(word); at != std::string_view::npos; at = text.find(word, at + 1)) {
@@ -53,7 +54,7 @@ std::optional<std::int64_t> amount_in(const std::string& group, const char* file
     return parse_integer(trim(read_whole(group + "/" + file).value_or("")));
 }
 
-// The bytes that a group uses, with the groups below it. Each field is 0 if the group has no memory controller.
+// The bytes that a cgroup and its descendants use. Each field is 0 if the cgroup has no memory controller.
 struct GroupUse {
     std::int64_t usage = 0;
     std::int64_t cached_files = 0;
@@ -63,7 +64,8 @@ struct GroupUse {
 GroupUse read_group_use(const std::string& group, const UsageFiles& files) {
     const std::int64_t usage_before = amount_in(group, files.usage).value_or(0);
     const std::string stat = read_whole(group + "/memory.stat").value_or("");
-    // Snapshots or cached files that come or go between the readings must not look like a peak of the program.
+    // Read the usage before and after memory.stat, and take the lower value. Otherwise snapshots or cached files that
+    // come or go between the readings would look like a peak in the program's memory.
     const std::int64_t usage = std::min(usage_before, amount_in(group, files.usage).value_or(0));
     const auto amount_of = [&stat, &files](const char* name) {
         return labelled_amount(stat, std::string(files.stat_prefix) + name).value_or(0);
@@ -71,18 +73,19 @@ GroupUse read_group_use(const std::string& group, const UsageFiles& files) {
     return {usage, amount_of("active_file") + amount_of("inactive_file"), amount_of("shmem")};
 }
 
-// A parent's memory.stat may be outdated, but its usage counter is current. Of each kind of memory, the parent has at
-// least what the child has, and at most that plus the parent's other usage. So large siblings weaken this correction.
+// Corrects a parent cgroup's memory.stat, which may be outdated, with the figures of its child. The parent's usage
+// counter is always current. Of each kind of memory, the parent has at least what the child has, and at most that plus
+// the parent's usage outside the child. So the correction is weaker if the child has large siblings.
 GroupUse corrected_by_child(const GroupUse& parent, const GroupUse& child) {
     const std::int64_t other_usage = std::max<std::int64_t>(parent.usage - child.usage, 0);
     return {parent.usage, std::clamp(parent.cached_files, child.cached_files, child.cached_files + other_usage),
             std::clamp(parent.shared, child.shared, child.shared + other_usage)};
 }
 
-// One reading of a hierarchy's groups. Level 0 is this process's own group, level 1 its parent, and so on.
+// Takes one reading of the cgroups of a hierarchy. Level 0 is this process's own cgroup, level 1 its parent, and so on.
 //
-// Until a group's memory.stat is read, Linux may refresh that of its parents only every two seconds: see
-// memcg_rstat_updated() in mm/memcontrol.c. So this reads from level 0 upwards, including groups without a limit.
+// Until a cgroup's memory.stat is read, Linux may refresh the memory.stat of its parents only every two seconds (see
+// memcg_rstat_updated() in mm/memcontrol.c). So this reads from level 0 upwards, including cgroups without a limit.
 class HierarchyReading {
 public:
     HierarchyReading(std::span<const std::string> groups, const UsageFiles& files) : groups_(groups), files_(files) {
@@ -97,7 +100,7 @@ public:
         }
     }
 
-    // The hierarchy must not be empty.
+    // Measures the topmost visible cgroup against the limit `total`. The hierarchy must not be empty.
     MemoryLimit measure_top_group(std::string name, std::int64_t total) {
         return measure(groups_.size() - 1, std::move(name), total);
     }
@@ -115,10 +118,11 @@ private:
 
     std::span<const std::string> groups_;
     UsageFiles files_;
-    std::vector<GroupUse> uses_;  // by level, as far as they have been read
+    std::vector<GroupUse> uses_;  // the usage of each level that has been read so far
 };
 
-// The variables are in MiB, and 0 stands for all of the node's memory.
+// Returns the bytes that Slurm has granted on this node. Its variables are in MiB, and 0 means all of the node's
+// memory.
 std::optional<std::int64_t> memory_granted_by_slurm() {
     const auto number = [](const char* name) {
         const char* const text = std::getenv(name);
@@ -134,8 +138,9 @@ std::optional<std::int64_t> memory_granted_by_slurm() {
     return std::nullopt;
 }
 
-// Under cgroup version 1, memory.stat has the smallest limit of a group's parents. Under version 2, the real root has
-// no memory.max, so a top group with that file has hidden parents.
+// Returns the limit of a parent cgroup that the container hides. Under cgroup version 1, memory.stat reports the
+// smallest limit of a cgroup's ancestors. Under version 2 the real root has no memory.max, so a top cgroup with that
+// file has hidden parents. Their limit cannot be read, so Slurm's grant is used instead.
 std::optional<std::int64_t> hidden_memory_limit(const std::vector<std::string>& version1,
                                                 const std::vector<std::string>& version2) {
     if (!version1.empty()) {
@@ -149,7 +154,8 @@ std::optional<std::int64_t> hidden_memory_limit(const std::vector<std::string>& 
     return is_root_hidden && visible.empty() ? memory_granted_by_slurm() : std::nullopt;
 }
 
-// The driver could name its nodes, but reading its files blocks while it hangs.
+// Returns the directories of the NUMA nodes that have CPUs, or nothing if all nodes have some. The GPU driver could
+// tell which nodes are GPUs, but reading its files blocks while the driver hangs.
 std::vector<std::string> nodes_with_cpus_unless_all(const std::string& directory) {
     std::vector<std::string> nodes;
     bool has_other_nodes = false;
@@ -215,7 +221,8 @@ std::vector<MemoryLimit> MemoryMeter::read() {
     if (hidden_limit_) {
         HierarchyReading& hierarchy = version1_groups_.empty() ? version2 : version1;
         MemoryLimit top = hierarchy.measure_top_group("a group outside the container", *hidden_limit_);
-        if (top.used - top.total > top.total / 100) {  // nothing enforces a limit that the use clearly exceeds
+        // The usage clearly exceeds the supposed limit, so nothing enforces that limit.
+        if (top.used - top.total > top.total / 100) {
             hidden_limit_.reset();
         } else {
             limits.push_back(std::move(top));

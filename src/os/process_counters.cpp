@@ -42,7 +42,8 @@ T value_at(std::string_view bytes, std::size_t offset) {
     return value;
 }
 
-// The C library's struct tcp_info ends before these members, which <linux/tcp.h> has had since Linux 4.1.
+// Returns tcpi_bytes_acked plus tcpi_bytes_received from a socket's netlink attributes. They are read by offset,
+// because the C library's struct tcp_info lacks them, although <linux/tcp.h> has had them since Linux 4.1.
 std::int64_t bytes_in_attributes(std::string_view attributes) {
     constexpr std::size_t kBytesAcked = 120;
     constexpr std::size_t kBytesReceived = 128;
@@ -61,7 +62,8 @@ std::int64_t bytes_in_attributes(std::string_view attributes) {
     return 0;
 }
 
-// See sock_diag(7). The kernel answers within the calls, so none of them waits.
+// Adds the established TCP connections of one address family to `found`, using sock_diag(7). The kernel produces its
+// answer during send() and recv(), so neither call waits.
 void add_connections(std::uint8_t family, const PortRange& ephemeral, std::map<std::string, TcpTraffic>& found) {
     constexpr unsigned kEstablished = 1;
     struct {

@@ -1,7 +1,7 @@
-// Tells a file system without rename, such as a mount of S3, from one that has failed.
+// Distinguishes a file system that does not support rename, such as a mount of S3, from one that has had an error.
 //
-// For those who write a file under a temporary name, after that has gone wrong. Such a mount may refuse earlier than at
-// the rename, because it also takes only sequential writes and none after a sync.
+// Use this after writing a file under a temporary name has failed. Such a mount may fail even before the rename,
+// because it also accepts only sequential writes, and no write after a sync.
 #pragma once
 
 #include <unistd.h>
@@ -12,7 +12,8 @@
 
 namespace ddl::os {
 
-// Removes the closed file. False: it could not have been renamed.
+// Tries to rename the closed temporary file `unfinished`, and then removes it. Returns false if the file system does
+// not support rename.
 [[nodiscard]] inline bool discard_and_probe_rename(const std::string& unfinished) {
     const std::string other = unfinished + ".partial";
     const int error = std::rename(unfinished.c_str(), other.c_str()) == 0 ? 0 : errno;

@@ -18,11 +18,13 @@
 namespace ddl::os {
 namespace {
 
-// The wrappers would pass the signal to their child, which then gets it twice or dies of it. A DataLoader's process has
-// only inherited its handler, which may save or exit.
+// These processes never get the signal, even if they handle it. The wrappers would pass it on to their child, which
+// would then get it twice or die of it. A PyTorch DataLoader worker has only inherited the training's handler, which
+// may save a checkpoint or exit.
 constexpr auto kBystanders = std::to_array<std::string_view>({"uv", "timeout", "tini", "dumb-init", "pt_data_worker"});
 
-// bash keeps its script open as descriptor 255.
+// Whether the shell's script has a `trap` command for the signal. bash keeps its script open as descriptor 255. If
+// there is no such file, the command line is searched.
 bool script_traps(pid_t shell, int signal) {
     const auto read_script = [](pid_t pid) {
         const std::string process = "/proc/" + std::to_string(pid);
@@ -42,11 +44,12 @@ bool is_prepared_for(int signal, const ProcessFacts& process) {
     if (process.ended || std::ranges::count(kBystanders, process.command) > 0) {
         return false;
     }
-    // With a trap on EXIT, bash catches every fatal signal, and dies of it afterwards. No script traps SIGVTALRM.
+    // With a trap on EXIT, bash catches every fatal signal, but still dies of it. No script traps SIGVTALRM, so a shell
+    // that catches SIGVTALRM is in that state, and only its script can tell whether it really traps `signal`.
     if (is_wrapper(process.pid)) {
         return catches(process.pid, signal) && (!catches(process.pid, SIGVTALRM) || script_traps(process.pid, signal));
     }
-    // The kernel shows a signal as unblocked while sigwait() waits for it.
+    // The kernel shows a signal as unblocked while sigwait() waits for it, so the wait channel is checked too.
     return catches(process.pid, signal) || blocks_or_ignores(process.pid, signal) ||
            read_wait_channel(process.pid).find("sigtimedwait") != std::string::npos;
 }

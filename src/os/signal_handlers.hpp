@@ -1,4 +1,5 @@
-// Finds the processes of a worker that are prepared for a forwarded signal, which would kill the others.
+// Finds the processes of a worker that are prepared for a signal that ddlaunch forwards. The signal would kill the
+// worker's other processes.
 //
 // run::Workers calls it. It only reads /proc, and sends no signal.
 #pragma once
@@ -11,8 +12,8 @@ namespace ddl::os {
 
 [[nodiscard]] bool is_fatal_by_default(int signal);
 
-// Returns this process's descendants in `groups` that catch, block, await or ignore the signal. It
-// leaves out those in `spared`, and all below them.
+// Returns those descendants of this process that are in one of the process groups `groups`, and that catch, block,
+// await or ignore the signal. The processes in `spared` and their descendants are left out.
 [[nodiscard]] std::vector<pid_t> processes_prepared_for(int signal, const std::vector<pid_t>& groups,
                                                         const std::vector<pid_t>& spared);
 

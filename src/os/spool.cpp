@@ -42,8 +42,9 @@ Fd Spool::writer(bool is_stderr) const {
     return Fd(::fcntl((is_stderr ? err_ : out_).get(), F_DUPFD_CLOEXEC, 0));
 }
 
-// The size does not tell: the file may have grown again. Whoever has opened it with "w" goes on to write over what
-// others append, and then only the lines from the first changed one on are new.
+// Moves the read position back if the file was truncated. The size does not reveal that, because the file may have
+// grown again, so the bytes last read are compared. A process that has opened the file with mode "w" goes on to
+// overwrite what others append. In that case only the lines from the first changed line on are new.
 void Spool::rewind_if_truncated() {
     const std::string found = bytes_before(reader_, position_);
     if (found == last_read_) {
@@ -91,7 +92,7 @@ void Spool::advance(std::size_t bytes) {
     }
 }
 
-// A lease for reading is refused while the file is open for writing.
+// This tries to take a read lease (fcntl F_SETLEASE), which the kernel refuses while the file is open for writing.
 bool Spool::has_writers() {
     out_.reset();
     err_.reset();

@@ -36,7 +36,8 @@ std::vector<int> WriteNotifier::take_writes() const {
     std::vector<char> events(static_cast<std::size_t>(queued));
     const ssize_t size = ::read(fd(), events.data(), events.size());
     std::vector<int> ids;
-    for (ssize_t at = 0; at < size; at += sizeof(inotify_event)) {  // only those of a directory have a name
+    // All events have the same size, because only the events of a watched directory carry a name.
+    for (ssize_t at = 0; at < size; at += sizeof(inotify_event)) {
         ids.push_back(reinterpret_cast<const inotify_event*>(events.data() + at)->wd);
     }
     return ids;

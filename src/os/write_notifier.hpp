@@ -1,6 +1,7 @@
-// Tells which of some files, pipes or terminals were written to, and in which order (inotify).
+// Uses inotify to tell which of the watched files, pipes or terminals were written to, and in which order.
 //
-// Owned by run::Channels. Consecutive writes to one of them count as one, and sizes are not told. Never blocks.
+// run::Channels owns the notifier. Consecutive writes to the same file are reported as one, and without their sizes. No
+// call blocks.
 #pragma once
 
 #include <vector>
@@ -9,20 +10,21 @@
 
 namespace ddl::os {
 
-// Opens the same file or pipe again. Writes through a memfd's or a pipe's first descriptors may not be reported.
+// Opens the same file or pipe again through /proc. inotify may not report writes through the original descriptors of a
+// memfd or a pipe.
 [[nodiscard]] Fd reopen(const Fd& fd, int flags);
 
 class WriteNotifier {
 public:
-    static constexpr int kAny = -1;  // stands for writes that were too many to record
+    static constexpr int kAny = -1;  // take_writes() returns this id if the queue overflowed and writes were lost
 
     WriteNotifier();
 
-    // Readable after a write; -1 if the user's inotify instances have run out.
+    // Returns a descriptor that is readable after a write, or -1 if the user has run out of inotify instances.
     [[nodiscard]] int fd() const {
         return inotify_.get();
     }
-    // The id by which writes are reported; negative: they will not be.
+    // Starts to watch `file`. Returns the id under which its writes are reported, or a negative number on failure.
     [[nodiscard]] int watch(const Fd& file) const;
     void forget(int id) const;
 
