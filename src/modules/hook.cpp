@@ -1,16 +1,18 @@
-// What the agent preloads with --snapshots: in a Python, it puts the folder of the import hook first in PYTHONPATH.
+// The agent preloads this library with --snapshots. In a Python process, it puts the folder of ddlaunch's import hook
+// first in PYTHONPATH.
 //
-// Many wrapper scripts overwrite PYTHONPATH, and a Python in a virtual environment has no other variable that loads
-// code. Every process below a worker loads this library. It replaces no function and uses no C++ runtime.
+// Setting PYTHONPATH for the worker is not enough: many wrapper scripts overwrite it, and a Python in a virtual
+// environment has no other variable that loads code. Every descendant of a worker loads this library, so it replaces no
+// function and uses no C++ runtime.
 #include <cstdlib>
 #include <cstring>
 
 // NOLINTBEGIN(readability-identifier-naming,bugprone-reserved-identifier): Python and AddressSanitizer choose the names
 
-// This is null in other programs than Python.
+// The address of this weak symbol is null in every program other than Python.
 extern "C" __attribute__((weak, visibility("default"))) const char* Py_GetVersion();
 
-// Without this, a program with AddressSanitizer refuses to start behind a preloaded library.
+// Without this option, a program built with AddressSanitizer refuses to start if another library is preloaded.
 extern "C" __attribute__((visibility("default"))) const char* __asan_default_options() {
     return "verify_asan_link_order=0";
 }
@@ -21,7 +23,8 @@ namespace {
 
 __attribute__((constructor)) void put_hook_first() {
     const char* const folder = &Py_GetVersion == nullptr ? nullptr : std::getenv("DDLAUNCH_HOOK");
-    // The preloader's folder has to stay first. Its sitecustomize runs the hook's, which is next.
+    // Under ddlaunch's Python preloader, the preloader's folder must stay first in PYTHONPATH. Its sitecustomize module
+    // runs that of the hook, whose folder comes next.
     if (folder == nullptr || std::getenv("DDLAUNCH_PRELOAD_ROLE") != nullptr) {
         return;
     }

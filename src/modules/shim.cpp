@@ -1,9 +1,9 @@
-// What the agent preloads into native workers: it line-buffers stdout while that leads to the log, and records a crash
-// before the process dies.
+// The shim is a library that the agent preloads into native workers. It makes stdout line-buffered while stdout goes to
+// the agent's log, and it records a crash before the process dies.
 //
-// The program must not be able to tell. The shim leaves the environment at once, so children never get it, except from
-// a shell or a wrapper that runs the real program. Its handler stands in for SIG_DFL, and is reported as SIG_DFL. It
-// holds no descriptor, starts no thread, and uses no C++ runtime.
+// The program must not be able to notice the shim. The shim removes itself from the environment at once, so children do
+// not inherit it, except from a shell or a wrapper that runs the real program. Its signal handler takes the place of
+// SIG_DFL, and is reported as SIG_DFL. It holds no descriptor, starts no thread, and uses no C++ runtime.
 #include <alloca.h>
 #include <dlfcn.h>
 #include <pthread.h>
@@ -32,20 +32,22 @@ using SignalAction = struct sigaction;
 constexpr std::string_view kPreload = "LD_PRELOAD=";
 
 struct Shim {
-    pid_t pid = 0;  // of the process whose crashes are caught; 0: none
+    pid_t pid = 0;  // the process whose crashes are caught, or 0 if none are
     std::array<char, 64> record_path{};
     ino_t record_inode = 0;
-    std::array<char, 128> variable{};  // kShimVariable with its value; empty: it is not passed on
+    // The environment entry for kShimVariable that a wrapper passes on to its programs. Empty in other processes.
+    std::array<char, 128> variable{};
     const char* path = nullptr;
     std::atomic<bool> is_crashing = false;
-    FILE* out = nullptr;  // stdout as the program began with it
+    FILE* out = nullptr;  // the stdout stream with which the program started
     ino_t log_inode = 0;
     pid_t owner = 0;                                // only this pid may change stdout; a vfork child may not
     std::atomic<bool> is_buffering_chosen = false;  // the program has called setvbuf() on stdout
 };
 constinit Shim shim;
 
-// Other libraries' constructors may call our functions before ours has run.
+// Returns the original function `name` that the shim's function `Ours` replaces. It is looked up on first use, because
+// the constructors of other libraries may call our functions before our own constructor has run.
 template <auto Ours>
 auto next(const char* name) {
     static std::atomic<void*> function;
@@ -61,7 +63,8 @@ int real_sigaction(int number, const SignalAction* action, SignalAction* old) {
 
 // ---- crashes ----------------------------------------------------------------------------------------------------
 
-// The agent may have closed the descriptor, and given its number to another file.
+// Writes the crash record into the agent's file. The inode is checked first, because the agent may have closed that
+// descriptor and reused its number for another file.
 void record_crash(pid_t thread, const ucontext_t& context) {
     struct stat info {};
     if (::stat(shim.record_path.data(), &info) != 0 || info.st_ino != shim.record_inode) {
@@ -76,15 +79,17 @@ void record_crash(pid_t thread, const ucontext_t& context) {
     }
 }
 
-// Another thread has crashed, and is about to end the process. An exit() must not come before that.
+// Blocks forever if another thread has crashed and is about to end the process. This also runs as a destructor, so that
+// an exit() cannot end the process before the crash does.
 __attribute__((destructor)) void wait_for_crash() {
     while (shim.is_crashing && ::getpid() == shim.pid) {
         ::sleep(1);
     }
 }
 
-// A handler of the program may have run on the signal stack, and raised the signal again. The stack that matters is
-// then the one that it interrupted, whose context the kernel has put at the top of the signal stack.
+// Returns the context of the original crash. A handler of the program may have run on the signal stack and raised the
+// signal again. The context that matters is then the one that this handler interrupted, which the kernel has saved at
+// the top of the signal stack.
 const ucontext_t& first_context(const ucontext_t& ours, const siginfo_t& info) {
     const stack_t& stack = ours.uc_stack;
     const char* const bottom = static_cast<const char*>(stack.ss_sp);
@@ -101,11 +106,13 @@ const ucontext_t& first_context(const ucontext_t& ours, const siginfo_t& info) {
     return ours;
 }
 
-// The signal is sent again and arrives when this returns, so a core dump has the first one's registers and address.
+// Handles a crash signal: records the crash, restores the default action, and sends the signal again. The signal
+// arrives when this handler returns, so a core dump shows the registers and fault address of the original crash.
 void on_crash(int number, siginfo_t* info, void* context) {
     const auto thread = static_cast<pid_t>(::syscall(SYS_gettid));
     if (::getpid() == shim.pid) {
-        ::pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, nullptr);  // or open() would end only this thread
+        // Disable cancellation, because a pending cancellation would take effect in open() and end only this thread.
+        ::pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, nullptr);
         if (shim.is_crashing.exchange(true)) {
             wait_for_crash();
         }
@@ -138,8 +145,9 @@ int real_sigaltstack(const stack_t* stack, stack_t* old) {
     return next<&::sigaltstack>("sigaltstack")(stack, old);
 }
 
-// The program's own handlers with SA_ONSTACK will run on it, so it is as large as the stack that they would have had.
-// Other threads would need pthread_create() replaced.
+// Gives the main thread an alternate signal stack, so that a stack overflow can be recorded. The program's own
+// SA_ONSTACK handlers will run on it too, so it is as large as the normal stack that they would have had. Other threads
+// get none, because that would require replacing pthread_create().
 void add_signal_stack() {
     constexpr rlim_t kMinBytes = 1U << 20U;
     constexpr rlim_t kMaxBytes = 64U << 20U;
@@ -179,8 +187,9 @@ bool leads_to_log() {
     return ::fstat(STDOUT_FILENO, &out) == 0 && out.st_ino == shim.log_inode;
 }
 
-// dup2() may be called in a signal handler, where setvbuf() could wait for a lock or allocate memory. So this sets
-// glibc's flag itself. freopen() needs no help, because it resets the flag.
+// Makes stdout line-buffered if it goes to the agent's log, and fully buffered if it was redirected to something other
+// than a terminal. This sets glibc's flag directly, because it runs inside dup2(), which may be called in a signal
+// handler, where setvbuf() could wait for a lock or allocate. freopen() needs no help, because it resets the flag.
 void follow_stdout() {
     constexpr int kLineBuffered = 0x200;  // _IO_LINE_BUF
     constexpr int kWriting = 0x800;       // _IO_CURRENTLY_PUTTING
@@ -226,7 +235,8 @@ int after_duplication(int descriptor) {
 
 // ---- the environment --------------------------------------------------------------------------------------------
 
-// A shell has its own getenv() and unsetenv().
+// Returns the entry that begins with `prefix`, or the terminating null entry. This avoids getenv() and unsetenv(),
+// because a shell such as bash replaces them with its own.
 char** find_variable(char** environment, std::string_view prefix) {
     while (*environment != nullptr && !std::string_view(*environment).starts_with(prefix)) {
         ++environment;
@@ -240,7 +250,7 @@ void remove_variable(char** entry) {
     }
 }
 
-// The shim is the last of the list.
+// Removes the shim from LD_PRELOAD, where it is the last entry.
 void leave_preload_list() {
     char** const entry = find_variable(environ, kPreload);
     if (*entry == nullptr || !std::string_view(*entry).ends_with(shim.path)) {
@@ -261,7 +271,8 @@ bool is_wrapper(std::string_view program) {
     return std::ranges::count(kWrappers, program) > 0;
 }
 
-// Calls `exec` with the environment that the program is to get.
+// Calls `exec` with the environment for `program`. In a wrapper, the shim is added to that environment if the program
+// can load it.
 int exec_with_shim(const char* program, const char* folders, char* const* environment, const auto& exec) {
     if (shim.variable[0] == '\0' || environment == nullptr ||
         shim_target_in_path(program, folders) != ShimTarget::kLoadsIt) {
@@ -306,7 +317,7 @@ __attribute__((constructor)) void start() {
         begin_to_follow_stdout();
     }
     if (is_wrapper(program_invocation_short_name)) {
-        next<&::execve>("execve");  // not after a vfork
+        next<&::execve>("execve");  // look these up now, because dlsym() is unsafe after a vfork
         next<&::execvpe>("execvpe");
         std::snprintf(shim.variable.data(), shim.variable.size(), "%s=%ld %ld %lu %lu", kShimVariable, agent, record,
                       shim.record_inode, shim.log_inode);
@@ -316,7 +327,8 @@ __attribute__((constructor)) void start() {
         add_signal_stack();
         std::ranges::for_each(kCrashSignals, catch_if_default);
     }
-    ::prctl(PR_SET_PTRACER, agent);  // under Yama, the agent's stack reader is no ancestor
+    // Let the agent's descendants trace this process. Yama allows only ancestors, and the stack reader is not one.
+    ::prctl(PR_SET_PTRACER, agent);
     errno = error;
 }
 
@@ -333,7 +345,8 @@ DDL_EXPORT int sigaction(int number, const SignalAction* action, SignalAction* o
     return result;
 }
 
-// A handler of the program that aborts would make ours run below it, and overflow a small stack.
+// Stops catching crashes if the program installs a small signal stack. If a handler of the program aborted, our handler
+// would run below it on the same stack, and overflow it.
 DDL_EXPORT int sigaltstack(const stack_t* stack, stack_t* old) noexcept {
     constexpr std::size_t kBytesForTwoHandlers = 32U << 10U;
     const int result = real_sigaltstack(stack, old);
@@ -352,7 +365,7 @@ DDL_EXPORT Handler sysv_signal(int number, Handler handler) noexcept {
     return set_handler(next<&::sysv_signal>("sysv_signal"), number, handler);
 }
 
-// What signal() means in strict ISO C.
+// In a program that is compiled as strict ISO C, glibc redirects signal() to this function.
 DDL_EXPORT Handler __sysv_signal(int number, Handler handler) noexcept {  // NOLINT(bugprone-reserved-identifier)
     return sysv_signal(number, handler);
 }

@@ -1,7 +1,9 @@
-// The shim's getenv(): it notes which variables the executable asks for, so that a training knows its settings.
+// The shim's replacement for getenv(). It records which environment variables the executable reads, so that the worker
+// library can treat them as settings of the training.
 //
-// The worker library reads the list through ddl_shim_variable(). Calls from shared libraries are not noted. Allocators
-// and signal handlers call getenv() too, also before any constructor has run, so it takes no lock and no memory.
+// The worker library reads the list through ddl_shim_variable(). Calls from shared libraries are not recorded.
+// Allocators and signal handlers also call getenv(), even before any constructor has run, so it takes no lock and
+// allocates no memory.
 #include <dlfcn.h>
 #include <link.h>
 #include <sys/auxv.h>
@@ -28,7 +30,7 @@ struct VariableSlot {
 constinit std::array<VariableSlot, 512> variable_slots;
 constinit std::atomic<char* (*)(const char*)> real_getenv = nullptr;
 
-// dlsym() may allocate, so getenv() itself must not call it.
+// The real getenv() is looked up in a constructor, because dlsym() may allocate memory, which our getenv() must not.
 __attribute__((constructor)) void find_real_getenv() {
     real_getenv = reinterpret_cast<char* (*)(const char*)>(::dlsym(RTLD_NEXT, "getenv"));
 }
@@ -42,7 +44,7 @@ bool is_in_executable(const void* code) {
     });
 }
 
-// Two threads may both add a name, which does no harm.
+// Adds `name` to the list unless it is there. Two threads may add the same name at once, which does no harm.
 void note_variable(const char* name) {
     for (VariableSlot& slot : variable_slots) {
         if (slot.is_filled && std::strncmp(slot.name.data(), name, slot.name.size() - 1) == 0) {
@@ -82,7 +84,7 @@ DDL_EXPORT char* secure_getenv(const char* name) noexcept {
     return ::getauxval(AT_SECURE) != 0 ? nullptr : read_variable(name, __builtin_return_address(0));
 }
 
-// Returns null past the last name.
+// Returns the name at `index` among the variables that the executable has read, or null past the last one.
 DDL_EXPORT const char* ddl_shim_variable(std::size_t index) noexcept {
     return index < variable_slots.size() && variable_slots[index].is_filled ? variable_slots[index].name.data()
                                                                             : nullptr;

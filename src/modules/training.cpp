@@ -1,4 +1,5 @@
-// The module ddlaunch-training.so (commands/training_test/training_abi.hpp): a small training in C++.
+// The module ddlaunch-training.so, a small sample training in C++ with which ddlaunch tests snapshots and restarts. Its
+// interface is in commands/training_test/training_abi.hpp.
 //
 // It uses only the library's public interface, and keeps its tensors on a GPU if there is a CUDA driver with a device.
 #include <dlfcn.h>
@@ -21,13 +22,15 @@ namespace ddl::commands::training_test {
 namespace {
 
 constexpr std::size_t kRowBytes = 4096;
-constexpr std::chrono::milliseconds kComputingTime(50);  // the time that a snapshot's copy can overlap
+// Each step pretends to compute for this long, so that the copying of a snapshot has something to overlap with.
+constexpr std::chrono::milliseconds kComputingTime(50);
 
-// The memory of this worker's GPU, or else of the host. It is never freed. Calls throw if the driver fails.
+// Allocates and copies memory on this worker's GPU, or on the host if there is no GPU. GPU memory is never freed. Calls
+// throw if the CUDA driver fails.
 class TensorMemory {
 public:
     explicit TensorMemory(int local_rank) : driver_(::dlopen("libcuda.so.1", RTLD_LAZY)) {
-        constexpr int kStubLibrary = 34;  // this error and the next are from cuda.h
+        constexpr int kStubLibrary = 34;  // kStubLibrary and kNoDevice are error codes from cuda.h
         constexpr int kNoDevice = 100;
         const int error = driver_ != nullptr ? try_call("cuInit", 0U) : kNoDevice;
         if (error == kStubLibrary || error == kNoDevice) {
@@ -95,7 +98,8 @@ private:
     std::vector<std::vector<char>> on_host_;
 };
 
-// All ranks have the same tensors, as under data parallelism, so they share the copying of a snapshot.
+// A stand-in for a model. All ranks have the same tensors, as under data parallelism, so they divide the copying of a
+// snapshot among themselves.
 class SmallModel {
 public:
     explicit SmallModel(int local_rank) : memory_(local_rank) {

@@ -36,7 +36,8 @@ std::string text_or_empty(const char* text) {
 
 // ---- files ------------------------------------------------------------------------------------------------------
 
-// libdw reads the vDSO and deleted libraries from the process's memory.
+// libdw calls this to open a module's ELF file. If there is no file, as for the vDSO or a deleted library, libdw reads
+// the module from the process's memory.
 int find_elf(Dwfl_Module* module, void** user, const char* name, Dwarf_Addr base, char** path, Elf** elf) {
     const UnwindTarget& target = static_cast<Session*>(*user)->target;
     if (const int fd = name[0] == '/' ? target.open_file(target.context, name) : -1; fd >= 0) {
@@ -46,7 +47,8 @@ int find_elf(Dwfl_Module* module, void** user, const char* name, Dwarf_Addr base
     return target.pid > 0 ? dwfl_linux_proc_find_elf(module, user, name, base, path, elf) : -1;
 }
 
-// The C library's lines tell a user nothing, and take a tenth of a second to decompress.
+// libdw calls this to find a module's separate debug information. The C and C++ runtimes are skipped, because their
+// source lines tell a user nothing, and take a tenth of a second to decompress.
 int find_debuginfo(Dwfl_Module* module, void** user, const char* name, Dwarf_Addr base, const char* path,
                    const char* link, GElf_Word checksum, char** found) {
     const std::string_view file = name;
@@ -67,8 +69,8 @@ pid_t next_thread(Dwfl* /*dwfl*/, void* session, void** thread) {
 }
 
 // On aarch64, pointer authentication puts a signature into the upper bits of a return address. Only recent releases of
-// libdw can be given a mask for it, so it is removed from all that libdw reads. That leaves other addresses as they
-// are.
+// libdw accept a mask for those bits, so the signature is stripped from every word that libdw reads. That does not
+// change addresses without a signature.
 Dwarf_Word without_signature(Dwarf_Word address) {
 #if defined(__aarch64__)
     // Hint 7 is XPACLRI. A processor without pointer authentication ignores it.
@@ -121,7 +123,7 @@ void close_session(void* session) {
     const std::unique_ptr<Session> owned(static_cast<Session*>(session));
 }
 
-// libdw may answer with the module before a gap.
+// Returns the module that contains `address`, or null. For an address in a gap, libdw may return the preceding module.
 Dwfl_Module* module_at(const Session& session, Dwarf_Addr address) {
     Dwfl_Module* const module = dwfl_addrmodule(session.dwfl.get(), address);
     Dwarf_Addr end = 0;
@@ -129,7 +131,8 @@ Dwfl_Module* module_at(const Session& session, Dwarf_Addr address) {
     return address < end ? module : nullptr;
 }
 
-// A call through a bad pointer leads to where no table describes the frame. True: the registers are now the caller's.
+// Handles a crash in a call through a bad function pointer. The program counter then lies outside all modules, where no
+// unwind table applies. This resets the registers to those of the caller, and returns true if it did so.
 bool undo_bad_call(Session& session) {
     Registers& registers = session.registers;
 #if defined(__x86_64__)
@@ -176,7 +179,8 @@ std::size_t unwind(void* opened, const Registers* registers, std::uint64_t* addr
 
 // ---- names ------------------------------------------------------------------------------------------------------
 
-// clang writes no .debug_aranges, without which libdw before 0.191 finds no unit.
+// Finds the compilation unit that contains `address`. It falls back to searching all units, because clang writes no
+// .debug_aranges, and libdw before 0.191 finds no unit without that section.
 bool find_unit(Dwarf* dwarf, Dwarf_Addr address, Dwarf_Die& unit) {
     bool found = dwarf_addrdie(dwarf, address, &unit) != nullptr;
     for (Dwarf_CU* next = nullptr;
@@ -186,8 +190,9 @@ bool find_unit(Dwarf* dwarf, Dwarf_Addr address, Dwarf_Die& unit) {
     return found;
 }
 
-// Adds the inlined calls around the address, outermost first. dwarf_getscopes() misses functions in namespaces, and
-// lambdas, which lie within functions that do not have their address.
+// Appends the inlined calls that contain `address` to `calls`, outermost first. dwarf_getscopes() is not used, because
+// it misses functions in namespaces, and lambdas, whose entries are nested in functions that do not cover their
+// address.
 bool find_inlined(Dwarf_Die& parent, Dwarf_Addr address, int depth, std::vector<Dwarf_Die>& calls) {
     Dwarf_Die die;
     for (int end = dwarf_child(&parent, &die); end == 0 && depth > 0; end = dwarf_siblingof(&die, &die)) {
@@ -219,7 +224,8 @@ std::string name_of(Dwarf_Die& function) {
     return text_or_empty(mangled != nullptr ? mangled : dwarf_diename(&function));
 }
 
-// Innermost first; the last one has no symbol yet.
+// Returns the source locations at `address`, one per inlined function, innermost first. The last entry is the enclosing
+// function, whose symbol the caller must fill in.
 std::vector<SourcePlace> source_places(Dwfl_Module* module, Dwarf_Addr address) {
     std::vector<SourcePlace> places(1);
     Dwarf_Addr bias = 0;
@@ -252,7 +258,8 @@ std::vector<SourcePlace> places_at(Dwfl_Module* module, Dwarf_Addr address, bool
     GElf_Off offset = 0;
     GElf_Sym symbol{};
     const char* const name = dwfl_module_addrinfo(module, address, &offset, &symbol, nullptr, nullptr, nullptr);
-    places.back().symbol = name != nullptr && offset < symbol.st_size ? name : "";  // not merely the nearest one
+    // libdw returns the nearest symbol, so check that this symbol really contains the address.
+    places.back().symbol = name != nullptr && offset < symbol.st_size ? name : "";
     return places;
 }
 
@@ -268,7 +275,8 @@ std::string build_id_of(Dwfl_Module* module) {
 }
 
 void describe(void* session, std::uint64_t address, void (*add)(void*, const CodePlace*), void* context) {
-    // A node's ranks run the same files, whose debug information may take seconds to read.
+    // Cache the results by build id. A node's ranks run the same files, whose debug information may take seconds to
+    // read.
     static std::map<std::pair<std::string, Dwarf_Addr>, std::vector<SourcePlace>> by_build_id;
     CodePlace place{"", "", "", address, "", 0, false};
     Dwfl_Module* const module = module_at(*static_cast<Session*>(session), address);
