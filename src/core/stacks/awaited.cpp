@@ -19,7 +19,8 @@ Awaited answer_with(const Group& group, bool is_certain) {
     return awaited;
 }
 
-// A wait that no library's frame shows, such as a program's own barrier, may be where all ranks but one stand.
+// Returns the odd rank out if, among the ranks outside known waits, all but one are at the same place. That place may
+// be a wait that no library's frame reveals, such as the program's own barrier.
 Group rank_apart(const std::vector<RankEvidence>& ranks) {
     std::map<std::string_view, Group> by_place;
     for (const RankEvidence& one : ranks) {
@@ -47,14 +48,15 @@ Awaited awaited_ranks(const std::vector<RankEvidence>& ranks, bool nobody_is_beh
             return answer_with(group, true);
         }
     }
-    if (!behind[RankActivity::kUnknown].empty()) {  // such a rank may be waiting for its GPU, to log a result
+    // This is only a hint, because a rank with an unreadable stack may just be waiting for its GPU, to log a result.
+    if (!behind[RankActivity::kUnknown].empty()) {
         return answer_with(behind[RankActivity::kUnknown], false);
     }
     const Group& elsewhere = all[RankActivity::kElsewhere];
     const Group& exited = all[RankActivity::kExited];
     const std::size_t waiting = all[RankActivity::kWaits].size();
     if (!elsewhere.empty() && elsewhere.size() <= waiting) {
-        // Equal counts leave a hint, because the others may wait outside NCCL's collectives, as in Gloo.
+        // If NCCL's counts are all equal, these ranks are still a hint: the others may wait outside NCCL, as in Gloo.
         return answer_with(elsewhere, !nobody_is_behind && exited.empty());
     }
     if (elsewhere.empty() && !exited.empty()) {
@@ -63,7 +65,8 @@ Awaited awaited_ranks(const std::vector<RankEvidence>& ranks, bool nobody_is_beh
     if (const Group apart = rank_apart(ranks); !apart.empty() && !nobody_is_behind) {
         return answer_with(apart, false);
     }
-    // Hosts run ahead of their GPUs. So a waiting rank may be behind only because it needs a result first, to log it.
+    // A waiting rank that is behind is only a hint. CPUs launch work ahead of their GPUs, so a rank may trail merely
+    // because it waits for a result that it wants to log.
     return answer_with(waiting > 0 && !elsewhere.empty() ? elsewhere : behind[RankActivity::kWaits], false);
 }
 

@@ -1,7 +1,8 @@
 // Names the ranks that the other ranks of a hung job wait for.
 //
-// The failure report (deadlock.hpp) and the judge of hangs (through stuck_ranks.hpp) both ask here. Pure.
-// The first row that applies gives the answer:
+// The failure report (deadlock.hpp) and the hang detection (through stuck_ranks.hpp) both use this. It does no I/O. In
+// the table, a rank is "behind" if it has launched fewer collectives or steps than others, and "elsewhere" if it is
+// outside every known wait. The first row that applies gives the answer:
 //
 //   the ranks that                                   certain, unless
 //   are suspended
@@ -9,8 +10,8 @@
 //   are elsewhere, while at least as many wait       NCCL finds nobody behind, or a rank has exited
 //   have exited, while no rank is elsewhere          no rank is seen to wait, or a rank is unknown
 //
-// Otherwise there is at most a hint: the one rank that stands apart, all that are elsewhere while some wait, or a
-// waiting rank that is behind.
+// If no row applies, the result is at most a hint. It names the one rank whose stack differs from all others, or else
+// all ranks that are elsewhere while some wait, or else the waiting ranks that are behind.
 #pragma once
 
 #include <cstdint>
@@ -20,9 +21,9 @@
 namespace ddl::core {
 
 enum class RankActivity : std::uint8_t {
-    kUnknown,    // its stack could not be read
-    kWaits,      // for other ranks, the store or its GPU
-    kElsewhere,  // it runs or is stuck outside every known wait
+    kUnknown,    // the rank's stack could not be read
+    kWaits,      // the rank waits for other ranks, for the store or for its GPU
+    kElsewhere,  // the rank runs, or is stuck, outside every known wait
     kSuspended,
     kExited
 };
@@ -30,17 +31,19 @@ enum class RankActivity : std::uint8_t {
 struct RankEvidence {
     int rank = 0;
     RankActivity activity = RankActivity::kUnknown;
-    std::string place{};     // equal for ranks that stand in the same place; empty for one that has exited
-    bool is_behind = false;  // by NCCL's count of collectives, or by the steps that it has reported
+    // Identifies the rank's stack, and is equal for ranks at the same place in the code. Empty if the rank has exited.
+    std::string place{};
+    bool is_behind = false;  // whether it trails others in NCCL's count of collectives, or in its reported steps
 };
 
 struct Awaited {
-    std::vector<int> ranks{};  // ascending; empty: the evidence names nobody
+    std::vector<int> ranks{};  // in ascending order; empty if the evidence points to no rank
     bool have_exited = false;
-    bool is_certain = false;  // false: a hint, which must not count against a node
+    bool is_certain = false;  // if false, the result is only a hint, which must not count against a node
 };
 
-// `nobody_is_behind`: NCCL reports that all ranks have launched the same collectives.
+// Returns the ranks that the others wait for. Pass true for `nobody_is_behind` if NCCL reports that all ranks have
+// launched the same collectives.
 [[nodiscard]] Awaited awaited_ranks(const std::vector<RankEvidence>& ranks, bool nobody_is_behind);
 
 }  // namespace ddl::core

@@ -19,8 +19,10 @@ namespace {
 using Finding = std::optional<wire::Diagnosis>;
 
 constexpr int kMinSamples = 10;
-constexpr double kSlowFactor = 1.2;    // between equal ranks and one that takes 1.5 times as long
-constexpr double kStandardErrors = 3;  // a smaller difference may be chance
+// A rank counts as slow from this multiple of the usual time. The value lies between 1, for equal ranks, and 1.5, a
+// slowdown that must be detected.
+constexpr double kSlowFactor = 1.2;
+constexpr double kStandardErrors = 3;  // a difference of fewer standard errors may be due to chance
 
 // ---- texts ------------------------------------------------------------------------------------------------------
 
@@ -58,7 +60,8 @@ bool is_beyond_chance(double more, double less, int samples) {
     return more - less >= kStandardErrors * std::sqrt((more * (1 - more) + less * (1 - less)) / samples);
 }
 
-// The place of its own work at which a rank spends the most time beyond what is usual among all ranks.
+// Compares where the ranks spend their time. excess_of() finds the place in the code, other than a wait, at which one
+// rank's share of samples most exceeds the average share of the other ranks.
 class UsualPlaces {
 public:
     struct Excess {
@@ -91,7 +94,7 @@ private:
     std::map<std::string_view, double> sums_;
 };
 
-// The place in which each of the ranks spends most of its time; null if there is none.
+// Returns the place in the code at which every rank spends at least 75% of its samples, or null if there is none.
 const wire::SampledPlace* common_place(const RankList& ranks) {
     const wire::SampledPlace* common = nullptr;
     for (const wire::RankStatus* rank : ranks) {
@@ -105,7 +108,8 @@ const wire::SampledPlace* common_place(const RankList& ranks) {
     return common;
 }
 
-// Ranks that poll, as for a lock file, wake up all the time. That is no hang for certain, but neither is it even work.
+// Detects that all ranks sleep at the same place. Ranks that poll, as for a lock file, keep waking up, so this is not
+// certainly a hang. But it must not be reported as evenly balanced work either.
 Finding find_common_sleep(const RankList& ranks) {
     const auto sleeps = [](const wire::RankStatus* rank) {
         return sample_share(*rank, rank->profile->running) < 0.1 && !mostly_waits(*rank);
@@ -116,7 +120,8 @@ Finding find_common_sleep(const RankList& ranks) {
     return wire::Diagnosis{.text = "every rank sleeps in one place, and may be waiting for a lock, a file or a server"};
 }
 
-// The rank with a slow GPU waits for that, the others for its collectives, and both in the same call.
+// Detects that all ranks mostly wait for their GPUs. Stacks cannot identify a slow GPU then: its rank waits for the
+// GPU's own work, the other ranks wait for the collectives, and both waits are in the same call.
 Finding find_gpu_waits(const RankList& ranks) {
     const auto waits_on_gpu = [](const wire::RankStatus* rank) {
         return samples_wait_for_gpu(*rank);
@@ -128,7 +133,8 @@ Finding find_gpu_waits(const RankList& ranks) {
                                "every rank mostly waits for its GPU, so stacks cannot tell whether one GPU is slower"};
 }
 
-// `span`: for how long the job must have been idle. Without samples that is as long as for the warning.
+// Reports a hang if the job has been idle for at least `span`. Without samples, the caller passes kHungAfter, the time
+// after which the warning about a hang appears.
 Finding find_hang(const HangVerdict& verdict, Duration span) {
     if (verdict.state == JobWork::kInDebugger) {
         return wire::Diagnosis{.text = verdict.summary};
@@ -143,7 +149,8 @@ Finding find_hang(const HangVerdict& verdict, Duration span) {
         .text = "no progress for at least " + lasted + " s: " + verdict.summary + "; " + verdict.outlook};
 }
 
-// Ranks in lockstep take equally long for a step, so the one that waits least sets the pace.
+// Finds the ranks that work for a clearly larger share of the time than the median rank. Ranks in lockstep all take
+// equally long for a step, so the rank that waits least sets the pace.
 Finding find_slow_ranks(RankList ranks) {
     constexpr double kMinLoss = 0.1;
     std::ranges::sort(ranks, {}, work_share);
@@ -164,7 +171,8 @@ Finding find_slow_ranks(RankList ranks) {
     return found;
 }
 
-// For waits that no frame shows. A fast rank would look the same, so this one is not called slow.
+// Finds a rank that spends far more time at one place than the others do. This covers programs whose waits cannot be
+// recognized from their frames. A fast rank that waits there would look the same, so the rank is not called slow.
 Finding find_odd_rank(const RankList& ranks) {
     constexpr double kMinExcess = 0.25;
     const UsualPlaces places(ranks);
@@ -179,7 +187,7 @@ Finding find_odd_rank(const RankList& ranks) {
         return std::nullopt;
     }
     if (ranks.size() < 3 || most < 1.5 * std::next(by_excess.begin())->first) {
-        // Ranks may have different roles, so this is no finding; but neither are they known to be even.
+        // Ranks may have different roles, so no rank is blamed. But the load is not reported as even either.
         return wire::Diagnosis{.text = "the ranks spend their time in different calls; compare them with --stacks"};
     }
     wire::Diagnosis found = naming(wire::Pace::kUneven, {rank});
@@ -196,7 +204,7 @@ struct RankInSection {
 };
 
 bool is_slow_in_section(const RankInSection& one, const wire::SectionTime& usual) {
-    constexpr double kClockStep = 0.004;  // of the workers' coarse clock
+    constexpr double kClockStep = 0.004;  // the resolution in seconds of the coarse clock that workers use
     constexpr double kMinLoss = 0.05;
     const wire::SectionTime& time = *one.time;
     const double excess = seconds(time.mean) - seconds(usual.mean);
@@ -207,7 +215,7 @@ bool is_slow_in_section(const RankInSection& one, const wire::SectionTime& usual
     for (const wire::SectionTime& other : one.rank->sections) {
         longest = std::max(longest, seconds(other.mean) * static_cast<double>(other.count));
     }
-    // A rank that takes longer, yet leaves together with the others, has come early and waited for them.
+    // A rank that takes longer but leaves the section together with the others has entered early and waited for them.
     const bool waited = time.count == usual.count && time.ended_ago && usual.ended_ago &&
                         std::abs(seconds(*time.ended_ago) - seconds(*usual.ended_ago)) < excess / 2;
     return !waited && excess >= std::max({seconds(usual.mean) * (kSlowFactor - 1), kClockStep, kStandardErrors * error,
@@ -249,7 +257,8 @@ Finding find_slow_section(const RankList& ranks) {
     return 2 * suspects.size() > ranks.size() ? std::nullopt : worst;
 }
 
-// Of the first rank that is named, or else of all ranks.
+// Returns the stack to show with the diagnosis: the most unusual place of the first rank that it names or, if it names
+// none, the place that all ranks have in common.
 wire::Stack place_to_show(const wire::Diagnosis& found, const RankList& ranks) {
     const wire::SampledPlace* place = nullptr;
     if (found.ranks.empty()) {

@@ -8,7 +8,7 @@
 namespace ddl::core {
 namespace {
 
-// The word that follows `lead`; empty if there is none.
+// Returns the word that follows `lead` in `line`, or an empty string if there is none.
 std::string_view word_after(std::string_view line, std::string_view lead) {
     const std::size_t at = line.find(lead);
     line = at == std::string_view::npos ? "" : line.substr(at + lead.size());
@@ -38,13 +38,16 @@ std::vector<std::string> lines_of_ras_answer(std::string_view answer) {
     return lines;
 }
 
-// Communicator ranks have different AllReduce operation counts
-// 6 ranks have launched up to operation 20
-// 2 ranks have launched up to operation 19                       a minority is listed:
-// Rank 1 -- GPU 1 managed by process 812 on node 10.0.0.1
-// Rank 7 has not launched any operations -- GPU 3 managed by process 77 on node 10.0.0.2
+// The report has tables like this example, and lists individual ranks only for a minority:
+//
+//   Communicator ranks have different AllReduce operation counts
+//   6 ranks have launched up to operation 20
+//   2 ranks have launched up to operation 19
+//   Rank 1 -- GPU 1 managed by process 812 on node 10.0.0.1
+//   Rank 7 has not launched any operations -- GPU 3 managed by process 77 on node 10.0.0.2
 std::vector<RasProcess> lagging_processes(const std::vector<std::string>& lines) {
-    std::vector<std::map<std::int64_t, std::vector<RasProcess>>> tables;  // by count
+    // For each table of the report, this maps an operation count to the processes that have that count.
+    std::vector<std::map<std::int64_t, std::vector<RasProcess>>> tables;
     std::vector<RasProcess>* group = nullptr;
     for (const std::string_view line : lines) {
         const std::optional<std::int64_t> count = line.find(" not launched any ") != std::string_view::npos
@@ -72,7 +75,7 @@ std::vector<RasProcess> lagging_processes(const std::vector<std::string>& lines)
     return lagging;
 }
 
-// A row of the table of communicators ends in their status and their errors.
+// In the report's table of communicators, each row ends with a status and an error column, such as "RUNNING OK".
 bool finds_nobody_behind(std::string_view answer) {
     return answer.find(" RUNNING      OK") != std::string_view::npos &&
            answer.find("MISMATCH") == std::string_view::npos && answer.find("INCOMPLETE") == std::string_view::npos;

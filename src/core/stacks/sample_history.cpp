@@ -11,7 +11,7 @@
 namespace ddl::core {
 namespace {
 
-// The longest first, so a stack comes before its callers.
+// Orders stacks with the longest first, so that a stack comes before the shorter stacks of its callers.
 struct IsDeeper {
     bool operator()(std::span<const wire::Frame> a, std::span<const wire::Frame> b) const {
         return a.size() != b.size() ? a.size() > b.size()
@@ -20,7 +20,8 @@ struct IsDeeper {
 };
 using StackCounts = std::map<std::span<const wire::Frame>, int, IsDeeper>;
 
-// A rare stack counts for its caller, so work that is spread over many lines shows as the call that leads to them.
+// Adds the frequent stacks to the profile. The samples of a rare stack are credited to its caller, so that work which
+// is spread over many lines shows up as the call that leads to them.
 void add_places(wire::Profile& profile, StackCounts counts, bool waits) {
     constexpr int kMaxPlaces = 12;
     for (const auto& [frames, count] : counts) {

@@ -1,6 +1,6 @@
 // Keeps the latest samples of one rank's main thread, and sums them up as a profile.
 //
-// Owned by stacks::StackSampler, which takes the samples. Pure and bounded.
+// stacks::StackSampler takes the samples and owns this history. The class does no I/O, and keeps at most kMaxSamples.
 #pragma once
 
 #include <cstddef>
@@ -17,9 +17,11 @@ namespace ddl::core {
 struct ThreadSample {
     enum class State : std::uint8_t { kAsleep, kRunning, kStopped };
 
-    wire::Frames stack{};  // empty: it cannot be read
+    wire::Frames stack{};  // empty if the stack could not be read
     State state = State::kAsleep;
-    std::uint64_t sleeps = 0;  // so far; tells a loop around one blocking call from one call that never returns
+    // How often the thread has gone to sleep so far. This distinguishes a loop around a blocking call from a single
+    // call that never returns.
+    std::uint64_t sleeps = 0;
 };
 
 class SampleHistory {
@@ -27,19 +29,19 @@ public:
     static constexpr std::size_t kMaxSamples = 1024;
 
     void add(ThreadSample sample, Instant now);
-    // Of the samples since then. The stacks of all places together take `stack_bytes` at most.
+    // Returns the profile of the samples taken at or after `since`. Its stacks take at most `stack_bytes` in total.
     [[nodiscard]] wire::Profile profile(Instant since, std::size_t stack_bytes) const;
 
 private:
     struct Entry {
         Instant at;
-        std::shared_ptr<const wire::Frames> stack;  // shared while it stays the same
+        std::shared_ptr<const wire::Frames> stack;  // consecutive samples with the same stack share one copy
         bool waits = false;
         bool runs = false;
     };
 
     std::deque<Entry> entries_;
-    Wait wait_ = Wait::kNone;  // of the last entry's stack
+    Wait wait_ = Wait::kNone;  // the kind of wait that the last entry's stack shows
     std::uint64_t sleeps_ = 0;
     Instant moved_at_{};
 };

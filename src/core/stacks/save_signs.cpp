@@ -10,9 +10,11 @@ namespace ddl::core {
 namespace {
 
 constexpr Duration kStillInCollective = std::chrono::milliseconds(900);
-// A wait for a GPU looks the same whether a kernel of NCCL blocks it or it copies a checkpoint, but a copy ends.
+// A wait for a GPU looks the same whether an NCCL kernel blocks it or a checkpoint is being copied. But a copy ends, so
+// a wait that lasts this long is taken to be a wait for a peer.
 constexpr Duration kStillAtGpu = std::chrono::seconds(5);
-constexpr std::int64_t kLogBytes = std::int64_t{64} * 1024;  // more than warnings and progress bars take
+// Writing more than this counts as a sign of saving. Warnings and progress bars write less.
+constexpr std::int64_t kLogBytes = std::int64_t{64} * 1024;
 constexpr std::int64_t kNoiseBytes = std::int64_t{1024} * 1024;
 
 bool is_helper_process(const wire::Frames& main) {
@@ -40,14 +42,15 @@ bool waits_for_peer(const ProcessSample& first, const ProcessSample& last, Durat
     if (wait == Wait::kForOthers && !is_at_device) {
         return true;
     }
-    if (last.has_nccl) {  // its collectives return at once; CUDA then spins in whatever needs their result
+    // NCCL's collectives return at once. The process then spins inside CUDA, in whichever call needs their result.
+    if (last.has_nccl) {
         return still >= kStillAtGpu && (wait != Wait::kNone || (first.is_running && last.is_running));
     }
     constexpr int kIdleShare = 20;
     return wait == Wait::kInBackward && !last.is_running && last.cpu_time - first.cpu_time < still / kIdleShare;
 }
 
-// Python's exit joins threads that all wait at queues, which the main thread will never serve again.
+// Whether Python's shutdown is joining threads that wait on queues, which the main thread will never fill again.
 bool is_stuck_in_exit(const ProcessSample& sample) {
     const auto joins_threads = [](const wire::Frame& frame) {
         return frame.file == "threading.py" && frame.function == "_shutdown";

@@ -11,7 +11,8 @@
 namespace ddl::core {
 namespace {
 
-// CUDA spins while it waits. That shows a wait in loss.item() also where native frames cannot be read.
+// Whether the rank is mostly on a CPU while its GPU is busy. CUDA spins while it waits, so this reveals a wait such as
+// loss.item() even if native frames cannot be read.
 bool spins_for_its_gpu(const wire::RankStatus& rank) {
     return rank.usage && rank.usage->gpu_percent > 0 && 2 * rank.profile->running > rank.profile->samples;
 }
@@ -32,7 +33,8 @@ RankList ranks_behind(const RankList& ranks) {
         }
     }
     for (const auto& [kind, positions] : by_number) {
-        // A rank may have heartbeats and sections of its own, as in an evaluation. Then its count is far ahead.
+        // Heartbeats and sections count only if the lowest count trails the next by exactly one. A larger gap may just
+        // mean that some rank has extra heartbeats or sections, as in an evaluation.
         if (positions.size() > 1 &&
             (kind.first == 0 || std::next(positions.begin())->first - 1 == positions.begin()->first)) {
             return positions.begin()->second;
@@ -114,13 +116,13 @@ bool samples_wait_for_gpu(const wire::RankStatus& rank) {
     return has_gpu && (mostly_waits(rank) || spins_for_its_gpu(rank));
 }
 
-// A node that does not answer may be what all others wait for.
+// No rank is named unless all nodes have answered, because a silent node may be the one that all others wait for.
 Awaited stuck_ranks(const wire::JobStatus& status) {
     const bool all_answer = std::ranges::all_of(
         status.nodes, [](const wire::NodeStatus& node) { return node.answered || node.group_rank < 0; });
     Awaited awaited = all_answer ? awaited_in_job(status) : Awaited();
     if (const RankList living = living_ranks(status); all_answer && awaited.ranks.empty() && living.size() == 1) {
-        awaited.ranks = {living.front()->rank};  // no other rank could make a step
+        awaited.ranks = {living.front()->rank};  // the only living rank must be the one that holds up the job
     }
     return awaited;
 }

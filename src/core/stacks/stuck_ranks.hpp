@@ -14,7 +14,7 @@ using RankList = std::vector<const wire::RankStatus*>;
 
 [[nodiscard]] RankList living_ranks(const wire::JobStatus& status);
 
-// The rank must have a profile.
+// Whether the rank was waiting in more than half of its samples. The rank must have a profile.
 [[nodiscard]] bool mostly_waits(const wire::RankStatus& rank);
 // Whether the rank has a profile, and spends most of it waiting for its GPU.
 [[nodiscard]] bool samples_wait_for_gpu(const wire::RankStatus& rank);

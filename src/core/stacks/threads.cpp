@@ -11,13 +11,14 @@
 namespace ddl::core {
 namespace {
 
-// The module of a file of Python's own library is its last part.
+// Whether the frame is in Python's threading, queue or thread pool code. For Python's standard library, `file` holds
+// only the last part of the path.
 bool is_thread_machinery(const wire::Frame& frame) {
     return frame.file == "threading.py" || frame.file == "queue.py" ||
            (frame.file == "thread.py" && (bare_function(frame) == "_worker" || bare_function(frame) == "run"));
 }
 
-// Also for a future.
+// Whether the Python thread waits for another thread to end, or for the result of a future.
 bool joins(const wire::Frames& frames) {
     const auto caller =
         std::ranges::find_if(frames, [](const wire::Frame& frame) { return frame.file != "threading.py"; });
@@ -30,7 +31,8 @@ bool is_working_python_main(const wire::Stack& stack) {
     return stack.thread.empty() && is_python_stack(stack.frames) && !joins(stack.frames);
 }
 
-// For work or at a barrier. A lock is held only for a moment, so whoever waits for one may be in a deadlock.
+// Whether the thread waits for other threads of its process, either for work or at a barrier. Waiting for a lock does
+// not count: a lock is normally held only for a moment, so such a wait may be a deadlock.
 bool waits_for_threads(const wire::Stack& stack) {
     const wire::Frames& frames = stack.frames;
     if (!frames.empty() && frames.front().is_python()) {
@@ -59,13 +61,13 @@ std::size_t count_ranks(const std::vector<wire::Trace>& traces) {
     return ranks.size();
 }
 
-// Every rank has it, and it is no wait.
+// Whether every rank has this stack, and the stack is not a wait for other ranks.
 bool is_common(const wire::Trace& trace, std::size_t ranks) {
     return ranks > 1 && trace.ranks.size() == ranks && wait_in(trace.stack.frames) == Wait::kNone;
 }
 
-// A Python program has many threads that log, load or poll. They matter if one of their kind waits for other ranks,
-// or if the main thread has left the work to them.
+// Removes the background threads of Python programs, which log, load or poll. A thread is kept if some thread of its
+// kind waits for other ranks, or if the rank's main thread only waits for other threads.
 void drop_background_threads(std::vector<wire::Trace>& traces) {
     std::set<std::string> training;
     std::set<int> working;
@@ -95,13 +97,14 @@ bool is_of_a_helper(const wire::Frame& frame) {
            std::ranges::any_of(kPackages, [&frame](std::string_view name) { return frame.module.starts_with(name); });
 }
 
-// It has a helper's frame directly inside those that start a thread, or is a pool's thread without a task.
+// A thread is harmless if the function that it was started with belongs to a helper, if it is a pool's thread without a
+// task, or if it is a thread of PyTorch that waits for other ranks.
 bool is_harmless_thread(const wire::Frames& frames) {
     const auto target = std::find_if(frames.rbegin(), frames.rend(),
                                      [](const wire::Frame& frame) { return frame.file != "threading.py"; });
     return frames.empty() || (target != frames.rend() && is_of_a_helper(*target)) ||
            (frames.front().file == "thread.py" && frames.front().function == "_worker") ||
-           (wait_in(frames) == Wait::kForOthers && frames.back().module.starts_with("torch."));  // autograd's
+           (wait_in(frames) == Wait::kForOthers && frames.back().module.starts_with("torch."));  // a thread of autograd
 }
 
 bool is_recorder_thread(const wire::Frames& frames) {
@@ -115,7 +118,7 @@ std::vector<wire::Stack> python_stacks(std::vector<wire::Frames> threads) {
         if (stacks.empty()) {
             stacks.push_back({std::move(frames), "Python stack"});
         } else if (start != frames.rend()) {
-            const bool is_foreign = start == frames.rbegin();  // Python has not started it
+            const bool is_foreign = start == frames.rbegin();  // native code has started this thread, not Python
             const auto caller = std::ranges::find_if(
                 stacks, [](const wire::Stack& stack) { return wait_in(stack.frames) == Wait::kInBackward; });
             if (is_foreign && caller != stacks.end()) {
@@ -142,7 +145,7 @@ wire::Stack& working_thread(std::vector<wire::Stack>& stacks, ThreadChoice& choi
                                      [&choice](const wire::Stack& stack) { return choice.priority(stack); });
 }
 
-// A library that is linked statically shows only in the function's name.
+// The thread's function name is checked as well as its module, because a statically linked library has no module name.
 bool is_library_thread(const wire::Stack& stack) {
     return !stack.thread.empty() && !stack.frames.empty() &&
            (is_in_communication_library(stack.frames.back()) ||
@@ -152,7 +155,8 @@ bool is_library_thread(const wire::Stack& stack) {
                                            "ncclAsync", "bootstrapRoot", "rasThreadMain", "persistentSocketThread"}));
 }
 
-// The outermost function may be that of a pool, unless it makes the call itself.
+// If the thread waits for other ranks, records its callers as training functions. The outermost function is left out
+// unless it is the only caller, because it may be the loop of a thread pool, which idle threads share.
 void ThreadChoice::observe(const wire::Stack& stack) {
     if (wait_in(stack.frames) == Wait::kNone) {
         return;
@@ -166,8 +170,9 @@ void ThreadChoice::observe(const wire::Stack& stack) {
     training_functions_[stack.thread].insert(callers.begin(), callers.end() - (callers.size() > 1 ? 1 : 0));
 }
 
-// A trainer that waits for threads may lack its next batch. But it may also be an idle member of a pool, the main
-// thread that joins, or at a barrier behind a thread that waits for ranks.
+// A training thread that waits for other threads may be missing its next batch, and then gets the top priority. It gets
+// a lower one if it is more likely an idle member of a pool, a main thread in join(), or at a barrier behind a thread
+// that waits for other ranks.
 int ThreadChoice::priority(const wire::Stack& stack, bool is_rare) const {
     const auto kind = training_functions_.find(stack.thread);
     if (wait_in(stack.frames) != Wait::kNone) {
@@ -211,7 +216,8 @@ std::vector<wire::Trace> without_common_threads(std::vector<wire::Trace> traces)
     return traces;
 }
 
-// Where a common thread is all that some ranks have, it is what the others do, too, whatever logger runs beside it.
+// A stack that all ranks have is still present here if it is the only stack of some rank. It then most likely shows
+// what the other ranks do, too, so it is preferred to a background thread such as a logger.
 std::vector<wire::Trace> one_thread_per_rank(std::vector<wire::Trace> traces) {
     traces = without_common_threads(std::move(traces));
     ThreadChoice choice;

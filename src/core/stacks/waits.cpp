@@ -8,7 +8,8 @@
 namespace ddl::core {
 namespace {
 
-// Copies and frees wait for the device's earlier work, and so does a launch when its queue is full.
+// Whether `name` is a CUDA or HIP function that waits for the GPU. Copies and frees count, because they wait for the
+// device's earlier work, and so does a kernel launch when the queue is full.
 bool is_device_wait(std::string_view name) {
     const std::size_t prefix = name.starts_with("cuda")  ? 4
                                : name.starts_with("hip") ? 3
@@ -20,7 +21,8 @@ bool is_device_wait(std::string_view name) {
                             "StreamQuery", "EventQuery", "Memcpy", "Free", "MemFree", "LaunchKernel"});
 }
 
-// A library may be linked statically, so its namespace or the names of its API identify it.
+// Whether a native frame is a call that waits for other ranks or for a GPU. A library may be linked statically, so it
+// is also recognized by its namespace or by the names of its functions.
 bool is_native_wait(const wire::Frame& frame) {
     static constexpr auto kNccl = std::to_array<std::string_view>({"ncclAllReduce",
                                                                    "ncclAllGather",
@@ -47,8 +49,9 @@ bool is_native_wait(const wire::Frame& frame) {
                                                                    "ncclCommAbort",
                                                                    "ncclCommGetAsyncError",
                                                                    "ncclCommWindowRegister"});
-    const std::string_view name = std::string_view(frame.function).substr(frame.function.rfind(' ') + 1);  // no type
-    const std::string_view api = name.substr(starts_with_any(name, {"pnccl", "PMPI_"}) ? 1 : 0);  // for profilers
+    // Strip the return type, and then the "p" or "P" with which the profiling interfaces of NCCL and MPI prefix a name.
+    const std::string_view name = std::string_view(frame.function).substr(frame.function.rfind(' ') + 1);
+    const std::string_view api = name.substr(starts_with_any(name, {"pnccl", "PMPI_"}) ? 1 : 0);
     const bool is_mpi = api.size() > 4 && api.starts_with("MPI_") && api[4] >= 'A' && api[4] <= 'Z';
     return is_in_communication_library(frame) || is_mpi || std::ranges::count(kNccl, api) > 0 ||
            starts_with_any(
@@ -67,7 +70,7 @@ bool is_collective(const wire::Frame& frame) {
     static constexpr auto kWithBarriers =
         std::to_array<std::string_view>({"torch.distributed.rpc.api", "torch.distributed.elastic.utils.store",
                                          "horovod.torch.mpi_ops", "ddlaunch._world"});
-    // `taking` is a generator, so it is on no stack while the program writes its part.
+    // `taking` counts as a wait, because it is a generator: it is not on the stack while the program writes its part.
     static constexpr auto kSnapshotWaits =
         std::to_array<std::string_view>({"resume", "mark_loaded", "taking", "wait", "finish"});
     if (!frame.is_python()) {
@@ -79,7 +82,8 @@ bool is_collective(const wire::Frame& frame) {
            (frame.function.ends_with("barrier") && std::ranges::count(kWithBarriers, frame.module) > 0);
 }
 
-// A survivor whose function has failed waits in run_elastic itself, for the news of the cause.
+// Whether the rank waits inside run_elastic itself. A surviving rank does that after its training function has failed,
+// until it learns the cause of the failure.
 bool has_left_its_round(const wire::Frames& frames) {
     const auto own = std::ranges::find_if(frames, [](const wire::Frame& frame) {
         return frame.function != "futex" && !starts_with_any(frame.module, {"libc.", "libstdc++", "libpthread"}) &&
@@ -91,8 +95,8 @@ bool has_left_its_round(const wire::Frames& frames) {
              starts_with_any(own->function, {"ddlaunch::ElasticRun::", "ddlaunch::run_elastic"})));
 }
 
-// PyTorch's functions that wait without a Python frame of a collective. They also call the user's code, which may be
-// what is stuck, so they count only as the innermost frame.
+// Recognizes the PyTorch functions that wait for other ranks without a Python frame of a collective on the stack. They
+// also call the user's code, which may be what is stuck, so they count only as the innermost frame.
 Wait wait_inside_pytorch(const wire::Frame& innermost) {
     struct Known {
         std::string_view file;
@@ -119,7 +123,7 @@ Wait wait_inside_pytorch(const wire::Frame& innermost) {
         {"schedules.py", "_wait_batch_p2p"},
         {"_p2p.py", "_preconnect_p2p_edge_groups"},
         {"_p2p.py", "_preconnect_shared_p2p_edges"},
-        // A device, whose kernels wait
+        // Waits for a GPU, whose kernels may be waiting for other ranks
         {"__init__.py", "synchronize"},
         {"streams.py", "synchronize"},
     });
