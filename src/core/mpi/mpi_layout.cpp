@@ -9,7 +9,8 @@
 namespace ddl::core {
 namespace {
 
-// PMIx separates names with commas, and compresses them with brackets.
+// Gives every node a distinct, non-empty host name. Commas and brackets are removed, because PMIx separates names with
+// commas and uses brackets to compress lists of names.
 void make_hosts_unique(std::vector<MpiNode>& nodes) {
     std::set<std::string> taken;
     for (MpiNode& node : nodes) {
@@ -49,7 +50,8 @@ Result<MpiLayout> make_mpi_layout(const std::vector<wire::MpiRecord>& records, i
 }
 
 std::string pmi_process_mapping(const MpiLayout& layout) {
-    constexpr std::size_t kRestOfReply = 64;  // clients read lines of the value's length
+    // Clients read the whole reply line into a buffer of the maximum value's size, so leave room for the other fields.
+    constexpr std::size_t kRestOfReply = 64;
     std::string text = "(vector";
     for (std::size_t first = 0, end = 0; first < layout.nodes.size(); first = end) {
         const int workers = layout.nodes[first].workers;

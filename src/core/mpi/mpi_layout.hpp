@@ -1,7 +1,7 @@
-// Which ranks of a round run on which node, as MPI libraries must be told before they start.
+// Describes which ranks of a round run on which node. MPI libraries must be told that before they start.
 //
-// An assignment only names this node's ranks, so every node contributes a record and all derive the same layout. Pure;
-// used by run::MpiRound, core::MpiWorld and the PMIx process.
+// The coordinator's assignment names only this node's ranks, so every node contributes a record, and all derive the
+// same layout from the records. run::MpiRound, core::MpiWorld and the PMIx process use this code, which does no I/O.
 #pragma once
 
 #include <cstddef>
@@ -16,12 +16,12 @@ namespace ddl::core {
 struct MpiNode {
     int first_rank = 0;
     int workers = 0;
-    std::string host;  // unique: MPI takes nodes of one name for one node
+    std::string host;  // made unique, because MPI treats nodes with the same host name as one node
 };
 
 struct MpiLayout {
-    std::string name;            // of this round's world; the same on all nodes
-    std::vector<MpiNode> nodes;  // by rank
+    std::string name;            // the name of this round's MPI world, which is the same on all nodes
+    std::vector<MpiNode> nodes;  // sorted by first_rank
     std::size_t own = 0;
 
     [[nodiscard]] int size() const {
@@ -32,11 +32,12 @@ struct MpiLayout {
     }
 };
 
-// From kName and kNode records in any order. Error: the ranks have a gap or an overlap, or this node is missing.
+// Builds the layout from kName and kNode records, which may come in any order. Fails if the nodes' ranks have a gap or
+// an overlap, or if this node is missing.
 [[nodiscard]] Result<MpiLayout> make_mpi_layout(const std::vector<wire::MpiRecord>& records, int own_first_rank);
 
-// The value of PMI_process_mapping: "(vector,(0,2,4))" for two nodes of four ranks. Empty if it exceeds a PMI value;
-// MPICH then exchanges host names instead.
+// Returns the value of PMI_process_mapping, such as "(vector,(0,2,4))" for two nodes of four ranks. Returns an empty
+// string if that would be too long for a PMI value. MPICH then exchanges host names instead.
 [[nodiscard]] std::string pmi_process_mapping(const MpiLayout& layout);
 
 }  // namespace ddl::core

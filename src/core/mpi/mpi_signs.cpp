@@ -29,7 +29,7 @@ bool shows_mpi_init(std::string_view pagemap, std::size_t page_bytes) {
     return touched >= kTouchedByInit;
 }
 
-// Scripts often set a rank or a size by hand, so only the way to a server counts.
+// Only the variables that locate a server count. Scripts often set PMI's rank or size by hand, without any launcher.
 bool has_mpi_launcher(std::string_view environment, const std::vector<std::string>& ignored) {
     return std::ranges::any_of(split(environment, '\0'), [&ignored](std::string_view variable) {
         const std::string_view name = variable.substr(0, variable.find('='));

@@ -10,7 +10,8 @@ namespace {
 
 using RecordKind = wire::MpiRecord::Kind;
 
-constexpr std::size_t kMaxPutBytes = std::size_t{64} << 20U;  // of one node in one round
+constexpr std::size_t kMaxPutBytes = std::size_t{64}
+                                     << 20U;  // limits the bytes that one node's ranks may put in one round
 constexpr std::string_view kSeparateWorlds = "; use --mpi=off to run each worker as a separate MPI world";
 
 }  // namespace
@@ -131,7 +132,7 @@ void MpiWorld::join(int local_rank) {
     }
 }
 
-// An abort is a failure whatever its code.
+// MPI_Abort always counts as a failure, so a code of 0 is reported as exit code 1.
 void MpiWorld::abort(int local_rank, int code, bool exits) {
     const int exit_code = static_cast<unsigned char>(code);
     stage_of(local_rank) = Stage::kEnded;

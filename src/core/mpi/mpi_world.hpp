@@ -1,9 +1,10 @@
-// One node's part of a round's MPI world: answers PMI, joins the nodes' fences, and decides which rank has failed.
+// Implements one node's part of a round's MPI world. It answers the ranks' PMI requests, takes part in the fences
+// between the nodes, and decides which rank has failed. This class does no I/O. run::MpiRound owns one for each round,
+// and performs its effects after each call.
 //
-// Pure; one for each round, owned by run::MpiRound, which performs the effects after each call. A fence (PMI's barrier)
-// is one exchange between the nodes, which carries what was put since the last one. A rank that has exited with 0 can
-// come to no further fence, so the ranks that would wait for it fail instead. Failures of other kinds end the round
-// without this class.
+// A fence (PMI's barrier) is one exchange between the nodes, which carries the values that were put since the last
+// fence. A rank that has exited with 0 can reach no further fence, so the ranks that would wait for it are failed
+// instead. Other kinds of failure end the round without this class.
 #pragma once
 
 #include <optional>
@@ -22,17 +23,19 @@ struct PmiReply {
     int local_rank = 0;
     std::string line;
 };
-struct MpiExchange {  // answered by on_exchanged() or on_exchange_failed()
+// Asks the owner to exchange `records` with all nodes, and then to call on_exchanged() or on_exchange_failed().
+struct MpiExchange {
     std::string records;
 };
 struct PmixFenceDone {
-    std::string data;  // of all nodes
+    std::string data;  // the fence data of all nodes, concatenated
 };
-struct MpiRankFailed {  // the rank is to be ended, and reported like this
+// Asks the owner to end this rank, and to report it as failed with this exit code and message.
+struct MpiRankFailed {
     int local_rank = 0;
     int exit_code = 1;
     std::string message;
-    bool exits = false;  // by itself, once it has printed why
+    bool exits = false;  // true if the rank exits by itself, once it has printed the reason
 };
 struct MpiWarning {
     std::string text;
@@ -44,15 +47,15 @@ public:
     explicit MpiWorld(MpiLayout layout);
 
     void on_pmi(int local_rank, std::string_view bytes);
-    // From the PMIx process; `rank` is global there.
+    // Handles a record from the PMIx server process. The record's `rank` is a global rank, not a local one.
     void on_pmix(const wire::MpiRecord& record);
-    // Only for a worker that has exited with 0 by itself.
+    // Call this only for a worker that has exited by itself with status 0.
     void on_exited(int local_rank);
     void on_exchanged(std::string_view records);
     void on_exchange_failed(const std::string& why);
-    // MPI cannot go on: every rank that uses it fails, now or when it calls MPI_Init.
+    // Reports that MPI cannot go on. Every rank that uses MPI fails, either now or when it calls MPI_Init.
     void on_broken(const std::string& why);
-    // Some time has passed since the first rank called MPI_Init.
+    // Called some time after the first rank has called MPI_Init. Warns if MPI_Init still waits for another rank.
     void on_slow_start();
 
     [[nodiscard]] bool has_joined(int local_rank) const;
@@ -85,12 +88,14 @@ private:
     MpiLayout layout_;
     std::vector<Rank> ranks_;
     std::unordered_map<std::string, std::string> values_;
-    std::string unsent_;  // records of the puts since the last fence
+    std::string unsent_;  // the encoded records of the puts since the last fence
     std::size_t stored_bytes_ = 0;
-    Fence fence_ = Fence::kNone;  // the exchange under way; kLast tells the others that a rank is missing
+    // The kind of the exchange in progress. kLast means that no further fence can happen, as when this node has told
+    // the others that a rank is missing.
+    Fence fence_ = Fence::kNone;
     bool fenced_ = false;
-    std::string missing_;  // why no further fence can complete
-    std::string broken_;   // why nobody can join
+    std::string missing_;  // if not empty, the reason why no further fence can complete
+    std::string broken_;   // if not empty, the reason why every further MPI_Init fails
     std::vector<MpiEffect> effects_;
 };
 
