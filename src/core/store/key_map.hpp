@@ -1,7 +1,8 @@
-// A hash map from the store's keys that grows in short steps.
+// A hash map for the store's keys that never pauses for long when it grows.
 //
-// One std::unordered_map of 25 million keys takes seconds to rehash, in which the agent would lose its leases. This one
-// consists of parts that rehash at different sizes. Owned by KvTable. Pure.
+// A single std::unordered_map of 25 million keys takes seconds to rehash, and the agent would lose its leases in that
+// time. This map is split into parts with different load factors, so they rehash at different times. KvTable owns the
+// map. It does no I/O.
 #pragma once
 
 #include <array>
@@ -23,11 +24,11 @@ public:
         }
     }
 
-    // The part that has this key, or would.
+    // Returns the part that holds `key`, or that would hold it.
     [[nodiscard]] Part& part_of(const std::string& key) {
         return parts_[std::hash<std::string>()(key) % kParts];
     }
-    // Null if it is absent.
+    // Returns the key's value, or null if the key is absent.
     [[nodiscard]] Value* find(const std::string& key) {
         Part& part = part_of(key);
         const auto found = part.find(key);
