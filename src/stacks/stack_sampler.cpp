@@ -98,8 +98,8 @@ private:
     // the GPU, but reading them stops the thread for a moment. So they are read at the first sample, and then once each
     // time that Python has stayed on one line for a second.
     wire::Frames python_sample(NativeSampler& native) {
-        constexpr std::size_t kMaxFrames =
-            200;  // stacks are grouped by caller, so the outermost frames must be included
+        // Stacks are grouped by caller, so the outermost frames must be included.
+        constexpr std::size_t kMaxFrames = 200;
         wire::Frames frames = python_ ? python_->stack(kMaxFrames).value_or(wire::Frames()) : wire::Frames();
         std::vector<wire::Stack> threads;
         if (python_ && core::leaves_work_to_threads(frames)) {

@@ -39,8 +39,8 @@ struct LeaderSaid {
     wire::Message message;
 };
 struct LeaderLost {
-    bool ended =
-        false;  // true if the connection to the coordinator was closed, false if the coordinator only went silent
+    // True if the connection to the coordinator was closed, false if the coordinator only went silent.
+    bool ended = false;
 };
 // The connection to the coordinator has failed, but the session with it may still be resumed.
 struct LeaderUnreachable {};
