@@ -1,1 +1,1 @@
-"""Adapters for Hugging Face's Trainer and for Lightning."""
+"""Adapters that take snapshots of Hugging Face's Trainer, Lightning and Megatron."""

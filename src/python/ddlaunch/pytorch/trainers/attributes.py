@@ -1,8 +1,11 @@
-"""Keeps what a training changes in the attributes of its trainer and callbacks, and names what it cannot keep.
+"""Saves and restores the attributes that a training changes in its trainer and callbacks.
 
-Models, objects with state_dict(), tensors and plain data come back, but times stay those of the process. A flag may
-stand for a set-up or a stop of the process, so it comes back only in an object that also holds tensors or state. A call
-that had ended gets back all its plain data, since the program may read its results there.
+Models, objects with state_dict(), tensors and plain data (numbers, strings and containers of them) are restored.
+Attributes that cannot be restored are reported by name. Clock readings keep the values of the new process.
+
+A boolean may record that the old process has done some set-up or was asked to stop, which is not true of the new
+process. So a boolean is restored only in an object that also holds tensors or state. If the train() or fit() call had
+already ended, all its plain data is restored, since the program may read its results from there.
 """
 from __future__ import annotations
 
@@ -27,10 +30,15 @@ from .layers import Layer
 from .owners import Owners, Place
 from .start import ARRIVAL_SECONDS
 
-_MAX_CONSTANT_BYTES = 16 << 20  # tensors up to this size are kept even if unchanged, since a start may draw them anew
-_MAX_ARRAYS = 10_000  # each array becomes a piece of the snapshot, which costs time
-_MAX_PLAIN_BYTES = 4 << 20  # the pickles of all attributes of a rank may have this size together, without their tensors
-_MAX_SETTINGS = 1000  # a dict that begins with more values than this is only taken as a whole
+# Tensors up to this size are saved even if unchanged, since a restart may give them other random initial values.
+_MAX_CONSTANT_BYTES = 16 << 20
+# An attribute may hold this many tensors and arrays. Each becomes a separate piece of the snapshot, which costs time.
+_MAX_ARRAYS = 10_000
+# The limit on the total pickled size of all attributes of a rank, not counting their tensors.
+_MAX_PLAIN_BYTES = 4 << 20
+# In a dict that starts with at most this many values, the keys that the training has not changed keep the new launch's
+# values. A larger dict is restored as a whole.
+_MAX_SETTINGS = 1000
 _LIMITS = (f"the limits are {values.MAX_VALUES:,} values or {_MAX_ARRAYS:,} tensors in an attribute, "
           f"and {_MAX_PLAIN_BYTES >> 20} MiB of plain data in all")
 
@@ -38,64 +46,87 @@ _LIMITS = (f"the limits are {values.MAX_VALUES:,} values or {_MAX_ARRAYS:,} tens
 class Form(enum.IntEnum):
     """How a snapshot holds an attribute. Snapshots store these numbers, so they must not change."""
 
-    VALUE = 0  # data that replaces the attribute
-    MEMBERS = 1  # data that refills the existing container, to which the program may have other references
-    CONTENT = 2  # like MEMBERS, and the existing tensors are overwritten in place too
-    STATE = 3  # a state_dict(), and the object itself if the training has made it and it can be pickled
-    CONSTANT = 4  # a fingerprint of what the training has not changed, and its data if that has small tensors
-    LOST = 5  # no data: the attribute has changed, but cannot be saved
+    VALUE = 0  # The saved data replaces the attribute.
+    MEMBERS = 1  # The saved data refills the existing container, to which the program may have other references.
+    CONTENT = 2  # The saved data refills the existing container, and also overwrites the existing tensors in place.
+    # The snapshot holds the object's state_dict(). If the training has created the object and it can be pickled, the
+    # snapshot holds the object too.
+    STATE = 3
+    # The attribute is unchanged. The snapshot holds its fingerprint, and also its data if that has small tensors.
+    CONSTANT = 4
+    LOST = 5  # The attribute has changed but cannot be saved, so the snapshot holds no data for it.
 
 
 @dataclasses.dataclass
 class _First:
-    """An attribute before the first step. It refers to none of the program's objects, so that those can be freed."""
+    """Describes an attribute's value before the first step, so that later changes can be detected.
+
+    It holds no reference to the program's objects, so that they can be freed.
+    """
 
     identity: int = id(None)
-    arrays: list[int] | None = None  # the ids of its tensors and arrays
-    summary: Any = None  # a fingerprint of plain data, or else an outline
-    settings: Any = None  # a copy of a small dict without tensors
+    # The id() of each tensor and array in the value, or None if the value is not plain data.
+    arrays: list[int] | None = None
+    summary: Any = None  # The value's fingerprint if it is plain data, and otherwise the result of outline().
+    settings: Any = None  # A copy of the value, if it is a small dict without tensors.
 
 
 @dataclasses.dataclass
 class _Saved:
-    """Snapshots store the fields in this order. Those of ddlaunch 0.5 and earlier end after `data`."""
+    """The record of one attribute in a snapshot.
+
+    Snapshots store the fields in this order. Records written by ddlaunch 0.5 and earlier end after `data`.
+    """
 
     form: Form
     data: Any = None
-    is_independent: bool = False  # it comes back even if its object holds no tensors and no state
+    is_independent: bool = False  # Whether the attribute is restored even if its object holds no tensors or state.
     is_too_large: bool = False
-    clock: str = ""  # the data is a reading of this one of process.CLOCKS
-    first_summary: Any = None  # this field and the next are those of _First
+    clock: str = ""  # If the data is a clock reading, this is the clock's key in process.CLOCKS.
+    # The attribute's _First.summary and _First.settings in the process that took the snapshot.
+    first_summary: Any = None
     first_settings: Any = None
-    size: int = 0  # the bytes of the data's pickle, without tensors
-    lead: Any = None  # if the data is a deadline, it lay this far ahead of its clock
+    size: int = 0  # The pickled size of the data in bytes, not counting tensors.
+    lead: Any = None  # If the data is a deadline, this is the time that was left until it.
 
 
 class Attributes(Holder):
-    """The holder of the owners' attributes. A load takes effect in begin()."""
+    """Adds the attributes of the trainer and its callbacks (the owners) to snapshots.
+
+    load() only stores the saved values. begin() assigns them.
+    """
 
     kind = "attributes"
-    section = Section.VARYING  # the framework's small state is there too, so a tensor in both is copied once
+    # The framework's small state is in this section too, so a tensor that occurs in both is copied only once.
+    section = Section.VARYING
     is_inspected = False
 
     def __init__(self, owners: Owners) -> None:
         super().__init__("attributes", None)
         self._owners, self._inspector = owners, owners.inspector
         self._first: dict[Place, _First] = {}
-        self._opened: dict[str, type] = {}  # the objects whose members are saved one by one, by path
-        self._watched: list[tuple[Place, dict[str, Any], Any]] = []  # Owners.watched(), with the first summaries
-        self.closable: list[str] = []  # the attributes that began as a file, a thread pool or the like
-        self.too_large: list[str] = []  # the attributes that begin() could not set because of _LIMITS
+        # The type of each object whose members are saved one by one, by the object's path.
+        self._opened: dict[str, type] = {}
+        # Each place and dict that Owners.watched() yields, with a summary of the value before the first step.
+        self._watched: list[tuple[Place, dict[str, Any], Any]] = []
+        # The names of the attributes that held a file, a thread pool or another closable object before the first step.
+        self.closable: list[str] = []
+        # The names of the attributes that begin() could not restore because they exceeded the size limits.
+        self.too_large: list[str] = []
         self._layers: list[Layer] = []
         self._buffer_shapes: dict[str, Any] = {}  # the result of _buffer_shapes() for each opened object
         self._times = process.Times()
         self._changed: set[Place] = set()
-        self._repeatable: dict[Place, _Saved] = {}  # a copy of the plain data that begin() has set
+        # A copy of the plain data that begin() has restored. set_plain_data_again() restores it a second time.
+        self._repeatable: dict[Place, _Saved] = {}
         self._loaded: dict[Place, _Saved] | None = None
         self._before_start = {place: id(value) for place, value in owners.walk()}
 
     def keep_what_the_start_has_set(self) -> None:
-        """Call it before the last snapshot, if a finished call will not run the hooks of the start."""
+        """Marks the plain data that the framework's start hooks have assigned as changed, so that it is saved.
+
+        Call this before the last snapshot if the framework skips those hooks when a finished call is repeated.
+        """
         for place, first in self._first.items():
             is_set = first.arrays is not None and first.identity != self._before_start.get(place)
             if is_set and place.parent not in self._owners.layers:
@@ -109,10 +140,13 @@ class Attributes(Holder):
         self._loaded = {Place(parent, key): _Saved(Form(form), *fields) for parent, key, form, *fields in records}
 
     def begin(self, is_resized: bool, had_ended: bool, closed: Collection[str]) -> list[str]:
-        """Notes the first values, and sets the loaded ones. Returns the names of what has not come back.
+        """Records each attribute's initial value, then assigns the values loaded from the snapshot, if any.
 
-        All ranks call it. `closed` names what the end of the saved training may have closed or set to None. That is no
-        loss, and this process keeps its own object, since on_train_end may run again."""
+        Returns the names of the attributes that could not be restored. All ranks must call this method.
+
+        `closed` names the attributes that the saved training may have closed or set to None at its end. They are not
+        reported as lost, and keep this process's objects, since on_train_end may run again and need them.
+        """
         live = dict(self._owners.walk())
         self._opened = {path: type(one) for path, one in self._owners.parents.items()}
         self._watched = [(place, members, self._summarize(members[place.key]))
@@ -133,13 +167,16 @@ class Attributes(Holder):
         return self._restore(loaded, live, is_resized, had_ended)
 
     def set_plain_data_again(self) -> None:
-        """Undoes what hooks have counted since begin(), if the saved training had run them before its snapshot."""
+        """Restores the plain data that begin() has restored once more.
+
+        Hooks that ran before the snapshot run again on a resume. This undoes their second update of any counter.
+        """
         repeated, self._repeatable = self._repeatable, {}
         live = {place: self._owners.value_at(place) for place in repeated}
         self._put_all_back(repeated, live)
 
     def capture(self) -> dict[str, Any]:
-        """Returns a single entry, so that a list to which two attributes refer is loaded as one list."""
+        """Returns all attributes in one entry, so that a list shared by two attributes is still shared after a load."""
         found = {place: _Saved(Form.LOST) for place, members, first in self._watched
                  if self._summarize(members.get(place.key)) != first}
         with_cache = {place.parent for place in found if values.is_array(self._owners.value_at(place))}
@@ -147,7 +184,9 @@ class Attributes(Holder):
         for layer in self._layers:
             plain, has_cache = layer.changes()
             for place, saved in self._save_all(plain).items():
-                if saved.form is not Form.CONSTANT:  # a length must not come back without the cache that it describes
+                # A layer's plain data may describe a tensor cache (its length, say). Such a cache is not saved, so the
+                # plain data of a layer whose cache has changed is marked as lost.
+                if saved.form is not Form.CONSTANT:
                     found[place] = _Saved(Form.LOST) if has_cache or place.parent in with_cache else saved
         self._times.on_snapshot()
         signalled = process.signalled_names()
@@ -163,7 +202,7 @@ class Attributes(Holder):
         for place, value in live.items():
             try:
                 saved = self._save(place, value, self._first.get(place, _First()))
-            except Exception:  # an odd object must not cost the snapshot
+            except Exception:  # An object that raises when it is inspected must not make the snapshot fail.
                 saved = _Saved(Form.LOST)
             if saved:
                 found[place] = saved
@@ -202,7 +241,8 @@ class Attributes(Holder):
         arrays, parent = values.arrays_in(parts), self._owners.parent_of(place)
         is_replaced, is_timed = first.identity != id(value), place.key in process.timed_names(parent.__class__)
         clock, lead = self._times.clock_of(place, value, is_timed)
-        if is_replaced and not arrays and isinstance(value, values.MUTABLE):  # other data may refer to the new one
+        # A new container is saved even if its content is unchanged, since other attributes may refer to it.
+        if is_replaced and not arrays and isinstance(value, values.MUTABLE):
             self._changed.add(place)
         if place not in self._changed and values.fingerprint(parts) == first.summary:
             is_small = 0 < sum(one.nbytes for one in arrays) <= _MAX_CONSTANT_BYTES and len(arrays) <= _MAX_ARRAYS
@@ -223,7 +263,12 @@ class Attributes(Holder):
                       first_summary=first.summary, first_settings=None if arrays else first.settings)
 
     def _is_independent(self, place: Place, value: Any) -> bool:
-        """A number is not independent beside a buffer that has been resized, since it may be that cache's length."""
+        """Returns whether the attribute may be restored even if its object holds no tensors or state.
+
+        That excludes booleans, counters that may decide when a hook is installed, and objects that define their own
+        saved state. It also excludes a number in a module that has resized a non-persistent buffer: the number may be
+        the length of that buffer, which is not restored.
+        """
         parent = self._owners.parent_of(place)
         root: Any = self._owners.parents.get(place.parent.partition(".")[0])
         has_cache = place.parent in self._opened and self._buffer_shapes[place.parent] != _buffer_shapes(parent)
@@ -245,30 +290,36 @@ class Attributes(Holder):
     def _restore(self, loaded: dict[Place, _Saved], live: dict[Place, Any], is_resized: bool,
                  had_ended: bool) -> list[str]:
         parents, blocked = self._parents_to_restore(loaded, live, had_ended)
-        if is_resized and self._owners.trainer_name in parents:  # it may hold batches that were cut for the old ranks
+        # The trainer may hold batches that were split for the old world size, so its plain data is not restored.
+        if is_resized and self._owners.trainer_name in parents:
             blocked.add(self._owners.trainer_name)
             parents.discard(self._owners.trainer_name)
         lost, chosen = [], {}
         for place, saved in loaded.items():
             present = live.get(place)
-            # At another world size, data that begins otherwise than before may be this rank's share of something.
+            # At another world size, an attribute whose initial value differs from that in the saved training may hold a
+            # per-rank share of something, so the saved value may not fit this rank.
             fits = not is_resized or saved.first_summary == self._first.get(place, _First()).summary
             is_free = (saved.is_independent or had_ended) and fits and place.parent not in blocked
             if saved.form is Form.LOST:
                 lost.append(place)
             elif saved.form is Form.CONSTANT:
-                is_result = not (had_ended and type(present) is float)  # a float may be the start's time
+                # In a call that had ended, a float that differs is not reported: it may just be the start time.
+                is_result = not (had_ended and type(present) is float)
                 if not self._restore_constant(place, saved, present, is_resized) and is_result:
                     lost.append(place)
             elif saved.clock and not had_ended:
-                if not present and (is_free or place.parent in parents):  # the counters may skip the timer's start
+                # A clock reading is not restored. But an unset timer is set from the present time, because the restored
+                # counters may make the program skip the code that starts the timer.
+                if not present and (is_free or place.parent in parents):
                     now = process.CLOCKS[saved.clock]()
                     chosen[place] = _Saved(Form.VALUE, now + saved.lead if saved.lead else now)
             elif is_free or place.parent in parents:
                 values.keep_settings(saved.data, None if had_ended else saved.first_settings, present)
                 chosen[place] = saved
             elif self._first_of(saved.data).summary != self._first_of(present).summary:
-                lost.append(place)  # otherwise the framework has restored it
+                # If the two values were equal, the framework would already have restored the attribute.
+                lost.append(place)
         with contextlib.suppress(Exception):
             self._repeatable = copy.deepcopy({place: one for place, one in chosen.items() if one.is_independent})
         self.too_large = _on_any_rank([str(place) for place in lost if loaded[place].is_too_large][:MAX_NAMES])
@@ -276,7 +327,10 @@ class Attributes(Holder):
         return _on_any_rank(list(map(str, lost[:4 * MAX_NAMES])))
 
     def _restore_constant(self, place: Place, saved: _Saved, present: Any, is_resized: bool) -> bool:
-        """Returns whether it has its saved value now. At another world size it is not set, since it may be a shard."""
+        """Restores an attribute that the training had not changed, and returns whether it now has its saved value.
+
+        At another world size the attribute is only compared and never assigned, since it may be a shard.
+        """
         summary, data = saved.data
         if self._first.get(place, _First()).summary == summary:
             return True
@@ -289,11 +343,14 @@ class Attributes(Holder):
 
     def _parents_to_restore(self, loaded: dict[Place, _Saved], live: dict[Place, Any],
                             had_ended: bool) -> tuple[set[str], set[str]]:
-        """Returns the paths of the objects that hold tensors or state, and of those whose plain data must stay.
+        """Returns two sets of object paths, which are the same on all ranks.
 
-        The training has given the latter something that cannot be restored, such as a file. With their counters
-        restored, they might never open that file again. Or they have an attribute that is too large, in which a counter
-        may be an index. All ranks get the same result."""
+        The first set has the objects that hold tensors or state. Their plain data is restored too.
+
+        The second set has the objects whose plain data must not be restored on its own. Either the training has given
+        the object something that cannot be restored, such as an open file, which it might never open again with its
+        counters restored. Or it has an attribute that was too large to save, and a counter may be an index into that.
+        """
         with_state, lacking = list(self._owners.models), []
         existing = {str(place) for place, _, _ in self._watched} | self._opened.keys()
         for place, saved in loaded.items():
@@ -316,7 +373,7 @@ class Attributes(Holder):
         return {path for path in self._opened if any(f"{one}.".startswith(f"{path}.") for one in inner)}
 
     def _put_all_back(self, chosen: dict[Place, _Saved], live: dict[Place, Any]) -> list[Place]:
-        """Returns the attributes that could not be set."""
+        """Assigns the chosen saved values, and returns the attributes that could not be set."""
         refill = values.Refill()
         for place, saved in chosen.items():
             if saved.form in (Form.MEMBERS, Form.CONTENT) and isinstance(saved.data, values.MUTABLE):
@@ -334,7 +391,7 @@ class Attributes(Holder):
                 value = refill.fill(target, saved.data, with_tensors=saved.form is Form.CONTENT)
             if value is not present or value is None:
                 self._owners.assign(place, value)
-        except Exception:  # the program may have changed; the caller names the attribute
+        except Exception:  # The program may have changed since the snapshot. The caller reports the attribute.
             return False
         self._changed.add(place)
         self._opened.pop(str(place), None)
@@ -342,7 +399,10 @@ class Attributes(Holder):
 
 
 def _apply_limits(found: dict[Place, _Saved]) -> None:
-    """Drops the largest data first, so that a long history does not cost other objects their data."""
+    """Marks attributes as lost until the rest fit into _MAX_PLAIN_BYTES, and warns of each that is too large.
+
+    The largest go first, so that one long history does not push out the data of other objects.
+    """
     total = 0
     for place in sorted(found, key=lambda one: found[one].size):
         total += found[place].size

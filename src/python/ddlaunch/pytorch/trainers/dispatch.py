@@ -1,4 +1,4 @@
-"""Gives a trainer's call to its framework's adapter, or lets it run as it is if snapshots cannot serve it."""
+"""Passes a call of train() or fit() to its framework's adapter, or runs it without snapshots if it is unsupported."""
 from __future__ import annotations
 
 import contextlib
@@ -21,15 +21,18 @@ from .start import Call, job_size
 from .training import TrainerSession, agreed, decline
 
 _FRAMEWORKS = {"train": ("transformers",), "fit": ("lightning.pytorch", "pytorch_lightning")}
-_SECONDS_IN_A_GROUP = 9 * 60  # PyTorch's default limit is 10 minutes for a collective of NCCL
-_SECONDS_BEFORE_A_GROUP = 28 * 60  # the frameworks wait 30 minutes for their ranks
+# How long to wait for the other ranks once a process group exists. PyTorch's NCCL collectives time out after 10
+# minutes.
+_SECONDS_IN_A_GROUP = 9 * 60
+# How long to wait for the other ranks before a process group exists. The frameworks wait 30 minutes for their ranks.
+_SECONDS_BEFORE_A_GROUP = 28 * 60
 _CONFIRMATION_SECONDS = 30
-_running = threading.Lock()  # held during the outermost call of a trainer
+_running = threading.Lock()  # This lock is held during the outermost call of train() or fit().
 
 
 def run_method(method: str, trainer: Any, args: tuple[Any, ...], kwargs: dict[str, Any],
                options: dict[str, Any]) -> Any:
-    """Serves ddlaunch.train() and ddlaunch.fit(), which call the method that a subclass may have overridden."""
+    """Implements ddlaunch.train() and ddlaunch.fit(). It calls the trainer's `method`, or a subclass's override."""
     def plain(trainer: Any, /, *args: Any, **kwargs: Any) -> Any:
         return getattr(trainer, method)(*args, **kwargs)
 
@@ -43,7 +46,11 @@ def run_method(method: str, trainer: Any, args: tuple[Any, ...], kwargs: dict[st
 
 def run(framework: str, plain: Callable[..., Any], trainer: Any, args: tuple[Any, ...], kwargs: dict[str, Any],
         options: dict[str, Any] | None) -> Any:
-    """`options` is None under --snapshots. A call inside another one is part of the outer training."""
+    """Runs `plain`, the trainer's train() or fit(), with snapshots if they are supported, and returns its result.
+
+    `options` are the keywords of ddlaunch.train() or ddlaunch.fit(), or None if --snapshots has intercepted the call. A
+    call nested in another one counts as part of the outer training, and gets no snapshots of its own.
+    """
     if not _running.acquire(blocking=False):
         return plain(trainer, *args, **kwargs)
     try:
@@ -62,10 +69,14 @@ def run(framework: str, plain: Callable[..., Any], trainer: Any, args: tuple[Any
 
 def _describe(framework: str, plain: Callable[..., Any], trainer: Any, *arguments: Any,
               options: dict[str, Any] | None) -> Call | None:
-    """Returns None for a call that is to run as it is, such as a learning rate search. Raises on all ranks or none."""
+    """Asks the framework's adapter to describe the call.
+
+    Returns None if the call is to run without snapshots, as a learning rate search does. The ranks agree on whether the
+    call is supported, so Unsupported is raised on all of them or on none.
+    """
     is_hugging_face, is_required = framework == "transformers", options is not None
     ranks = getattr(trainer.args if is_hugging_face else trainer, "world_size", 1)
-    if ranks != job_size():  # the other ranks may never call a trainer, so they are not asked
+    if ranks != job_size():  # The other ranks may never call a trainer, so this rank decides without waiting for them.
         raise Unsupported(f"a trainer with world size {ranks} in a job of {job_size()} ranks")
     has_store = os.environ.get("TORCHELASTIC_USE_AGENT_STORE") == "True" or torch.distributed.is_initialized()
     if ranks > 1 and not has_store and not is_required:
@@ -78,7 +89,7 @@ def _describe(framework: str, plain: Callable[..., Any], trainer: Any, *argument
         call = None if missing else adapter.describe(framework, plain, trainer, *arguments)
     except Unsupported as error:
         reason = str(error)
-    except Exception as error:  # an unknown version may lack anything that its adapter uses
+    except Exception as error:  # An unknown version of the framework may lack any name that the adapter uses.
         missing = f"this use or version of {framework}: {error!r}"
     if absence := None if is_required else find_absent_ranks():
         raise Unsupported(absence)
@@ -93,10 +104,15 @@ def _describe(framework: str, plain: Callable[..., Any], trainer: Any, *argument
 
 @functools.lru_cache
 def find_absent_ranks() -> str | None:
-    """A wrapper may hide --snapshots from some ranks. Those wait in PyTorch, so this wait must end before theirs."""
+    """Waits for all ranks to reach a trainer. Returns None if they do, and otherwise a reason for a message.
+
+    A wrapper script may hide --snapshots from some ranks. Those ranks never get here but wait inside PyTorch, so this
+    wait must time out before PyTorch's does.
+    """
     try:
         barrier(_SECONDS_IN_A_GROUP if torch.distributed.is_initialized() else _SECONDS_BEFORE_A_GROUP)
-        barrier(_CONFIRMATION_SECONDS)  # a late rank passes the first barrier although the others have given up
+        # A late rank passes the first barrier even if the others have given up on it. The second barrier detects that.
+        barrier(_CONFIRMATION_SECONDS)
     except Error as error:
         return f"a trainer that not all ranks have reached ({error})"
     return None

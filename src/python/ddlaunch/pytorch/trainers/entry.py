@@ -1,4 +1,7 @@
-"""Snapshots for Hugging Face's Trainer, Lightning and Megatron. A framework is imported only when it is called."""
+"""The entry points for snapshots of Hugging Face's Trainer, Lightning and Megatron.
+
+Importing this module imports none of these frameworks. Each adapter is imported on first use.
+"""
 from __future__ import annotations
 
 import os
@@ -9,7 +12,7 @@ from ..._lines import warn_once
 
 
 def run(framework: str, plain: Callable[..., Any], trainer: Any, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
-    """What --snapshots calls in place of `plain`, which is the train() or fit() of the package `framework`."""
+    """Runs `plain`, the train() or fit() of the package `framework`, with snapshots. --snapshots redirects it here."""
     if "DDLAUNCH_GENERATION" not in os.environ:
         return plain(trainer, *args, **kwargs)
     try:
@@ -21,7 +24,10 @@ def run(framework: str, plain: Callable[..., Any], trainer: Any, args: tuple[Any
 
 
 def pretrain(module: Any, plain: Callable[[], Any]) -> Any:
-    """What --snapshots calls in place of Megatron's pretrain(), which `module` defines and `plain` calls."""
+    """Runs Megatron's pretrain() with snapshots. --snapshots redirects the script's call here.
+
+    `module` is the module that defines pretrain(), and `plain` calls the original function.
+    """
     try:
         from . import megatron
     except Exception as error:
@@ -32,10 +38,10 @@ def pretrain(module: Any, plain: Callable[[], Any]) -> Any:
 
 def train(trainer: Any, *args: Any, directory: str | os.PathLike | None = None, identity: str | None = None,
           stall_budget: float | None = None, disk_interval: float = 300, **kwargs: Any) -> Any:
-    """Hugging Face's trainer.train(*args, **kwargs), which continues from the newest snapshot or checkpoint.
+    """Calls Hugging Face's trainer.train(*args, **kwargs), and continues from the newest snapshot or checkpoint.
 
-    `directory` is "_snapshots" in the trainer's output_dir unless it is given. `identity` names the training in
-    place of its arguments and files.
+    `directory` holds the snapshots, and defaults to "_snapshots" in the trainer's output_dir. A restart normally
+    recognizes the training by its arguments and files. If `identity` is given, it uses that name instead.
     """
     if "DDLAUNCH_GENERATION" not in os.environ:
         return trainer.train(*args, **kwargs)
@@ -47,10 +53,10 @@ def train(trainer: Any, *args: Any, directory: str | os.PathLike | None = None, 
 
 def fit(trainer: Any, *args: Any, directory: str | os.PathLike | None = None, identity: str | None = None,
         stall_budget: float | None = None, disk_interval: float = 300, **kwargs: Any) -> Any:
-    """Lightning's trainer.fit(*args, **kwargs), which continues from the newest snapshot or checkpoint.
+    """Calls Lightning's trainer.fit(*args, **kwargs), and continues from the newest snapshot or checkpoint.
 
-    `directory` is "_snapshots" in the trainer's default_root_dir unless it is given. `identity` names the training in
-    place of its arguments and files.
+    `directory` holds the snapshots, and defaults to "_snapshots" in the trainer's default_root_dir. A restart normally
+    recognizes the training by its arguments and files. If `identity` is given, it uses that name instead.
     """
     if "DDLAUNCH_GENERATION" not in os.environ:
         return trainer.fit(*args, **kwargs)

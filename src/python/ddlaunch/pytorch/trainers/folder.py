@@ -1,9 +1,11 @@
-"""Where a trainer's snapshots lie: in out/_snapshots, or in .out.snapshots while the output folder `out` is empty.
+"""Chooses the folder for a trainer's snapshots. This module imports no training framework.
 
-Many scripts refuse an output folder that has files but no checkpoint. Once it has content, the snapshots move in. A
-link takes their place, because the agents write to one path for the whole launch. Needs no framework.
+The snapshots of the output folder `out` belong in out/_snapshots. But many scripts refuse an output folder that has
+files and no checkpoint. So while `out` is empty, they are kept beside it, in .out.snapshots. Once `out` has content,
+they are moved in, and .out.snapshots becomes a symlink, because the agents use one path for the whole launch.
 
-The empty folder has the sticky bit, so that one which was removed and created again does not get the old snapshots.
+The empty `out` is marked with the sticky bit. If the user removes it and it is created again, the missing bit shows
+that the snapshots beside it belong to an earlier training.
 """
 from __future__ import annotations
 
@@ -20,26 +22,33 @@ from ..._collectives import barrier, broadcast
 from ..._lines import warn, warn_once
 from ..._snapshots import is_debugging
 
-INSIDE = "_snapshots"  # Trainer uploads no name that begins with an underscore
+INSIDE = "_snapshots"  # Trainer does not upload files whose names begin with an underscore to the Hub.
 _DISK_FAULTS = (errno.EIO, errno.ENOSPC, errno.EDQUOT, errno.ETIMEDOUT, errno.ENOTCONN)
 
 
 class Folder:
-    """Chooses `path`, the directory to open. All ranks create it together. A `directory` is used as it is.
+    """The folder of a training's snapshots. All ranks must construct it together.
 
-    `name` is the same wherever the files are."""
+    `path` is the directory to open. If the caller gives a `directory`, that is used unchanged. `name` identifies the
+    folder, and stays the same whether the snapshots are inside the output folder or beside it.
+    """
 
     def __init__(self, output: str, directory: str | os.PathLike | None, timeout: float) -> None:
-        output = broadcast(os.fspath(output), 0)  # a folder that is named by the time may differ between ranks
+        # All ranks use rank 0's output folder, since a name with a timestamp may differ between ranks.
+        output = broadcast(os.fspath(output), 0)
         self.path = os.fspath(directory or os.path.join(output, INSIDE))
         self.name = os.path.abspath(self.path)
-        self._places: _Places | None = None  # only a node's first rank moves files
+        self._places: _Places | None = None  # This is set only on each node's local rank 0, which moves the files.
         self._steps = 0
         if not directory:
             self._choose(output, timeout)
 
     def _choose(self, output: str, timeout: float) -> None:
-        """Rank 0 goes first, so that the others find a shared disk ready. Nodes with a disk each follow its choice."""
+        """Decides whether the snapshots go inside or beside the output folder, and prepares that place.
+
+        Rank 0 goes first, so that the other ranks find a shared disk already prepared. Nodes that have their own disks
+        follow rank 0's choice.
+        """
         is_lead, beside = os.environ.get("RANK", "0") == "0", _path_beside(output)
         places = _Places(Path(os.path.realpath(output)))
         if is_lead and not is_debugging():
@@ -49,13 +58,17 @@ class Folder:
             if not is_lead and (is_beside or places.has_path_beside()):
                 places.prepare(needs_link=is_beside)
             self._places = places
-            atexit.register(self.settle)  # a script may save its model only after the training
+            # A script may write nothing to the output folder until after the training, so try the move at exit too.
+            atexit.register(self.settle)
         barrier(timeout)
         if places.has_path_beside():
             self.path = os.fspath(beside)
 
     def on_step(self, has_saved: bool) -> None:
-        """Tries the move after each checkpoint and at steps 1, 2, 4, 8 and so on, since the disk may be slow."""
+        """Tries to move the snapshots into the output folder after a checkpoint, and at steps 1, 2, 4, 8 and so on.
+
+        It does not try at every step, since the disk may be slow.
+        """
         self._steps += 1
         if has_saved or self._steps & (self._steps - 1) == 0:
             self.settle()
@@ -68,13 +81,16 @@ class Folder:
 
 
 def places_of(output: str, directory: str | os.PathLike | None) -> list[str | os.PathLike]:
-    """Where a Folder with these arguments may have snapshots. It touches no file."""
+    """Returns the paths at which a Folder with these arguments may have snapshots. It changes no file."""
     return [directory] if directory else [os.path.join(output, INSIDE), _path_beside(output)]
 
 
 @contextlib.contextmanager
 def _warning_of_faults() -> Iterator[None]:
-    """Suppresses any OSError. Those without a warning mean that another node was faster, or that no move is allowed."""
+    """Suppresses any OSError in the block, and warns if the error is a disk fault.
+
+    The other errors mean that another node has already done the work, or that the move is not permitted.
+    """
     try:
         yield
     except OSError as error:
@@ -83,7 +99,10 @@ def _warning_of_faults() -> Iterator[None]:
 
 
 def _path_beside(output: str | Path) -> Path:
-    """Keeps a relative path if it can, since the nodes may have different working directories."""
+    """Returns the path .NAME.snapshots beside the output folder NAME.
+
+    A relative path stays relative if possible, since the nodes may have different working directories.
+    """
     path = Path(output)
     if path.name in ("", "..") or os.path.islink(path):
         path = Path(os.path.realpath(path))
@@ -91,24 +110,29 @@ def _path_beside(output: str | Path) -> Path:
 
 
 class _Places:
-    """The two places on one node's disk."""
+    """Manages the two places for snapshots on one node's disk: inside the output folder, and beside it."""
 
     def __init__(self, output: Path) -> None:
         self._output, self._inside, self._beside = output, output / INSIDE, _path_beside(output)
 
     def has_path_beside(self) -> bool:
-        """Loading a snapshot can run code, so what a stranger has put into a shared parent does not count."""
+        """Returns whether the path beside the output folder exists and belongs to this user or to the folder's owner.
+
+        Loading a snapshot can run code, so a path that another user has put into a shared parent folder is ignored.
+        """
         with _warning_of_faults():
             return self._beside.lstat().st_uid in (os.geteuid(), self._output.stat().st_uid)
         return False
 
     def prepare(self, needs_link: bool) -> None:
-        with _warning_of_faults():  # the snapshots then stay where they are
+        with _warning_of_faults():  # After an error, the snapshots stay where they are.
             self._output.mkdir(parents=True, exist_ok=True)
             is_empty = self._is_empty()
             if self.has_path_beside() and self._was_output_removed():
                 self._set_aside()
-                needs_link = True  # the script itself may have removed it, while the agents still write there
+                # The script itself may have removed the output folder during this launch. The agents then still write
+                # to the path beside it, so that path must exist.
+                needs_link = True
             if os.path.lexists(self._beside):
                 self.move_in()
             elif is_empty:
@@ -118,7 +142,7 @@ class _Places:
                 self._link()
 
     def move_in(self) -> bool:
-        """Returns False while the snapshots have to stay beside the output folder."""
+        """Moves the snapshots into the output folder. Returns False if they must wait because it is still empty."""
         if not self.has_path_beside() or self._beside.is_symlink():
             return True
         if self._is_empty():
@@ -128,7 +152,8 @@ class _Places:
         except OSError as error:
             if error.errno not in (errno.ENOTEMPTY, errno.EEXIST):
                 raise
-            for file in self._beside.iterdir():  # an agent has written during a move, or an older release has run
+            # Both folders have files: an agent wrote during a move, or an older ddlaunch used the inner folder.
+            for file in self._beside.iterdir():
                 file.rename(self._inside / file.name)
             self._beside.rmdir()
         self._link()
@@ -140,7 +165,11 @@ class _Places:
             return next(entries, None) is None
 
     def _was_output_removed(self) -> bool:
-        """chmod clears the sticky bit too, but leaves the folder older than its snapshots."""
+        """Returns whether the output folder was removed after the snapshots beside it were made.
+
+        A missing sticky bit suggests that, but chmod can clear the bit too. So an empty folder that is older than the
+        snapshots counts as not removed.
+        """
         if self._beside.is_symlink():
             return not self._beside.exists()
         output = self._output.stat()
@@ -148,7 +177,11 @@ class _Places:
         return not (output.st_mode & stat.S_ISVTX or is_untouched)
 
     def _set_aside(self) -> None:
-        """A copy of the project may also lose an empty folder or its mode, so the last snapshots are not removed."""
+        """Clears the path beside an output folder that seems to have been removed.
+
+        Snapshots there are renamed to *.old rather than deleted, since the guess may be wrong: copying a project can
+        also drop an empty folder or its sticky bit.
+        """
         if self._beside.is_symlink():
             self._beside.unlink()
         elif any(name.startswith("run") for name in os.listdir(self._beside)):
@@ -161,9 +194,14 @@ class _Places:
             shutil.rmtree(self._beside)
 
     def _create_beside(self) -> None:
-        """The folder is made inside and moved out. That fails wherever it could not move back, as at a mount point."""
+        """Creates the snapshots' folder beside the output folder, if it can be moved inside later.
+
+        To test that, the folder is created inside and then moved out. That move fails wherever the move back would
+        fail, for example if the output folder is a mount point.
+        """
         mode = self._output.stat().st_mode
-        if mode & stat.S_ISVTX and mode & (stat.S_IWGRP | stat.S_IWOTH):  # a shared folder needs its sticky bit
+        # A folder that others can write to needs its sticky bit for protection, so the bit cannot serve as a mark.
+        if mode & stat.S_ISVTX and mode & (stat.S_IWGRP | stat.S_IWOTH):
             return
         self._output.chmod(mode | stat.S_ISVTX)
         try:
@@ -171,7 +209,7 @@ class _Places:
                 self._inside.mkdir(mode & 0o777)
                 self._inside.rename(self._beside)
         except FileExistsError:
-            pass  # another job is doing the same
+            pass  # Another job is creating the same folder.
         except OSError:
             self._output.chmod(mode)
             self._inside.rmdir()

@@ -11,18 +11,22 @@ _LOGS_PER_BLOCK = 100
 
 
 class History:
-    """Pickles the older entries only once, so that they cost a snapshot one copy of their bytes."""
+    """Serializes a growing list of log entries for snapshots.
+
+    Older entries are pickled only once and cached as bytes, so that each snapshot merely copies those bytes.
+    """
 
     def __init__(self) -> None:
         self._blocks, self._count, self._last = bytearray(), 0, None
 
     def capture(self, entries: list[Any]) -> dict[str, Any]:
         if self._count and (len(entries) < self._count or entries[self._count - 1] is not self._last):
-            self._blocks, self._count = bytearray(), 0  # the program has removed entries
+            self._blocks, self._count = bytearray(), 0  # The program has removed entries, so the cache is invalid.
         if len(entries) - self._count > 2 * _LOGS_PER_BLOCK:
-            # The newest entries stay out, since a callback may still edit them.
+            # The newest entries are not cached, since a callback may still edit them.
             block = entries[self._count:-_LOGS_PER_BLOCK]
-            self._blocks = self._blocks + pickle.dumps(block)  # a new buffer, since a snapshot may read the old one
+            # Build a new buffer rather than append, since a snapshot may still be reading the old buffer.
+            self._blocks = self._blocks + pickle.dumps(block)
             self._count, self._last = self._count + len(block), block[-1]
         older = torch.frombuffer(self._blocks, dtype=torch.uint8) if self._blocks else None
         return {"older": older, "newest": pickle.dumps(entries[self._count:])}

@@ -1,4 +1,7 @@
-"""Finds the plain data that a training changes in the layers of a model. A snapshot can afford that for each layer."""
+"""Finds the plain data that a training changes in the layers of a model.
+
+The check is cheap enough to run on every layer at each snapshot.
+"""
 from __future__ import annotations
 
 import contextlib
@@ -11,7 +14,10 @@ _SCALARS = {type(None), bool, int, float, str}
 
 
 class Layer:
-    """A layer of one of the program's or PyTorch's classes. Its tensors outside state_dict() are never saved."""
+    """Detects changes in the attributes of one layer, whose class is the program's or PyTorch's.
+
+    Tensors that the layer keeps outside its state_dict() are never saved.
+    """
 
     def __init__(self, path: str, module: Any, inspector: values.Inspector) -> None:
         self._path, self._module, self._inspector = path, module, inspector
@@ -21,7 +27,7 @@ class Layer:
         return {Place(self._path, key): one for key, one in self._members().items() if self._is_plain(one)}
 
     def changes(self) -> tuple[dict[Place, Any], bool]:
-        """Returns the plain data that may have changed, and whether anything else has, such as a cache of tensors."""
+        """Returns the plain data that may have changed, and whether another attribute has, such as a tensor cache."""
         plain, has_cache = {}, False
         for key, value in self._members().items():
             is_changed = key not in self._first_marks or self._first_marks[key] != self._mark(value)
@@ -32,7 +38,10 @@ class Layer:
         return plain, has_cache
 
     def _members(self) -> dict[str, Any]:
-        """Flags are left out, since Accelerate and others mark a model with them as they prepare it."""
+        """Returns the layer's own attributes and non-persistent buffers, by name.
+
+        Booleans are left out, since Accelerate and other libraries set such flags on a model when they prepare it.
+        """
         module = self._module
         own = {key for key, one in vars(module).items() if type(one) is not bool}
         own -= values.inherited_names(module.__class__)
@@ -46,10 +55,13 @@ class Layer:
         return not values.is_array(value) and values.are_scalars(parts)
 
     def _mark(self, value: Any) -> Any:
-        """The mark differs once the value or a tensor in it has been replaced or resized. It keeps no object alive."""
+        """Returns a summary that changes when the value, or a tensor in it, is replaced or resized.
+
+        The summary holds no reference to the value, unless that is a scalar.
+        """
         if type(value) in _SCALARS:
-            return (value,)  # a NaN equals itself only within a tuple
-        with contextlib.suppress(Exception):  # an odd object may raise when it is looked at
+            return (value,)  # In a tuple, a NaN compares equal to itself, so it does not look changed.
+        with contextlib.suppress(Exception):  # An unusual object may raise when it is inspected.
             arrays = [value] if values.is_array(value) else values.arrays_in(self._inspector.parts_of(value) or [])
             length = len(value) if isinstance(value, (*values.MUTABLE, tuple)) else None
             return id(value), length, [(id(one), values.shape_of(one)) for one in arrays]

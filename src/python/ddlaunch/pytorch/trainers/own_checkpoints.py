@@ -1,7 +1,8 @@
-"""Which checkpoints in a framework's folder belong to this training, and which of them it starts from.
+"""Decides which checkpoints in a framework's folder belong to this training, and which of them it starts from.
 
-A folder may hold the checkpoints of an earlier training, and a script passes the same arguments at a launch and at a
-restart. So the training's record remembers what was there before. Needs no framework.
+A folder may hold the checkpoints of an earlier training. The script's arguments do not help, since they are the same at
+a first launch and at a restart. So the training's record, which is stored with its snapshots, lists the checkpoints
+that were there before the training began. This module imports no training framework.
 """
 from __future__ import annotations
 
@@ -16,30 +17,33 @@ from ..._lines import warn, warn_once
 
 class OwnCheckpoint(NamedTuple):
     step: int
-    is_whole: bool  # False: it loads, but lacks state
-    is_exact: bool = False  # it has all that a snapshot of its step has
+    is_whole: bool  # Whether the checkpoint has the usual training state. If False, it loads but lacks some state.
+    is_exact: bool = False  # Whether the checkpoint has everything that a snapshot of its step would have.
 
 
 @dataclass
 class Remarks:
-    """What an adapter keeps in the training's record. Checkpoints are listed by path, with their times."""
+    """The facts that a trainer's adapter stores with the snapshots, so that they survive a restart.
 
-    # Other trainings' checkpoints; the script may still ask for them.
+    `foreign` and `abandoned` map each checkpoint's path to its modification time.
+    """
+
+    # The checkpoints of other trainings. They are loaded only if the script asks for them.
     foreign: dict[str, int] = field(default_factory=dict)
     # Checkpoints that existed when the user went back to an earlier step.
     abandoned: dict[str, int] = field(default_factory=dict)
-    notes: dict[str, Any] = field(default_factory=dict)  # facts that the framework's adapter keeps
-    world_size: int = 1  # the last round's number of ranks
+    notes: dict[str, Any] = field(default_factory=dict)  # Further facts, by name. The README in this folder lists them.
+    world_size: int = 1  # The world size at the training's previous start.
 
 
 @dataclass
 class Fallback:
-    checkpoint: str | None  # the checkpoint to load if there is no snapshot
-    at_least: int = 0  # the step that a snapshot must have to win over it
+    checkpoint: str | None  # The checkpoint to load if no snapshot is used.
+    at_least: int = 0  # A snapshot is preferred to the checkpoint only if its step is at least this.
 
 
 def warn_if_unreadable(folder: str) -> None:
-    """Call this before a glob, which takes a folder that it cannot read for an empty one."""
+    """Warns if `folder` exists but cannot be listed. Call this before a glob, which would treat it as empty."""
     try:
         os.listdir(folder)
     except OSError as error:
@@ -52,13 +56,20 @@ def modified(paths: list[str]) -> dict[str, int]:
 
 
 def is_newest(path: str | None, present: dict[str, int]) -> bool:
-    """Many scripts look for the newest checkpoint themselves. Such a path is not a request to go back to it."""
+    """Returns whether `path` is the newest checkpoint, which is the first key of `present`.
+
+    Many scripts find the newest checkpoint themselves and pass its path. That is a request to continue, not a request
+    to go back to exactly this checkpoint.
+    """
     return path is not None and os.path.realpath(path) in map(os.path.realpath, list(present)[:1])
 
 
 def update(remarks: Remarks, present: dict[str, int], is_used_by_others: bool, goes_back: bool,
              repeats_stop: bool) -> None:
-    """Updates the remarks for a new round. The note "ended_at" stays only if the call is to end as it did before."""
+    """Updates the remarks at a launch or restart, given the checkpoints that are `present` in the folder.
+
+    The note "ended_at" is kept only if the call will end as it did before, rather than train on.
+    """
     notes = remarks.notes
     if goes_back:
         remarks.abandoned = present
@@ -75,10 +86,13 @@ def update(remarks: Remarks, present: dict[str, int], is_used_by_others: bool, g
 
 def choose(remarks: Remarks, present: dict[str, int], named: str | None, wants_newest: bool,
            inspect: Callable[[str, Remarks], OwnCheckpoint | None]) -> Fallback:
-    """`present` has the newest checkpoint first. `inspect` gives None for one that looks half written.
+    """Chooses the checkpoint to load if no snapshot is used. `present` lists the checkpoints, newest first.
 
-    So does one in an unknown format, or with shards on other nodes' disks. If the script asks for a checkpoint and all
-    look like that, the framework gets the newest. Only a first save that a fault may have cut short starts anew."""
+    `inspect` returns None for a checkpoint that looks partly written, and such a checkpoint is skipped. But a valid one
+    can look like that too, if its format is unknown or its shards are on other nodes' disks. So if the script asks for
+    the newest checkpoint and all look partly written, the framework still gets the newest. The exception is a single
+    checkpoint of this training: a crash may have interrupted that first save, so the training starts anew.
+    """
     foreign = remarks.foreign
     unreadable: list[str] = []
     if wants_newest:
@@ -91,14 +105,17 @@ def choose(remarks: Remarks, present: dict[str, int], named: str | None, wants_n
             return Fallback(path, oldest_step(found.step, _kind_of(found, has_ended="ended_at" in remarks.notes)))
         unreadable.append(path)
     if wants_newest and (len(unreadable) > 1 or any(foreign.get(path) == present[path] for path in unreadable)):
-        remarks.foreign = foreign  # so that a restart decides in the same way
+        remarks.foreign = foreign  # Restore the list, so that a restart makes the same choice.
         return Fallback(unreadable[0])
     _pass_over(unreadable)
     return Fallback(None if wants_newest else named)
 
 
 def _kind_of(checkpoint: OwnCheckpoint, has_ended: bool) -> CheckpointKind:
-    """Only an exact checkpoint has what a call leaves at its end."""
+    """Classifies a checkpoint by how much of the training's state it has.
+
+    If the call had ended, any inexact checkpoint counts as partial, since it lacks the call's final results.
+    """
     if checkpoint.is_exact:
         return CheckpointKind.EXACT
     return CheckpointKind.INEXACT if checkpoint.is_whole and not has_ended else CheckpointKind.PARTIAL

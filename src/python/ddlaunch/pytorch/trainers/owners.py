@@ -17,15 +17,16 @@ from ..state.objects import has_state
 from . import values
 from .start import job_size
 
-DEEPSPEED_ATTRIBUTE = re.compile(r"ds_|applied_pre_backward|id$")  # what ZeRO-3's hooks note in each layer
+# This matches the attributes that DeepSpeed ZeRO-3's hooks set on each layer.
+DEEPSPEED_ATTRIBUTE = re.compile(r"ds_|applied_pre_backward|id$")
 _MAX_WATCHED_ELEMENTS = 1 << 20
-_MAX_MEMBERS = 64  # a larger container is only taken as a whole
+_MAX_MEMBERS = 64  # A container with more members than this is saved as a whole or not at all, never member by member.
 
 
 class Place(NamedTuple):
-    """An attribute, or a member of a container."""
+    """Identifies an attribute of an object, or a member of a container."""
 
-    parent: str  # the path of the object that has it, such as "Average.meters"
+    parent: str  # The path of the object or container that has the attribute, such as "Average.meters".
     key: Any
 
     def __str__(self) -> str:
@@ -33,9 +34,12 @@ class Place(NamedTuple):
 
 
 class Owners:
-    """`models` has the models beside the trained one, by path. The caller saves them as it saves `objects`.
+    """Walks the attributes of the owners: the trainer, which must come first, and objects such as its callbacks.
 
-    The first owner is the trainer. `saved_models` has those paths in the snapshot that will be loaded, or is None."""
+    `objects` is the state that the caller already saves. `models` maps the path of each further model that was found in
+    an attribute to that model, and the caller must save these too. On a resume, `saved_models` has the paths of such
+    models in the snapshot, and only those are taken. Otherwise it is None.
+    """
 
     def __init__(self, owners: list[Any], objects: dict[str, Any], saved_models: Collection[str] | None) -> None:
         self._held = {id(one): one for one in owners if one is not None}
@@ -47,8 +51,9 @@ class Owners:
             if not values.is_of_a_framework(owner) or is_a(owner, "transformers.trainer", "Trainer"):
                 self._roots[name] = owner
         self.inspector = values.Inspector(self._held, [values.package_of(type(one)) for one in self._roots.values()])
-        self.parents: dict[str, Any] = {}  # the objects that the last walk() has looked into, by path
-        self.layers: dict[str, Any] = {}  # the layers whose plain data comes back, by path; watched() finds them
+        self.parents: dict[str, Any] = {}  # The objects whose members the last walk() has visited, by path.
+        # The model layers whose plain data is saved and restored, by path. watched() fills this dict.
+        self.layers: dict[str, Any] = {}
         self._hold(tuple(objects.values()))
         self._trained, self._trainer, self.trainer_name = objects.get("model"), owners[0], type(owners[0]).__name__
         self.models: dict[str, Any] = {}
@@ -61,20 +66,27 @@ class Owners:
         self._roots.update({path: one for path, one in self.models.items() if self.inspector.is_user_object(one)})
 
     def walk(self, opened: dict[str, type] | None = None) -> Iterator[tuple[Place, Any]]:
-        """Yields the attributes. Given the paths and types of earlier `parents`, it looks into only those."""
+        """Yields each attribute of the owners with its value, and descends into nested objects.
+
+        `opened` may give the path and type of each object that an earlier walk descended into. This walk then descends
+        into only those.
+        """
         self.parents = dict(self._roots)
         for name, owner in self._roots.items():
             yield from self._walk(name, owner, opened, MAX_DEPTH)
 
     def watched(self) -> Iterator[tuple[Place, dict[str, Any]]]:
-        """Yields the trainer's arguments, and the layers' numbers and tensors outside state_dict(), with their dicts.
+        """Yields the values that are only watched for changes, each as its place and the dict that holds it.
 
-        A resume names those that had changed and do not come back. Many of them describe a cache."""
+        They are the trainer's numeric arguments, and the layers' numbers and tensors outside state_dict(), which often
+        belong to a cache. A resume reports those that had changed and are not restored.
+        """
         arguments = getattr(getattr(self._trainer, "args", None), "__dict__", {})
         yield from ((Place("args", key), arguments) for key, one in arguments.items() if type(one) in (int, float))
         trained = {} if self._trained is None else {"model": self._trained}
         for name, model in {**trained, **self.models}.items():
-            has_views = has_flat_parameters(model)  # FSDP puts views into the layers, and converts their buffers
+            # With flat parameters, tensors are not watched: FSDP puts views into the layers and converts their buffers.
+            has_views = has_flat_parameters(model)
             for path, layer in core_of(model).named_modules(prefix=name):
                 if values.package_of(type(layer)) == "deepspeed" or is_a(layer, "torchmetrics", "Metric"):
                     continue
@@ -127,7 +139,8 @@ class Owners:
         elif value is not None:
             parameters = [one for group in getattr(value, "param_groups", ()) for one in group["params"]]
             self._held.update({id(one): one for one in (value, core_of(value), *parameters)})
-        if values.is_of_a_framework(value):  # an engine, or an optimizer's wrapper
+        # A DeepSpeed engine or a framework's optimizer wrapper contains the real optimizer.
+        if values.is_of_a_framework(value):
             self._hold(getattr(value, "optimizer", None))
 
     def _walk(self, path: str, parent: Any, opened: dict[str, type] | None, depth: int) -> Iterator[tuple[Place, Any]]:
@@ -144,7 +157,7 @@ class Owners:
                 yield place, value
 
     def _has_members(self, value: Any) -> bool:
-        """Whether the value cannot be kept as a whole, but may have members that can."""
+        """Returns whether the value cannot be saved as a whole, but may have members that can be saved one by one."""
         if isinstance(value, torch.nn.Module):
             return not self.is_separate_model(value)
         if type(value) in (dict, list, tuple):

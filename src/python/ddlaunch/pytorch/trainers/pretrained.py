@@ -1,7 +1,8 @@
 """Chooses the large frozen weights that a restarted script loads again, so that snapshots need only their checksums.
 
-Only weights that the trainer's own checkpoints lack are chosen: those of a PEFT base and of a reference model. One that
-differs from its pretrained model's files is not chosen. Sharded and quantised weights cannot be compared with files.
+The candidates are the weights that the trainer's own checkpoints leave out too: those of a PEFT base model and of a
+reference model. A weight that differs from the pretrained model's files is not chosen. Sharded and quantised weights
+cannot be compared with the files, so they are chosen without that check, unless they are embeddings.
 """
 from __future__ import annotations
 
@@ -22,11 +23,15 @@ from ..state.holder import is_a
 from ..state.model import FlatModel
 from ..state.tensors import local_of, shape_of
 
-_MIN_ELEMENTS = 1 << 18  # smaller weights, such as norms and new heads, cost little to keep
+# Smaller weights, such as norms and new heads, cost little to save, so they are always saved in full.
+_MIN_ELEMENTS = 1 << 18
 
 
 def reloaded_weights(states: list[FlatState], side_models: Collection[str]) -> list[str]:
-    """Returns names of leaves. `side_models` names the models beside the trained one, such as a reference model."""
+    """Returns the names, as in FlatState.leaves, of the weights that a restarted script will load again.
+
+    `side_models` names the models other than the trained one, such as a reference model.
+    """
     names = []
     for state in states:
         model, is_side_model = state.holder.value, state.holder.name in side_models
@@ -39,7 +44,8 @@ def reloaded_weights(states: list[FlatState], side_models: Collection[str]) -> l
         for part in _pretrained_in(model):
             base = {name: one for name, one in part.named_parameters() if adapters.isdisjoint(name.split("."))}
             frozen = {name: one for name, one in base.items() if is_side_model or not one.requires_grad}
-            with contextlib.suppress(Exception):  # if a model or its files cannot be examined, its weights are kept
+            # If a model or its files cannot be examined, its weights are saved in full.
+            with contextlib.suppress(Exception):
                 for weight in _reloaded(part, frozen):
                     addresses.add(local_of(getattr(weight, "ds_tensor", weight)).data_ptr())
         addresses.discard(0)
@@ -56,7 +62,8 @@ def _pretrained_in(module: Any) -> list[Any]:
 def _reloaded(model: Any, frozen: dict[str, Any]) -> Iterator[Any]:
     large = {name: one for name, one in frozen.items() if math.prod(shape_of(one) or ()) >= _MIN_ELEMENTS}
     stored = _stored_tensors(model.name_or_path) if large else {}
-    # PEFT's checkpoints have the embeddings if tokens were added, or if an adapter wraps them.
+    # PEFT's checkpoints include the embeddings if tokens were added or if an adapter wraps them, so snapshots must save
+    # them too in these cases. An embedding is recognized by its first dimension, the vocabulary size.
     vocabularies = {(shape_of(one.weight) or [0])[0] for one in model.modules() if isinstance(one, torch.nn.Embedding)}
     wrapped = [shape_of(one) or [0] for name, one in large.items() if ".base_layer." in name]
     has_wrapped_embedding = any(shape[0] in vocabularies for shape in wrapped)
@@ -73,7 +80,10 @@ def _reloaded(model: Any, frozen: dict[str, Any]) -> Iterator[Any]:
 
 
 def _stored_tensors(source: str) -> dict[tuple[int, ...], list[Any]]:
-    """The unread tensors in a folder or in the hub's local cache, by shape. Loading may have changed their names."""
+    """Returns lazy handles to the tensors of a pretrained model in a folder or in the Hub's local cache.
+
+    They are grouped by shape rather than by name, since loading a model may rename its weights.
+    """
     if not os.path.isdir(source):
         config = importlib.import_module("huggingface_hub").try_to_load_from_cache(source, "config.json")
         source = os.path.dirname(config) if isinstance(config, str) else source
@@ -86,7 +96,10 @@ def _stored_tensors(source: str) -> dict[tuple[int, ...], list[Any]]:
 
 
 def _is_equal(weight: Any, stored: Any) -> bool:
-    """Compares the first row first. The script may have loaded the weight in half precision, and widened it."""
+    """Returns whether `weight` equals the tensor in the file. The first row is compared first, to fail fast.
+
+    The script may have loaded the weight in half precision and then converted it back, so that counts as equal too.
+    """
     def is_equal_as(dtype: torch.dtype, rows: slice) -> bool:
         return bool(torch.equal(weight.detach()[rows].cpu(), stored[rows].to(dtype).to(weight.dtype)))
 

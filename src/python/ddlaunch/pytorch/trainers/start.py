@@ -1,4 +1,4 @@
-"""Opens the snapshots of a trainer's call, and chooses its start: a snapshot, a checkpoint of its own, or nothing."""
+"""Opens the snapshots of a trainer's call, and chooses whether it starts from a snapshot, a checkpoint or scratch."""
 from __future__ import annotations
 
 import contextlib
@@ -27,22 +27,26 @@ from .own_checkpoints import Fallback, OwnCheckpoint, Remarks
 
 @dataclasses.dataclass
 class Call:
-    """One call of a trainer, as its adapter describes it."""
+    """Describes one call of train(), fit() or pretrain(). The framework's adapter fills it in."""
 
     output: str  # the trainer's output directory
     model: torch.nn.Module | None
-    checkpoint: Any  # the path that the script names, or None
-    wants_newest: bool  # the script asks for the folder's newest checkpoint
-    # Takes Remarks.notes; returns each checkpoint's time by its path, the newest first.
+    checkpoint: Any  # The path of the checkpoint that the script asks for, or None.
+    wants_newest: bool  # Whether the script asks for the newest checkpoint in the folder.
+    # This function takes Remarks.notes, and returns each checkpoint's modification time by path, newest first.
     list_checkpoints: Callable[[dict[str, Any]], dict[str, int]]
     inspect: Callable[[str, Remarks], OwnCheckpoint | None]
-    subjects: tuple[Any, ...]  # the trainer, and for Lightning also its model and its data
+    # The trainer, and for Lightning also its model and data. They identify a training that ddlaunch 0.3 has saved.
+    subjects: tuple[Any, ...]
     device: torch.device  # this rank's device
-    # Takes the TrainerSession, and calls the framework with the adapter's hooks. None if the framework is running.
+    # This function takes the TrainerSession, and calls the framework with the adapter's hooks installed. It is None for
+    # Megatron, which is already running when its call is described.
     run: Callable[[Any], Any] | None = None
-    traits: Callable[[], dict[str, str | None]] = dict  # those that only the adapter can see
-    directory: str | None = None  # the snapshots' folder, if the framework's arguments name one
-    keeps_saved_rates: bool = True  # False: the framework decides which learning rate holds after a load
+    # This function returns the framework-specific traits by which a restart tells this call from the program's others.
+    traits: Callable[[], dict[str, str | None]] = dict
+    directory: str | None = None  # The snapshots' folder, if the framework's arguments name one.
+    # Whether a resume keeps the saved learning rates. If False, the framework decides which rates apply after a load.
+    keeps_saved_rates: bool = True
 
 
 def own_rank() -> int:
@@ -54,7 +58,10 @@ def job_size() -> int:
 
 
 class Opening:
-    """A training's snapshots, and what its record remembers between rounds. All ranks create it together."""
+    """Opens a training's snapshots, chooses its start, and keeps the notes that must survive a restart.
+
+    All ranks must construct it together.
+    """
 
     def __init__(self, call: Call, options: dict[str, Any]) -> None:
         named = os.fspath(call.checkpoint) if call.checkpoint else None
@@ -62,14 +69,16 @@ class Opening:
         self.directory = self.folder.path
         options = {"identity": None, **options, "directory": self.directory}
         parameters = () if call.model is None else call.model.named_parameters()
-        # Whether the state fits other world sizes shows once the model is wrapped. Each snapshot records that.
+        # Whether the state can be loaded at another world size is known only once the model is wrapped. So assume here
+        # that it can. Each snapshot records the real answer.
         self.snapshots = open_training(**options, model=repr([(name, shape_of(one)) for name, one in parameters]),
                                        traits=lambda: self._traits(call), fresh_state=of_global_generators,
                                        any_world_size=True)
         self.lifecycle = Lifecycle(self.snapshots)
         use_pieces(self.snapshots)
-        self._remarks: Remarks | None = None  # only rank 0 has the remarks
-        self._legacy: release_0_3.OldRecord | None = None  # only rank 0 has the old record
+        self._remarks: Remarks | None = None  # This is None on all ranks but rank 0.
+        # The training's record in the format of ddlaunch 0.3, if it has one. Only rank 0 reads it.
+        self._legacy: release_0_3.OldRecord | None = None
         self._list_checkpoints, choice = call.list_checkpoints, None
         if own_rank() == 0:
             start = self._choose_start(call, named)
@@ -77,22 +86,24 @@ class Opening:
         else:
             self.snapshots._choose(ARRIVAL_SECONDS)
         self.notes, self.checkpoint, self._at_least = broadcast(choice, 0, ARRIVAL_SECONDS)
-        self.is_continued = self.checkpoint != named  # ddlaunch has chosen another start than the script named
+        # Whether ddlaunch has chosen another checkpoint than the one that the script asks for.
+        self.is_continued = self.checkpoint != named
 
     def resume(self) -> Snapshot | None:
-        """The snapshot to start from. Without one, the start is `checkpoint`."""
+        """Returns the snapshot to start from. If that is None, the training starts from `self.checkpoint`, if any."""
         snapshot = self.snapshots.resume(self._at_least)
         if not snapshot and self.checkpoint and self.is_continued:
             say(f"resuming from {self.checkpoint}; a resume from a checkpoint cannot be checked")
         self.stop = self.notes.get("stop") if "ended_at" in self.notes else None
-        if not snapshot and self.notes.pop("ended_at", None) is not None:  # the call will write checkpoints again
+        # Without a snapshot the call trains and writes checkpoints again, so it no longer counts as ended.
+        if not snapshot and self.notes.pop("ended_at", None) is not None:
             self.note()
         if self._legacy:
             self._legacy.remove()
         return snapshot
 
     def converted(self, snapshot: Snapshot | None, device: torch.device) -> release_0_3.OldSnapshot | None:
-        """None unless the snapshot has an old format."""
+        """Returns a reader that converts a snapshot of ddlaunch 0.3, or None if `snapshot` is not in that format."""
         is_old = snapshot and not snapshot.has_pieces
         return release_0_3.OldSnapshot(snapshot, device, self.directory) if snapshot and is_old else None
 
@@ -104,15 +115,18 @@ class Opening:
             self._save_remarks(self._remarks)
 
     def note_end(self, stop: dict[str, Any] | None) -> None:
-        """The call is over, so any later checkpoint in its folder is another training's."""
+        """Records that the call has ended, so that later checkpoints in its folder count as another training's."""
         if self._remarks and "ended_at" not in self.notes:
             self.note(stop=stop, ended_at=max(self._list_checkpoints(self.notes).values(), default=0))
 
     def _traits(self, call: Call) -> dict[str, str | None]:
-        """The model's shapes are no trait, since they always have to be equal."""
+        """Returns the traits by which a restart tells this call from the program's other calls.
+
+        The model's shapes are not among them: they are checked separately, and must always match.
+        """
         parameters = () if call.model is None else call.model.parameters()
         traits: dict[str, str | None] = {"directory": self.folder.name, "tensors": of_tensors(parameters)}
-        with contextlib.suppress(Exception):  # a subclass may lack anything
+        with contextlib.suppress(Exception):  # A subclass of the trainer may lack any attribute that the adapter reads.
             traits.update(call.traits())
         return traits
 
@@ -138,7 +152,9 @@ class Opening:
         own_checkpoints.update(remarks, present, choice.is_directory_used_by_others, choice.goes_back, repeats_stop)
         wants_newest = call.wants_newest or own_checkpoints.is_newest(named, present)
         start = own_checkpoints.choose(remarks, present, named, wants_newest, call.inspect)
-        if "ended_at" not in remarks.notes:  # no training can go on from the last snapshot of a stopped call
+        # The call is going to train on. That is not possible from the final snapshot of a stopped call, so require a
+        # later step.
+        if "ended_at" not in remarks.notes:
             start.at_least = max(start.at_least, remarks.notes.get("stop_snapshot", -1) + 1)
         remarks.world_size, self._remarks = job_size(), remarks
         self._save_remarks(remarks)

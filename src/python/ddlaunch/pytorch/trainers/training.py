@@ -1,7 +1,9 @@
-"""One call of a trainer, as both adapters use it. All ranks make the same calls, in this order:
+"""TrainerSession takes and loads the snapshots of one call of a trainer, on behalf of the framework's adapter.
+
+An adapter uses its session, `training`, in this order on all ranks:
 
     training.values or training.checkpoint    before the framework wraps the model
-    training.attach(objects, owners)          after that
+    training.attach(objects, owners)          after the framework has wrapped the model
     training.load()
     training.mark_loaded()
     training.complete_resume()                after the hooks of the training's and the epoch's start
@@ -9,7 +11,7 @@
     training.end(step, collect, loaders)      after the hooks of the training's end
     training.finish()
 
-If the program's own callback has stopped the training, leave() replaces the last two.
+If the program's own callback has stopped the training, the adapter calls leave() instead of end() and finish().
 """
 from __future__ import annotations
 
@@ -42,7 +44,7 @@ from .start import ARRIVAL_SECONDS, Call, Opening, job_size, own_rank
 
 @contextlib.contextmanager
 def replaced(owner: Any, name: str, value: Any) -> Iterator[None]:
-    """Overrides a method for one object, or changes an attribute."""
+    """Sets an attribute, or overrides a method, on the object `owner` for the duration of the `with` block."""
     before = {name: vars(owner)[name]} if name in vars(owner) else {}
     vars(owner)[name] = value
     try:
@@ -53,18 +55,18 @@ def replaced(owner: Any, name: str, value: Any) -> Iterator[None]:
 
 
 def wrapped(owner: Any, name: str, wrapper: Callable[..., Any]) -> contextlib.AbstractContextManager[None]:
-    """The wrapper's first argument is the plain method."""
+    """Returns a context in which `wrapper` replaces a method, and gets the original method as its first argument."""
     return replaced(owner, name, functools.partial(wrapper, getattr(owner, name)))
 
 
 def agreed(reason: str | None) -> str | None:
-    """The reason of the first rank that has one. All ranks call it."""
+    """Returns the `reason` of the lowest rank that has one, or None if no rank has. All ranks must call this."""
     first = all_reduce(own_rank() if reason else job_size(), "min", ARRIVAL_SECONDS)
     return broadcast(reason, first) if first < job_size() else None
 
 
 def decline(what: str, is_required: bool) -> None:
-    """Ends the job if it requires snapshots, and otherwise says that this training has none."""
+    """Reports that snapshots do not support `what`. If they are required, it fails the job, and otherwise warns."""
     if is_required:
         line = f"snapshots do not support {what}"
         do_not_retry(line)
@@ -73,9 +75,12 @@ def decline(what: str, is_required: bool) -> None:
 
 
 class TrainerSession:
-    """A training starts from a snapshot, whose small state is in `values`, or else from `checkpoint`, if any.
+    """Takes and loads the snapshots of one call of a trainer.
 
-    `options` are those of train() and fit(), which require snapshots. They are None under --snapshots."""
+    If the call resumes from a snapshot, `values` has the snapshot's small state (counters and the like). Otherwise the
+    call starts from `checkpoint`, if that is set. `options` are the keywords of ddlaunch.train() or ddlaunch.fit(),
+    which make snapshots required. Under --snapshots, `options` is None.
+    """
 
     def __init__(self, call: Call, options: dict[str, Any] | None) -> None:
         opening = Opening(call, options or {})
@@ -84,21 +89,28 @@ class TrainerSession:
         self._snapshots, self.is_required = opening.snapshots, options is not None
         self.check = check.ResumeCheck(self._snapshots)
         self._until_detached = contextlib.ExitStack()
-        self._snapshot = snapshot = opening.resume()  # complete_resume() drops the snapshot
+        self._snapshot = snapshot = opening.resume()  # complete_resume() releases this reference to the snapshot.
         self.has_snapshot, self._converted = bool(snapshot), opening.converted(snapshot, call.device)
         self.step, self.old_world_size = (snapshot.step, snapshot.world_size) if snapshot else (0, job_size())
-        self._reader = NamedState({}, unpickles_anything=True)  # reads small values before the state has been named
+        # This reader loads the snapshot's small values, which are needed before attach() has been called.
+        self._reader = NamedState({}, unpickles_anything=True)
         self._reader.device = call.device
         self.values = self._read_values(snapshot) if snapshot else {}
-        self._saved = self.values.pop("(training)", {})  # what _own_values() has added to the adapter's values
+        # The session's own entries in the snapshot, which _own_values() adds to the adapter's values.
+        self._saved = self.values.pop("(training)", {})
         self._lifecycle = opening.lifecycle
         self._order = self._lifecycle.start(is_last_snapshot=bool(self.values.get("has_ended")))
-        self.is_finished = bool(self._order.is_finished)  # the call only restores what it left the first time
-        self.stop = opening.stop or {}  # what leave() was given, if this call is to stop there again
+        # Whether the call had finished before the restart. If so, it trains no step and only restores its results.
+        self.is_finished = bool(self._order.is_finished)
+        # If this call repeats one that a callback had stopped, this is the `stop` that leave() was given. Otherwise it
+        # is empty.
+        self.stop = opening.stop or {}
         self._device, self._note_end = call.device, opening.note_end
         self._keeps_saved_rates = call.keeps_saved_rates
-        self._modes: list[Any] = []  # each model with its modes, as they were loaded
-        self._differing: list[str] = []  # the frozen weights that the snapshot lacks, and that have other values now
+        # Each model with the train/eval modes and requires_grad flags that were loaded from the snapshot.
+        self._modes: list[Any] = []
+        # The names of the frozen weights whose values no longer match their checksums in the snapshot.
+        self._differing: list[str] = []
         self._offered = -1
         self._is_loaded = self._has_begun = False
         self.is_active = True
@@ -109,28 +121,31 @@ class TrainerSession:
         return self._reader.own_values(snapshot, own_rank() if own_rank() < snapshot.world_size else 0)
 
     def values_of(self, rank: int) -> Any:
-        """Returns the small state that an old rank has saved. Call it before mark_loaded()."""
+        """Returns the small state that `rank` has saved in the snapshot. Call this before mark_loaded()."""
         snapshot = self._snapshot
         return self._reader.own_values(snapshot, rank) if snapshot and snapshot.has_pieces else self.values
 
     def saved_weight(self, key: str) -> torch.Tensor | None:
-        """A copy on the host of a tensor in the state_dict() of "model", unless the snapshot has only its checksum."""
+        """Returns a CPU copy of the model's saved tensor `key`, or None if the snapshot has only its checksum."""
         return self._reader.read_tensor(self._snapshot, "model", key) if self._snapshot else None
 
     def on_state_built(self, model: torch.nn.Module, optimizers: list[Any], schedulers: list[Any],
                        loaders: list[Any]) -> None:
-        """Call it when the trainer has made its optimizers, and has loaded nothing yet."""
+        """Reports the freshly built state. Call this after the trainer has made its optimizers, and before any load."""
         self._lifecycle.on_state_built(lambda: of_trainer(model, optimizers, schedulers, loaders))
 
     def attach(self, objects: dict[str, Any], owners: list[Any], unsupported: str | None = None) -> bool:
-        """Names the large state, and the objects whose attributes are kept. Returns `is_active`.
+        """Registers the state that snapshots save, and returns whether snapshots are still active.
 
-        A further call replaces the objects, and keeps the owners."""
+        `objects` has the models and optimizers by name. `owners` are the objects whose attributes are saved too, such
+        as the trainer and its callbacks. A further call replaces `objects`, but keeps the first call's owners.
+        """
         if not self.is_active:
             return False
         if earlier := vars(self).pop("_state", None):
             self._until_detached.close()
-            self._saved["checked"] = []  # frozen weights may have been trained by now, so checksums are not enough
+            # Save all weights in full from now on, since a new optimizer may train weights that were frozen.
+            self._saved["checked"] = []
         if not unsupported:
             try:
                 if not earlier:
@@ -145,7 +160,9 @@ class TrainerSession:
             self.give_up(reason)
             return False
         self._watch(self._state)
-        is_same_size = self.old_world_size == job_size()  # a script may adapt its rate to the world size
+        # Changed learning rates are reported only at the same world size, since a script may scale its rate with the
+        # size.
+        is_same_size = self.old_world_size == job_size()
         if self._keeps_saved_rates and is_same_size and not earlier:
             check.warn_of_overruled_rates(self._saved.get("rates"), check.configured_rates(self._state.optimizers))
         return True
@@ -166,13 +183,15 @@ class TrainerSession:
         return self._checked
 
     def give_up(self, reason: str) -> None:
-        """Goes on without snapshots. That is not possible while the trainer is resuming from one."""
+        """Lets the training go on without snapshots. It fails the job instead if they are required or one is loading.
+        """
         decline(reason, self.is_required or self._snapshot is not None)
         self.is_active = False
-        self.note(is_unsupported=True)  # so that a restart loads only the checkpoint that the script asks for
+        self.note(is_unsupported=True)  # This note makes a restart load only the checkpoint that the script asks for.
 
     def load(self) -> None:
-        """Loads the large state into place. It may be repeated until mark_loaded()."""
+        """Loads the snapshot into the attached models and optimizers. It may be called repeatedly until mark_loaded().
+        """
         if not self._snapshot:
             return
         if self._converted:
@@ -183,9 +202,11 @@ class TrainerSession:
         self._modes = [(model, get_modes(model)) for model in self._state.models]
 
     def mark_loaded(self) -> None:
-        """Call it before the data is opened, so that a failure there is not blamed on the snapshot.
+        """Reports that the snapshot has loaded. Call this before opening the data, whose errors are not the snapshot's.
 
-        It loads the models in attributes once more, since a hook of the start may have reset an average."""
+        It first loads the models in the owners' attributes once more, since a start hook may have reset one, such as a
+        moving average of the weights.
+        """
         side_model_count = len(self._saved.get("models", ()))
         if self._snapshot and not self._is_loaded and all_reduce(side_model_count, "max", ARRIVAL_SECONDS):
             self._state.load(self._snapshot, only=self._side_models, allows_new=bool(self._order.allows_new_state))
@@ -193,7 +214,10 @@ class TrainerSession:
         self._snapshots.mark_loaded()
 
     def complete_resume(self) -> None:
-        """Sets the modes and attributes that the hooks of a start may have reset. A new training calls it too."""
+        """Restores the train/eval modes and the attributes, which the framework's start hooks may have reset.
+
+        A training that starts from scratch must call this too, since it records the attributes' initial values.
+        """
         if self._has_begun or not self.is_active:
             return
         self.mark_loaded()
@@ -213,11 +237,11 @@ class TrainerSession:
         if losses:
             report = self.check.doubt if is_checked else warn_once
             report(", and ".join(losses))
-        if not self.is_finished:  # end() loads it again
+        if not self.is_finished:  # A finished call keeps the snapshot, because end() loads it again.
             self._snapshot, self._converted, self._modes = None, None, []
 
     def _set_attributes(self) -> list[str]:
-        """Returns the names of those that have not come back."""
+        """Restores the modes and attributes, and returns the names of the attributes that could not be restored."""
         for model, modes in self._modes:
             set_modes(model, *modes)
         is_resized = self.old_world_size != job_size()
@@ -225,12 +249,15 @@ class TrainerSession:
         return self._attributes.begin(is_resized, self.is_finished or bool(self.stop), closed)
 
     def undo_repeated_hooks(self) -> None:
-        """Call it where the snapshot was taken, if hooks that count may have run since complete_resume()."""
+        """Restores the plain attributes again, in case hooks have updated counters since complete_resume().
+
+        Call this at the point of the loop at which the snapshot was taken.
+        """
         if self.is_active:
             self._attributes.set_plain_data_again()
 
     def between_steps(self, has_saved: bool = False) -> None:
-        """Call it in place of offer() where no snapshot can be taken."""
+        """Does the bookkeeping between two steps. Call this instead of offer() where no snapshot can be taken."""
         self.complete_resume()
         self._state.settle()
         self._folder.on_step(has_saved)
@@ -238,10 +265,13 @@ class TrainerSession:
 
     def offer(self, step: int, inputs: Any, collect: Callable[[], dict[str, Any]], force: bool = False,
               delays_stop: bool = False) -> bool:
-        """Takes the snapshot if it is due, before a step or at the end. `inputs` are the step's, or None.
+        """Takes a snapshot if one is due or `force` is set, and returns whether it did.
 
-        `collect` returns the small state. A forced snapshot is copied at once. With `delays_stop`, a planned stop
-        waits for the step's update, so nothing may log the step or save the model before that."""
+        Call this before a step, with the step's `inputs` or None, or at the training's end. `collect` returns the small
+        state. A forced snapshot is copied before this method returns. With `delays_stop`, a planned stop waits for the
+        step's optimizer update. The resume repeats that step, so the framework must not log the step or save the model
+        before the update.
+        """
         is_new, self._offered = step > self._offered, step
         if not is_new or not self.is_active:
             return False
@@ -253,17 +283,20 @@ class TrainerSession:
             self.check.delay_stop()
         try:
             self._state.take(step, collect, at_once=force, on_captured=functools.partial(self._own_values, inputs))
-        except Exception as error:  # a script that never saves may have state or hooks that cannot be saved
+        # Under --snapshots, an error here must not end the job: a script that never saves checkpoints may have state or
+        # hooks that cannot be saved.
+        except Exception as error:
             if self.is_required or isinstance(error, Error):
                 raise
-            return False  # the library reports the failed snapshot with this error
+            return False  # The C++ library reports this error as the reason for the failed snapshot.
         return True
 
     def _own_values(self, inputs: Any, states: list[FlatState]) -> dict[str, Any]:
         own = {"rates": check.configured_rates(self._state.optimizers), "checked": self._checked,
                "models": list(self._side_models), "closable": self._attributes.closable,
                **self.check.on_snapshot(states)}
-        self.check.observe_inputs(inputs)  # a planned stop may follow the snapshot at once
+        # Record the step's inputs now, since a planned stop may follow right after the snapshot.
+        self.check.observe_inputs(inputs)
         return {"(training)": own}
 
     def wait(self) -> None:
@@ -273,13 +306,16 @@ class TrainerSession:
 
     def end(self, step: int, collect: Callable[[], dict[str, Any]], loaders: list[Any],
             repeats_hooks: bool = True) -> None:
-        """Takes the last snapshot. A finished call gets back what that has, with the random state.
+        """Takes the training's last snapshot. In a call that had finished before, it restores that snapshot instead.
 
-        `repeats_hooks`: the framework runs the hooks of the training's start and end in a finished call too."""
+        The last snapshot includes the random state. `repeats_hooks` says whether the framework runs the hooks of the
+        training's start and end even in a call that had finished.
+        """
         if not self.is_active:
             return
         self._state.settle()
-        self.check.conclude()  # the trainer may have loaded its best weights, so the last step is not compared
+        # End the resume check without comparing the last step, since the trainer may have loaded its best weights.
+        self.check.conclude()
         generators = Generators({f"{number}.{path}": part for number, one in enumerate(loaders)
                                  for path, part in Loader(one).parts.items()})
         if self.is_finished and repeats_hooks:
@@ -295,7 +331,7 @@ class TrainerSession:
             self.offer(step, None, lambda: {**collect(), **last}, force=True)
 
     def leave(self, stop: dict[str, Any]) -> None:
-        """The program's callback has stopped the training. `stop` says where, and must fit into JSON."""
+        """Records that the program's callback has stopped the training. `stop` says where, and must be JSON data."""
         if self.is_active:
             self._state.settle()
             self.check.conclude()
@@ -309,7 +345,7 @@ class TrainerSession:
             self._snapshots.finish()
 
     def close(self) -> None:
-        """Also lets go of the program's objects, since its next training may need their memory."""
+        """Closes the snapshots, and releases the program's objects, since its next training may need their memory."""
         self._until_detached.close()
         vars(self).pop("_state", None)
         vars(self).pop("_attributes", None)

@@ -1,4 +1,7 @@
-"""Tells by its type whether an attribute holds plain data, and compares and refills such data."""
+"""Recognizes plain data, computes its fingerprints, and copies saved data back into the program's containers.
+
+Plain data means numbers, strings, tensors and similar values, and containers of them.
+"""
 from __future__ import annotations
 
 import collections
@@ -33,7 +36,7 @@ _FRAMEWORKS = {"transformers", "accelerate", "deepspeed", "datasets", "lightning
 _ASSIGNED_FROM_OUTSIDE = ("forward", "ds_grads_remaining", "applied_pre_backward_ref_cnt")
 _STANDARD_LIBRARY = sysconfig.get_path("stdlib")
 _STORE_ATTR = dis.opmap["STORE_ATTR"]
-MAX_VALUES = 100_000  # data with more values than this is not saved, and is read no further
+MAX_VALUES = 100_000  # An attribute with more values than this is not saved, and its inspection stops at this count.
 MUTABLE = (dict, list, set, collections.deque)
 _CONTAINERS = (*MUTABLE, tuple, frozenset)
 _BUILT_IN_ATOMS = {type(None), bool, int, float, complex, str, bytes}
@@ -46,7 +49,10 @@ def package_of(kind: type) -> str:
 
 
 def is_of_a_framework(value: Any) -> bool:
-    """The frameworks save their own objects, and the adapters keep the position in the data."""
+    """Returns whether the value is an object of a training framework, or a dataset, loader or sampler.
+
+    These are not saved as attributes: the frameworks save their own objects, and the adapters save the data position.
+    """
     data = torch.utils.data
     is_data = isinstance(value, (data.Dataset, data.DataLoader, data.Sampler))
     return is_data or package_of(type(value)) in _FRAMEWORKS
@@ -54,7 +60,7 @@ def is_of_a_framework(value: Any) -> bool:
 
 @functools.lru_cache(maxsize=256)
 def inherited_names(kind: Any) -> set[str]:
-    """The attributes that PyTorch and the frameworks assign, in a class's bases or from outside."""
+    """Returns the names of the attributes that PyTorch or a framework, not the program, sets on objects of a class."""
     names = {*vars(torch.nn.Module()), *_ASSIGNED_FROM_OUTSIDE} if issubclass(kind, torch.nn.Module) else set()
     for base in kind.__mro__:
         for member in vars(base).values() if package_of(base) in _FRAMEWORKS else ():
@@ -63,11 +69,12 @@ def inherited_names(kind: Any) -> set[str]:
 
 
 def assigned_names(function: Any) -> set[str]:
-    """The attributes that a function assigns. Empty for any other value."""
+    """Returns the names of the attributes that a function's bytecode assigns, or an empty set for a non-function."""
     code = getattr(inspect.unwrap(function), "__code__", None) if inspect.isfunction(function) else None
     if code is None:
         return set()
-    # Each instruction is an operation and one byte of its argument. dis.get_instructions() is far slower.
+    # Decode the bytecode directly, since dis.get_instructions() is far slower. Each instruction is an opcode byte and
+    # an argument byte.
     names, argument = set(), 0
     for operation, byte in struct.iter_unpack("BB", code.co_code):
         if operation == _STORE_ATTR:
@@ -109,7 +116,10 @@ def _checksum(array: Any) -> int:
 
 
 def without_lambdas(value: Any) -> Any:
-    """Drops each defaultdict's factory that cannot be pickled. refill() uses the restarted program's factory."""
+    """Returns `value` with the factory removed from each defaultdict whose factory cannot be pickled.
+
+    The original is not changed. On a resume, Refill puts the data into the program's defaultdict, which has a factory.
+    """
     has_lambda = "<" in getattr(getattr(value, "default_factory", None), "__qualname__", "")
     if not has_lambda and type(value) is not dict:
         return value
@@ -124,9 +134,10 @@ def _are_identical(some: Iterable[Any], others: Iterable[Any]) -> bool:
 
 
 def keep_settings(saved: Any, first: Any, present: Any) -> None:
-    """Puts into the dict `saved` what the program now has under the keys that the training has not touched.
+    """Updates the dict `saved`, so that the keys that the training has not changed get the new launch's values.
 
-    `first` is that dict as the saved training began with it."""
+    `first` is the dict as it was when the saved training began, and `present` is the dict in this process.
+    """
     if not all(isinstance(one, dict) for one in (saved, first, present)):
         return
     for key, value in present.items():
@@ -134,19 +145,24 @@ def keep_settings(saved: Any, first: Any, present: Any) -> None:
             saved.setdefault(key, value)
         elif isinstance(first[key], dict):
             keep_settings(saved.get(key), first[key], value)
-        elif key in saved and repr(saved[key]) == repr(first[key]) != "[]":  # other data may refer to a new empty list
+        # A list that is still empty keeps its saved object, since other saved data may refer to that same list.
+        elif key in saved and repr(saved[key]) == repr(first[key]) != "[]":
             saved[key] = value
 
 
 class Refill:
-    """Puts saved data into the program's containers. What was one object in the saved data stays one object."""
+    """Copies saved data into the program's existing containers. Containers shared in the saved data stay shared."""
 
     def __init__(self) -> None:
-        self._targets: dict[int, tuple[Any, Any]] = {}  # each saved container and the one that gets its data, by id
-        self._taken: set[int] = set()  # the ids of the latter
+        # This maps the id() of a saved container to that container and to its target, which receives its data.
+        self._targets: dict[int, tuple[Any, Any]] = {}
+        self._taken: set[int] = set()  # The ids of the containers that are already targets.
 
     def target_of(self, present: Any, saved: Any) -> Any:
-        """Returns the container that gets the saved one's data. The first call for `saved` decides that."""
+        """Returns the container that is to receive the data of `saved`: `present` if it fits, or else `saved` itself.
+
+        Later calls with the same `saved` return the same container.
+        """
         if id(saved) not in self._targets:
             fits = type(present) is type(saved) and id(present) not in self._taken
             target = present if fits else saved
@@ -155,7 +171,10 @@ class Refill:
         return self._targets[id(saved)][1]
 
     def fill(self, present: Any, saved: Any, with_tensors: bool) -> Any:
-        """Returns `present` with the data of `saved`, or `saved` if that does not fit into it."""
+        """Copies `saved` into `present` and returns `present`. If the two do not match, it returns the saved data.
+
+        Tensors are overwritten in place only with `with_tensors`, and are otherwise replaced.
+        """
         if type(saved) is tuple:
             members = self._members(present, saved, with_tensors)
             return next((one for one in (present, saved) if _is_tuple_of(one, members)), tuple(members))
@@ -195,13 +214,17 @@ def _is_tuple_of(value: Any, members: list[Any]) -> bool:
 
 
 class Inspector:
-    """`held` has the objects that a snapshot holds elsewhere, by id. `packages` count as the program's own."""
+    """Examines values to find out whether they are plain data and can be pickled.
+
+    `held` has the objects that a snapshot already saves in another way, by id. Classes from `packages` count as the
+    program's own, even if the package is installed.
+    """
 
     def __init__(self, held: dict[int, Any], packages: Collection[str]) -> None:
         self.held, self._packages = held, set(packages) - _FRAMEWORKS
 
     def is_user_object(self, value: Any) -> bool:
-        """Whether it is an object of one of the program's classes, whose attributes are examined too."""
+        """Returns whether the value is an instance of one of the program's classes, and has attributes to examine."""
         kind = type(value)
         if not kind.__dictoffset__ or isinstance(value, (type, *_ATOMS, *_CONTAINERS)) or is_array(value):
             return False
@@ -213,11 +236,13 @@ class Inspector:
         return not is_installed or package_of(kind) in self._packages or kind is types.SimpleNamespace
 
     def parts_of(self, value: Any) -> list[Any] | None:
-        """The numbers, texts and tensors that a value consists of, or None if it is not plain data or too large."""
+        """Returns a flat list of the numbers, strings and tensors in a value, or None if it is too large or not plain.
+        """
         parts: list[Any] = []
         try:
             self._add_parts(value, parts)
-        except Exception:  # beside the errors below, a cycle or an odd object may raise anything
+        # _add_parts() raises TypeError or OverflowError, but a cycle or an unusual object may raise anything.
+        except Exception:
             return None
         return parts
 
@@ -229,7 +254,8 @@ class Inspector:
         return False
 
     def _add_parts(self, value: Any, parts: list[Any]) -> None:
-        if id(value) in self.held or (type(value) is int and value in self.held):  # an id() is valid in one process
+        # Reject an object that is saved elsewhere, and also its id(), which would be meaningless in another process.
+        if id(value) in self.held or (type(value) is int and value in self.held):
             raise TypeError
         if isinstance(value, _CONTAINERS):
             if len(parts) + len(value) > MAX_VALUES:
@@ -237,7 +263,7 @@ class Inspector:
             parts.append(len(value))
             members = value.items() if isinstance(value, dict) else value
             if _BUILT_IN_ATOMS.issuperset(map(type, members)) and self.held.keys().isdisjoint(members):
-                parts += members  # this is far quicker for a long history
+                parts += members  # Adding all members at once is far quicker than recursion for a long list of numbers.
                 return
             for member in members:
                 self._add_parts(member, parts)
@@ -251,7 +277,10 @@ class Inspector:
             raise TypeError
 
     def pickled_size(self, value: Any) -> int:
-        """Returns 0 if the value cannot be pickled without an object that is held elsewhere. It reads no tensor."""
+        """Returns the size of the value's pickle in bytes, without reading or counting its tensors.
+
+        Returns 0 if the value cannot be pickled, or refers to an object that the snapshot saves elsewhere.
+        """
         file = io.BytesIO()
         try:
             _TrialPickler(file, self.held).dump(value)
@@ -265,7 +294,8 @@ def _is_readable_array(value: Any) -> bool:
         local = local_of(value)
         if not has_own_memory(local) or hasattr(value, "ds_id"):
             return False
-        return bool(local.untyped_storage().size() or not local.numel())  # FSDP frees the memory under its tensors
+        # FSDP frees the storage of its tensors while they keep their shapes. Such a tensor cannot be read.
+        return bool(local.untyped_storage().size() or not local.numel())
     return is_array(value) and type(value).__name__ == "ndarray" and value.dtype.kind in "biufc"
 
 

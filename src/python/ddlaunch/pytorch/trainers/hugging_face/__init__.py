@@ -22,7 +22,8 @@ def find_missing(_framework: str, _trainer: Any) -> str | None:
 def describe(_framework: str, plain: Callable[..., Any], trainer: Any, args: tuple[Any, ...],
              kwargs: dict[str, Any]) -> Call:
     _check(trainer, trial=args[1] if len(args) > 1 else kwargs.get("trial"))
-    keyword = "model_path" if "model_path" in kwargs else "resume_from_checkpoint"  # transformers 4 takes both
+    # transformers 4 also accepts the checkpoint under the deprecated keyword `model_path`.
+    keyword = "model_path" if "model_path" in kwargs else "resume_from_checkpoint"
     asked, output = args[0] if args else kwargs.get(keyword), trainer.args.output_dir
 
     def train_from(folder: str | None) -> Any:

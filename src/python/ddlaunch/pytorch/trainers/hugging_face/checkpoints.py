@@ -1,4 +1,4 @@
-"""Lists Trainer's own checkpoints, and tells the whole ones from those that are half written."""
+"""Lists Trainer's own checkpoints, and detects those that are only partly written."""
 from __future__ import annotations
 
 import json
@@ -16,7 +16,8 @@ from ..own_checkpoints import OwnCheckpoint, Remarks, modified, warn_if_unreadab
 STATE_FILE = "trainer_state.json"
 _TORCH_FILES = r"(optimizer|scheduler|scaler)\.(pt|bin)|rng_state.*\.pth|.*_model.*\.bin|.*_(model|optim)_states\.pt"
 
-# On several CPU ranks, transformers 4 loads its checkpoints to a device that torch.load does not know.
+# With several CPU ranks, transformers 4 loads its checkpoints to the device "cpu:0", which torch.load rejects. This
+# registers a deserializer that accepts that device.
 torch.serialization.register_package(987, lambda _: None, lambda storage, to: storage if to == "cpu:0" else None)
 
 
@@ -28,21 +29,22 @@ def list_checkpoints(output: str) -> dict[str, int]:
 
 
 def time_of(folder: str | None) -> int:
-    """Returns 0 for a checkpoint that is missing or incomplete."""
+    """Returns the modification time of a checkpoint's state file in nanoseconds, or 0 if there is no such file."""
     return max(modified([f"{folder}/{STATE_FILE}"]).values(), default=0) if folder else 0
 
 
 def inspect_checkpoint(trainer: Any, folder: str, remarks: Remarks) -> OwnCheckpoint | None:
-    """Returns None for a half-written checkpoint.
+    """Returns the checkpoint's step and whether it has all state, or None if it is only partly written.
 
-    Rank 0 writes the state file last. That proves too little, since other ranks write their own files, and a folder may
-    be written twice. So each file is opened."""
+    Rank 0 writes the state file last. Its presence does not prove that the checkpoint is complete, since other ranks
+    write their own files, and a folder may be written twice. So each file is opened and checked.
+    """
     try:
         state = json.loads(Path(folder, STATE_FILE).read_bytes())
         step, paths = state["global_step"], list(Path(folder).rglob("*"))
         for path in paths:
             _check_complete(path)
-    except Exception:  # each format has its own errors for a file that is cut short
+    except Exception:  # Each file format raises its own errors for a truncated file.
         return None
     names = [path.name for path in paths]
     ranks = sum(name.startswith("rng_state") for name in names)
@@ -54,7 +56,8 @@ def inspect_checkpoint(trainer: Any, folder: str, remarks: Remarks) -> OwnCheckp
         return None  # DeepSpeed and FSDP load the weights from files that are saved along with the optimizer
     control = (state.get("stateful_callbacks") or {}).get("TrainerControl", {})
     if control.get("args", {}).get("should_training_stop") and not remarks.notes.get("stop"):
-        # No step follows the last checkpoint, so Trainer would restore neither random state nor losses from it.
+        # This is the training's last checkpoint. Trainer would run no step after loading it, and so would restore
+        # neither the random state nor the losses. Report an earlier step, so that a recent snapshot is preferred.
         step = max(0, step - int(state["save_steps"]))
     return OwnCheckpoint(step, has_optimizer and ranks >= remarks.world_size)
 

@@ -1,4 +1,4 @@
-"""Trainer's own small state: counters, logs, the scheduler, the scaler, callbacks and validation loaders."""
+"""Saves and restores Trainer's small state: counters, logs, scheduler, scaler, callbacks and validation loaders."""
 from __future__ import annotations
 
 import copy
@@ -16,14 +16,15 @@ from .checkpoints import STATE_FILE
 _SUMS = ("current_flos", "_total_loss_scalar", "_globalstep_last_logged", "_initial_global_step")
 # restore() skips these fields of TrainerState. Trainer reads them from the state file, and may then adjust them.
 _IN_FILE = ("logging_steps", "eval_steps", "save_steps", "best_model_checkpoint")
-# It skips these too, which Trainer computes at each start.
+# restore() also skips these fields of TrainerState, because Trainer computes them at each start.
 _RECOMPUTED = ("max_steps", "num_train_epochs", "train_batch_size", "is_local_process_zero", "is_world_process_zero")
 
 
 def capture(trainer: Any, history: History) -> dict[str, Any]:
     state, scaler = copy.copy(trainer.state), getattr(trainer.accelerator, "scaler", None)
     state.log_history = []
-    loaders = getattr(trainer, "_eval_dataloaders", {})  # Trainer keeps those that have persistent workers
+    # Trainer caches the evaluation loaders that have persistent workers in this attribute.
+    loaders = getattr(trainer, "_eval_dataloaders", {})
     return {"trainer": state, "history": history.capture(trainer.state.log_history),
             "sums": {name: getattr(trainer, name) for name in _SUMS if hasattr(trainer, name)},
             "scheduler": trainer.lr_scheduler.state_dict(), "scaler": scaler and scaler.state_dict(),
@@ -34,7 +35,9 @@ def capture(trainer: Any, history: History) -> dict[str, Any]:
 
 def write_state_file(trainer: Any, kept: dict[str, Any], folder: str, step: int) -> None:
     fields = {name: getattr(kept["trainer"], name) for name in _IN_FILE}
-    if kept.get("has_ended"):  # the best weights are in the snapshot, and the folder may be another training's by now
+    # After the training's end, Trainer must not load the best checkpoint again. The snapshot has the best weights, and
+    # another training may have overwritten the checkpoint's folder.
+    if kept.get("has_ended"):
         fields["best_model_checkpoint"] = None
     state = transformers.TrainerState(global_step=step, train_batch_size=trainer.args.train_batch_size, **fields)
     state.save_to_json(os.path.join(folder, STATE_FILE))
@@ -44,10 +47,12 @@ def restore(trainer: Any, kept: dict[str, Any]) -> None:
     for name, value in vars(kept["trainer"]).items():
         if name not in (*_IN_FILE, *_RECOMPUTED):
             setattr(trainer.state, name, value)
-    if "history" in kept:  # a converted snapshot has it inside the TrainerState
+    # A snapshot converted from an old format has no such key: its log history is inside the TrainerState.
+    if "history" in kept:
         trainer.state.log_history = History.entries_of(kept["history"])
     vars(trainer).update(kept["sums"])
-    config = _config_of(trainer)  # a model fills in some values, such as problem_type, in its first pass
+    # A model fills in some values of its config, such as problem_type, during its first forward pass.
+    config = _config_of(trainer)
     config.update({name: one for name, one in kept.get("config", {}).items() if config.get(name) is None})
 
 
@@ -58,16 +63,23 @@ def restore_schedules(trainer: Any, kept: dict[str, Any]) -> None:
 
 
 def restore_callbacks(trainer: Any, states: dict[str, Any]) -> None:
-    """Restores the callbacks in place. Trainer itself would make new ones, and only if it is asked to."""
+    """Restores the state of the existing callback objects.
+
+    Trainer itself would replace them with new objects, and only if restore_callback_states_from_checkpoint is set.
+    """
     for name, callbacks in _stateful_callbacks(trainer).items():
         kept = states.get(name, [])
         for callback, state in zip(callbacks, kept[-len(callbacks):] if isinstance(kept, list) else [kept]):  # noqa: B905
             for attribute, value in state.get("attributes", {}).items():
-                setattr(callback, attribute, copy.deepcopy(value))  # `states` may be restored a second time
+                # Assign a copy, since `states` may be restored a second time.
+                setattr(callback, attribute, copy.deepcopy(value))
 
 
 def start_validation_workers(trainer: Any, kept: dict[str, Any]) -> None:
-    """Starts the persistent workers that ran at the snapshot, so that the next evaluation draws no new seed."""
+    """Starts the persistent workers of the evaluation loaders, if they were running when the snapshot was taken.
+
+    Otherwise the next evaluation would start them and draw a random seed, which an uninterrupted run does not do.
+    """
     for key, state in kept.get("validation", {}).items():
         if state["are_running"] and trainer.eval_dataset is not None:
             name = key if isinstance(trainer.eval_dataset, dict) and key in trainer.eval_dataset else None

@@ -1,8 +1,8 @@
-"""Runs a subclass's save and load methods on a private folder, without the large tensors.
+"""Runs the save and load methods of a Trainer subclass on a temporary folder, without the weights and the optimizer.
 
-An override that calls its base class, as in super()._save(), extends Trainer's: it runs, and its files go into the
-snapshot. Any other override replaces Trainer's, and so handles the weights or the optimizer: it is left out, as
-Trainer's own method is.
+An override that calls its base class, as in super()._save(), is taken to add files of its own. It is run, and its files
+go into the snapshot. An override that does not is taken to handle the weights or the optimizer, which the snapshot
+already holds. It is skipped, and so is Trainer's own method.
 """
 from __future__ import annotations
 
@@ -29,20 +29,25 @@ _SIDE_EFFECTS = ("create_model_card", "push_to_hub", "_push_from_checkpoint", "l
 
 
 def owners_of(trainer: Any, name: str) -> list[Any]:
-    """Returns the classes that define a method, after the trainer itself if the program has patched it."""
+    """Returns the trainer's classes that define the method `name`, in method resolution order.
+
+    If the program has patched the method on the trainer object, the list begins with that object.
+    """
     return [owner for owner in (trainer, *type(trainer).__mro__) if name in vars(owner)]
 
 
 def reads_own_files(trainer: Any, is_train_called: bool) -> bool:
-    """Whether any override will be given the snapshot's folder.
+    """Returns whether the trainer has an override that may read its own files from the checkpoint folder on a resume.
 
-    ddlaunch.train() calls a subclass's train(). Under --snapshots, that method is already running."""
+    An override of train() counts only with `is_train_called`, that is, if ddlaunch.train() calls it with the folder.
+    Under --snapshots, that override is already running by the time that ddlaunch is called.
+    """
     names = [*LOADERS, "_load_rng_state", "_inner_training_loop", *(["train"] if is_train_called else [])]
     return any(_extends(owner, name) for name in names for owner in owners_of(trainer, name))
 
 
 def save_files(trainer: Any) -> dict[str, bytes]:
-    """Returns what the overrides add to a checkpoint on this rank, by path."""
+    """Runs the subclass's save methods, and returns the content of each file that they write, by its relative path."""
     with tempfile.TemporaryDirectory(prefix="ddlaunch-snapshot-") as output, contextlib.ExitStack() as stack:
         folder = Path(output, f"checkpoint-{trainer.state.global_step}")
 
@@ -56,7 +61,7 @@ def save_files(trainer: Any) -> dict[str, bytes]:
             if trainer.args.should_save:
                 trainer._save(str(folder), state_dict={})
 
-        # transformers 4.46 has this parameter.
+        # In transformers 4.46, _save_checkpoint() has a `metrics` parameter.
         takes_metrics = "metrics" in inspect.signature(trainer._save_checkpoint).parameters
         keywords = {"metrics": None} if takes_metrics else {}
         stand_ins = {"_save_checkpoint": save_checkpoint, "save_model": save_model}
@@ -69,7 +74,8 @@ def save_files(trainer: Any) -> dict[str, bytes]:
         stack.enter_context(replaced(trainer.args, "output_dir", output))
         stack.enter_context(replaced(trainer.args, "push_to_hub", False))
         stack.callback(logging.disable, logging.root.manager.disable)
-        logging.disable(max(logging.INFO, logging.root.manager.disable))  # overrides announce their checkpoints
+        # Suppress INFO messages, since overrides often log that they have saved a checkpoint.
+        logging.disable(max(logging.INFO, logging.root.manager.disable))
         with random_state.preserved():
             _tolerant(trainer, "_save_checkpoint")(trainer.model_wrapped, None, **keywords)
         return {str(path.relative_to(folder)): path.read_bytes() for path in folder.rglob("*") if path.is_file()}
@@ -79,7 +85,8 @@ def save_files(trainer: Any) -> dict[str, bytes]:
 def folder_with(files: dict[str, bytes], step: int) -> Iterator[str]:
     with tempfile.TemporaryDirectory(prefix="ddlaunch-snapshot-") as output:
         folder = os.path.join(output, f"checkpoint-{step}")
-        os.makedirs(os.path.join(folder, f"global_step{step}"))  # Trainer looks for it before it calls DeepSpeed
+        # Trainer checks that this subfolder exists before it asks DeepSpeed to load the checkpoint.
+        os.makedirs(os.path.join(folder, f"global_step{step}"))
         for name, data in files.items():
             Path(folder, name).parent.mkdir(parents=True, exist_ok=True)
             Path(folder, name).write_bytes(data)
@@ -108,7 +115,8 @@ def _extends(owner: Any, name: str) -> bool:
     code = getattr(inspect.unwrap(vars(owner)[name]), "__code__", None)
     if owner is transformers.Trainer or code is None or name not in code.co_names:
         return False
-    # Without a base class, the name is another object's, as in self.accelerator.save_model().
+    # If the method mentions neither super nor a base class, it calls a method of the same name on another object, as in
+    # self.accelerator.save_model().
     bases = {"super", *(base.__name__ for base in getattr(owner, "__mro__", type(owner).__mro__))}
     return not bases.isdisjoint(code.co_names)
 
@@ -120,7 +128,10 @@ def _leave_out(stack: contextlib.ExitStack, trainer: Any, name: str, stand_in: C
 
 
 def _tolerant(trainer: Any, name: str) -> Callable[..., None]:
-    """An override may count on the files that are left out. That must not end a training."""
+    """Returns the trainer's method `name`, wrapped so that an exception only causes a warning.
+
+    An override may fail because the files of the weights and the optimizer are absent. That must not end the training.
+    """
     method = getattr(trainer, name)
 
     def call(*args: Any, **kwargs: Any) -> None:

@@ -1,7 +1,8 @@
-"""One call of Trainer.train() with snapshots.
+"""Runs one call of Trainer.train() with snapshots.
 
-A snapshot is taken where a step's batches are fetched, since the last step's logging, evaluation and saving are over
-by then. To resume, Trainer is given a checkpoint without tensors. These are loaded once it has wrapped the model.
+A snapshot is taken when a step's batches are fetched, since the previous step's logging, evaluation and saving are over
+by then. To resume, Trainer is given a checkpoint without tensors. The tensors are loaded from the snapshot once Trainer
+has wrapped the model.
 """
 from __future__ import annotations
 
@@ -26,7 +27,10 @@ Method = Callable[..., Any]
 
 
 class Run:
-    """Wraps methods of the trainer and of its callback handler. Each wrapper is first given the plain method."""
+    """Adds snapshots to one call of train() by wrapping methods of the trainer and of its callback handler.
+
+    Each wrapper receives the original method as its first argument, `plain`.
+    """
 
     def __init__(self, trainer: Any, training: TrainerSession) -> None:
         self._trainer, self._training, self._kept = trainer, training, training.values
@@ -35,16 +39,17 @@ class Run:
         self._has_own_fetch = len(overrides.owners_of(trainer, "get_batch_samples")) > 1
         self._until_begun, self._until_first_step = contextlib.ExitStack(), contextlib.ExitStack()
         self._until_end = contextlib.ExitStack()
-        self._optimizer = None  # the optimizer that snapshots hold
-        self._has_ended = False  # the training had ended before this start
+        self._optimizer = None  # The optimizer whose state the snapshots save.
+        self._has_ended = False  # Whether the training had already ended before this process started.
         self._has_fetched = False
-        self._iterator_id: int | None = None  # identifies the iterator over this epoch's training batches
-        self._has_saved = False  # Trainer has written a checkpoint, so the next snapshot is forced
-        self._has_gradients = False  # gradients have been accumulated since the optimizer's last step
-        self._has_other_optimizer = False  # the program has replaced the optimizer that Trainer began with
+        self._iterator_id: int | None = None  # The id() of the iterator over this epoch's training batches.
+        self._has_saved = False  # Whether Trainer has just written a checkpoint. If so, the next snapshot is forced.
+        self._has_gradients = False  # Whether gradients have been accumulated since the optimizer's last step.
+        self._has_other_optimizer = False  # Whether the program has replaced the optimizer that Trainer began with.
         self._offered_step = -1
-        self._loss = self._kept.get("loss", 0.0)  # the sum of the losses since the last log
-        self._earlier_loss = self._loss  # the snapshot's sum of losses, until it is added to Trainer's
+        self._loss = self._kept.get("loss", 0.0)  # The sum of the losses since Trainer last logged.
+        # The sum of losses from the snapshot. _training_step() adds it to Trainer's sum once, and then clears it.
+        self._earlier_loss = self._loss
 
     def train(self, train_from: Callable[[str | None], Any]) -> Any:
         with self._until_end, self._until_first_step, self._until_begun:
@@ -123,19 +128,21 @@ class Run:
         trainer, model = self._trainer, self._trainer.model_wrapped
         self._optimizer = trainer.optimizer
         objects = {"model": trainer.model if isinstance(model, torch.nn.DataParallel) else model}
-        if not trainer.is_deepspeed_enabled:  # an engine has its optimizer inside
+        # A DeepSpeed engine contains its optimizer, so that is saved with the model.
+        if not trainer.is_deepspeed_enabled:
             objects["optimizers"] = (trainer.optimizer,)
         return self._training.attach(objects, [trainer, *trainer.callback_handler.callbacks])
 
     def _follow_optimizer(self) -> None:
         if self._trainer.optimizer is not self._optimizer:
             self._has_other_optimizer = True
-            if self._has_fetched and not self._training.is_required:  # its state may not fit a restart's optimizer
+            # A restart would begin with the original optimizer, into which the new optimizer's state may not fit.
+            if self._has_fetched and not self._training.is_required:
                 self._training.give_up("a Trainer whose optimiser is replaced during the training")
             self._attach()
 
     def _fingerprint(self) -> Any:
-        """The result changes when a callback writes to the weights, or replaces the optimizer or one of its rates."""
+        """Returns a value that changes if a callback writes to the weights, or changes the optimizer or its rates."""
         optimizer = self._trainer.optimizer
         return id(optimizer), learning_rates([optimizer]), [one._version for one in self._trainer.model.parameters()]
 
@@ -171,11 +178,12 @@ class Run:
 
     def _fetch(self, plain: Method, epoch_iterator: Iterator[Any], *more: Any, **named: Any) -> Any:
         self._iterator_id = self._iterator_id or id(epoch_iterator)
-        if id(epoch_iterator) != self._iterator_id:  # a subclass fetches other data, as for an evaluation
+        # Another iterator means that a subclass is fetching other data, for example for an evaluation.
+        if id(epoch_iterator) != self._iterator_id:
             return plain(epoch_iterator, *more, **named)
         if self._has_ended:
             self._trainer.control.should_training_stop = True
-            # Trainer would warn of an epoch without samples.
+            # Silence Trainer, which would warn that the epoch has no samples.
             self._until_first_step.enter_context(replaced(transformers.trainer.logger, "disabled", True))
             return [], None
         # When Trainer resumes from its own checkpoint, it loads the random state only after the first fetch.
@@ -187,7 +195,8 @@ class Run:
         epochs.prepare_fetch(epoch_iterator, self._training.check.doubt)
         may_offer = has_random_state and not self._has_gradients
         has_saved_batches = "waiting" in self._kept
-        # A resume repeats the fetch. An override may change state in it, so there the snapshot comes first.
+        # A resume repeats the fetch. A subclass's get_batch_samples() may change state, which would then be changed
+        # twice. So if there is such an override, the snapshot is taken before the fetch.
         offers_first = self._has_own_fetch and not has_saved_batches
         if may_offer and offers_first and not epochs.is_used_up():
             self._offer(None, epochs.capture_before_fetch)
@@ -203,19 +212,23 @@ class Run:
     def _complete_resume(self) -> None:
         self._training.complete_resume()
         if self._training.has_snapshot or self._training.checkpoint:
-            self._restore_callbacks()  # the callbacks have seen this epoch begin twice
+            # The callbacks have seen this epoch begin a second time, so undo the effect on their state.
+            self._restore_callbacks()
         if self._training.has_snapshot and hasattr(self._trainer, "_last_loaded_step"):
-            self._trainer._last_loaded_step = -1  # TRL must send the weights to its new vLLM engine
+            # Resetting this attribute makes TRL send the weights to its new vLLM engine.
+            self._trainer._last_loaded_step = -1
 
     def _offer(self, inputs: Any, capture_position: Callable[[], dict[str, Any]]) -> None:
         def collect() -> dict[str, Any]:
             return {**self._collect(), **capture_position(), "loss": float(self._loss)}
 
         self._follow_optimizer()
-        # A snapshot beside each checkpoint keeps the checkpoint, which holds less, from being the newest state.
+        # Force a snapshot after each checkpoint. Otherwise a restart would load the checkpoint as the newest state,
+        # although it holds less than a snapshot.
         step = self._trainer.state.global_step
         self._training.offer(step, inputs, collect, force=self._has_saved, delays_stop=True)
-        # Only a step's first offer counts. A snapshot may fail on one rank, which must not force the next one alone.
+        # Only the first offer of a step can take a snapshot. Clear the flag even if that snapshot has failed: it may
+        # have failed on this rank only, and all ranks must force the same snapshots.
         if step > self._offered_step:
             self._has_saved, self._offered_step = False, step
 
@@ -227,7 +240,10 @@ class Run:
         return values
 
     def _training_step(self, plain: Method, *args: Any, **named: Any) -> Any:
-        """Adds the snapshot's sum of losses to the first loss, since transformers 4 keeps it in a local variable."""
+        """Wraps Trainer.training_step(), and adds the snapshot's sum of losses to the first loss after a resume.
+
+        The sum cannot be restored directly, since transformers 4 keeps it in a local variable.
+        """
         self._until_first_step.close()
         loss, self._has_gradients = plain(*args, **named), True
         del self._epochs.waiting[:1]
@@ -235,9 +251,11 @@ class Run:
         return loss.float() + earlier if earlier else loss
 
     def _after_step(self, plain: Method, tr_loss: Any, *more: Any, **named: Any) -> Any:
-        self._loss = tr_loss  # Trainer clears this tensor when it logs
+        self._loss = tr_loss  # This tensor is Trainer's running sum of losses. Trainer zeroes it in place when it logs.
         result = plain(tr_loss, *more, **named)
-        if self._training.stop and not self._has_ended:  # the callback may now decide sooner or later, as a timer does
+        # This call repeats one that a callback had stopped. Stop at the same step, whatever the callback decides now: a
+        # timer, for example, may fire sooner or later than before.
+        if self._training.stop and not self._has_ended:
             self._trainer.control.should_training_stop = self._has_reached_its_stop() or self._has_reached_its_end()
         is_stopping = self._trainer.control.should_epoch_stop or self._trainer.control.should_training_stop
         if self._epochs.has_leftover_batches() and not is_stopping:
@@ -249,14 +267,16 @@ class Run:
         self._until_first_step.close()
         self._restore_last_counters()
         control = plain(args, state, control, **named)
-        self._restore_last_counters()  # the callbacks have seen the training end twice
+        # The callbacks may have seen the training end a second time, so undo the effect on their state.
+        self._restore_last_counters()
         loaders = [trainer.callback_handler.train_dataloader, trainer.eval_dataset]
         if not training.stop and (self._has_ended or self._has_reached_its_end() or not control.should_training_stop):
             training.end(state.global_step, self._collect, loaders)
             training.finish()
             return control
-        # Repeating the last steps would need the best checkpoint, which the next training may replace. A last snapshot
-        # avoids that, but cannot be continued. So it needs a whole checkpoint of the same step for the next launch.
+        # A callback has stopped the training. If a restart repeated the last steps, it would need the best checkpoint,
+        # which the program's next training may replace. A final snapshot avoids that, but training cannot continue from
+        # it. So it is taken only if a full checkpoint of this step exists, from which a new launch can continue.
         if training.is_finished or (args.load_best_model_at_end and self._has_saved and not args.save_only_model):
             training.note(stop_snapshot=state.global_step)
             training.end(state.global_step, self._collect, loaders)
@@ -270,7 +290,10 @@ class Run:
             self._restore_callbacks()
 
     def _skip_checkpoint(self, *_: Any, **__: Any) -> None:
-        """The stopped call has written this checkpoint. Saving it again could remove those of a later training."""
+        """Replaces Trainer._save_checkpoint() while a stopped call repeats its last steps, and writes nothing.
+
+        The first run has already written this checkpoint. Saving it again could delete a later training's checkpoints.
+        """
         self._trainer.store_flos()
         self._trainer.state.best_model_checkpoint = self._training.stop["best"]
 
@@ -278,7 +301,10 @@ class Run:
         return bool(self._training.stop) and self._trainer.state.global_step >= self._training.stop["step"]
 
     def _has_reached_its_end(self) -> bool:
-        """The last step and early stopping finish a training. Other stops may answer a signal or a time limit."""
+        """Returns whether the training is finished, because it has reached its last step or has stopped early.
+
+        Other stops do not count, since they may be due to a signal or a time limit.
+        """
         return self._trainer.state.global_step >= self._trainer.state.max_steps or any(
             isinstance(one, transformers.EarlyStoppingCallback)
             and one.early_stopping_patience_counter >= max(1, one.early_stopping_patience)

@@ -32,7 +32,7 @@ def find_missing(framework: str, trainer: Any) -> str | None:
 
 def describe(framework: str, plain: Callable[..., Any], trainer: Any, args: tuple[Any, ...],
              kwargs: dict[str, Any]) -> Call | None:
-    """Returns None for a trial run, which is not worth resuming."""
+    """Describes a call of fit(). Returns None for a fast_dev_run or a Tuner search, which get no snapshots."""
     lightning = importlib.import_module(framework)
     if TorchVersion(lightning.__version__) < (2, 1):
         raise Unsupported(f"Lightning {lightning.__version__}, which is older than 2.1")
@@ -49,7 +49,8 @@ def describe(framework: str, plain: Callable[..., Any], trainer: Any, args: tupl
         return list_checkpoints([*checkpoint_folders(trainer).values(), *notes.get("folders", {}).values()])
 
     def run(training: TrainerSession) -> Any:
-        # "last" is left to Lightning if the checkpoints' folders are remote, or not known from an earlier start.
+        # Lightning resolves ckpt_path="last" itself if the checkpoint folders are remote, or if no earlier start has
+        # recorded them.
         folders = training.notes.get("folders", {}).values()
         is_last_resolved = asked == "last" and folders and not any("://" in one for one in folders)
         if training.has_snapshot:
@@ -68,7 +69,11 @@ def describe(framework: str, plain: Callable[..., Any], trainer: Any, args: tupl
 
 
 def _is_tuning(lightning: Any, trainer: Any) -> bool:
-    """Tuner's calls end after the search. A finder among the program's callbacks makes Lightning unable to resume."""
+    """Returns whether the trainer has a learning rate finder or a batch size finder among its callbacks.
+
+    If Tuner has added the finder, the call ends after the search. If the program has added it, the call goes on to
+    train but cannot be resumed, so this function warns.
+    """
     kinds = (lightning.callbacks.LearningRateFinder, lightning.callbacks.BatchSizeFinder)
     finders = [one for one in trainer.callbacks if isinstance(one, kinds)]
     if finders and not finders[0]._early_exit:

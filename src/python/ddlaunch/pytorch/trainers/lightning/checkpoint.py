@@ -1,7 +1,8 @@
-"""Lightning's checkpoint without its large tensors, which a snapshot holds as named pieces.
+"""Builds and reads the Lightning checkpoint inside a snapshot. The snapshot stores the large tensors separately.
 
-The program's hooks may read the weights in a checkpoint, move them or replace them. So hooks get the real weights.
-The edited checkpoint is pickled with a key in place of each weight. A resume replaces the keys by the saved weights.
+The program's on_save_checkpoint hooks may read, move or replace the weights in a checkpoint, so the hooks get the real
+weights. The edited checkpoint is then pickled with a key in place of each weight. A resume replaces the keys with the
+saved weights.
 """
 from __future__ import annotations
 
@@ -24,13 +25,19 @@ class InnerCheckpoints:
     def __init__(self, lightning: Any, trainer: Any, training: TrainerSession, own_callback: Any) -> None:
         self._lightning, self._trainer, self._training, self._own_callback = lightning, trainer, training, own_callback
         self.is_sharded = any(one.__name__ in SHARDED_STRATEGIES for one in type(trainer.strategy).__mro__)
-        self.shards: list[Any] = []  # the checkpoint's DTensors; as named state they load at any world size
+        # The DTensors in the checkpoint. They are saved like weights rather than pickled, so they load at any world
+        # size.
+        self.shards: list[Any] = []
 
     def dump(self) -> dict[str, Any]:
-        """Runs Lightning's code and the program's hooks. Sharded weights are gathered only if a hook may read them."""
+        """Returns a checkpoint without optimizer state, built by Lightning's code and the program's hooks.
+
+        Sharded weights are gathered only if a hook may read them.
+        """
         strategy, savers = self._trainer.strategy, self._owners_of("on_save_checkpoint")
         loaders = self._owners_of("on_load_checkpoint")
-        # A hook whose additions nobody loads is there for another purpose, such as exporting the model.
+        # Skip the on_save_checkpoint hooks whose additions no on_load_checkpoint hook would read. They serve another
+        # purpose, such as exporting the model.
         skipped = [one for one in self._trainer.checkpoint_callbacks if one not in loaders] if loaders else savers
         unedited: dict[str, Any] = {}
         with contextlib.ExitStack() as stack:
@@ -42,20 +49,26 @@ class InnerCheckpoints:
             stack.enter_context(replaced(self._own_callback, "on_save_checkpoint",
                                          lambda _trainer, _module, checkpoint: unedited.update(checkpoint)))
             edited = self._trainer._checkpoint_connector.dump_checkpoint(weights_only=False)
-        checkpoint = {**unedited, **edited}  # a hook may have dropped what a resume needs
+        checkpoint = {**unedited, **edited}  # Put back any key that a hook has dropped, since a resume may need it.
         checkpoint["optimizer_states"] = [{"state": {}, "param_groups": one.get("param_groups", [])}
                                           for one in unedited["optimizer_states"]]
-        checkpoint["loops"]["fit_loop"] = self._trainer.fit_loop.state_dict()  # some hooks adjust the counters
-        # The class Data saves the loader's position instead.
+        # Read the loop's state again, since some hooks adjust the counters in the checkpoint.
+        checkpoint["loops"]["fit_loop"] = self._trainer.fit_loop.state_dict()
+        # Drop the loader's state, since the class Data in data.py saves the position in the data.
         checkpoint["loops"]["fit_loop"]["state_dict"].pop("combined_loader", None)
-        if not loaders:  # only load hooks read weights and hyper-parameters here, and both may be large
+        # Only on_load_checkpoint hooks would read the weights and hyper-parameters from here, and both may be large.
+        if not loaders:
             checkpoint.update(state_dict={}, hyper_parameters={}, datamodule_hyper_parameters={})
-        if self.is_sharded:  # Lightning's sharded strategies give the hooks no weights at a load
+        if self.is_sharded:  # Lightning's sharded strategies pass no weights to on_load_checkpoint hooks.
             del checkpoint["state_dict"]
         return checkpoint
 
     def pack(self, state: Any) -> tuple[bytes, list[torch.Tensor]]:
-        """Pickles `state` without tensors. Returns those that are not weights, but puts DTensors into `shards`."""
+        """Pickles `state` with a reference in place of each tensor.
+
+        Returns the pickle and the referenced tensors, except for the model's weights, which the snapshot already has,
+        and DTensors, which are appended to `self.shards`.
+        """
         weights = {} if self.is_sharded else self._trainer.lightning_module.state_dict()
         known: dict[Any, Any] = {_view_of(one): ("weight", key) for key, one in weights.items()}
         strategy, shards = self._trainer.strategy, self.shards
@@ -64,7 +77,8 @@ class InnerCheckpoints:
         class Pickler(pickle.Pickler):
             def persistent_id(self, value: Any) -> Any:
                 if not isinstance(value, torch.Tensor) or torch.nn.parameter.is_lazy(value):
-                    return ("strategy", None) if value is strategy else None  # logged values refer to it
+                    # Logged values refer to the strategy, which is therefore replaced with a reference too.
+                    return ("strategy", None) if value is strategy else None
                 if (view := _view_of(value)) not in known:
                     kind, members = ("shard", shards) if is_dtensor(value) else ("tensor", tensors)
                     known[view] = kind, len(members)
@@ -76,7 +90,7 @@ class InnerCheckpoints:
         return file.getvalue(), tensors
 
     def unpack(self, pickled: bytes, tensors: list[torch.Tensor]) -> Any:
-        """Weights are read onto the host, as those of a checkpoint are."""
+        """Reverses pack(). Weights are read into CPU memory, as they would be from a checkpoint file."""
         live = {} if self.is_sharded else self._trainer.lightning_module.state_dict()
 
         def weight(key: str) -> Any:
@@ -94,7 +108,7 @@ class InnerCheckpoints:
         return Unpickler(io.BytesIO(pickled)).load()
 
     def _optimizer_state(self, optimizer: Any) -> Any:
-        """Replaces the strategy's method, which may gather the state or run an optimizer step to create it."""
+        """Replaces strategy.optimizer_state(), which may gather the state or run an optimizer step to create it."""
         return {} if self.is_sharded or hasattr(optimizer, "consolidate_state_dict") else optimizer.state_dict()
 
     def _owners_of(self, hook: str) -> list[Any]:
@@ -105,7 +119,7 @@ class InnerCheckpoints:
 
 
 def _view_of(value: Any) -> Any:
-    """The result is the same for a tensor and for its detached form."""
+    """Returns a key that identifies a tensor's memory and layout. A tensor and its detach() have the same key."""
     if type(value) not in PLAIN_TYPES or not is_strided(value):
         return id(value)
     return value.device, value.data_ptr(), value.dtype, value.shape, value.stride()

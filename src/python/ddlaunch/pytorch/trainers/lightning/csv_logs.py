@@ -1,6 +1,6 @@
-"""Keeps the rows that a training gives to its CSVLoggers, and logs them again after a resume.
+"""Saves the rows that a training gives to its CSVLoggers in snapshots, and logs them again after a resume.
 
-The files cannot serve for that. A restarted logger deletes its file or begins another one, and a file may have rows
+The CSV files alone are not enough: a restarted logger deletes its file or begins a new one, and a file may have rows
 from after the snapshot.
 """
 from __future__ import annotations
@@ -16,22 +16,23 @@ from ..training import wrapped
 
 
 class CsvLog:
-    """One logger, on rank 0. Make it before Lightning opens the file."""
+    """Records the rows of one CSVLogger on rank 0. Construct it before Lightning opens the CSV file."""
 
     def __init__(self, logger: Any, saved: dict[str, Any] | None, is_continued: bool) -> None:
         self._logger, self._history = logger, History()
         self._rows = History.entries_of(saved) if saved else []
         self._rows_of_file = self._read_file() if is_continued and not saved else []
-        self.is_muted = saved is not None  # until the first batch, hooks only repeat what the snapshot has
+        # After a resume, rows are dropped until the first batch: the hooks only repeat rows that the snapshot has.
+        self.is_muted = saved is not None
 
     @contextlib.contextmanager
     def recording(self, step: int) -> Iterator[None]:
-        """Writes the earlier rows first. `step` is the logger's next one."""
+        """Writes the rows from before the resume, then records new rows. `step` is the next step to be logged."""
         writer = self._logger.experiment
         self._rows += [row for row in self._rows_of_file if float(row["step"]) < step]
         if self._rows:
             if not writer.metrics_keys and os.path.isfile(writer.metrics_file_path):
-                os.remove(writer.metrics_file_path)  # Lightning 2.1 would append to it
+                os.remove(writer.metrics_file_path)  # Lightning 2.1 would append the rows to the old file.
             writer.metrics += self._rows
             writer.save()
         with wrapped(writer, "log_metrics", self._log):
@@ -46,7 +47,10 @@ class CsvLog:
             self._rows += self._logger.experiment.metrics[-1:]
 
     def _read_file(self) -> list[dict[str, str]]:
-        """Serves a resume from a checkpoint. A fault may have cut the last line short."""
+        """Returns the rows of the existing CSV file, for a resume from a checkpoint rather than from a snapshot.
+
+        An incomplete last line, which a crash may have left, is skipped.
+        """
         path = os.path.join(self._logger.log_dir, "metrics.csv")
         if self._logger._experiment is not None or not os.path.isfile(path):
             return []

@@ -11,13 +11,17 @@ from ..training import TrainerSession, replaced
 
 
 class Data:
-    """Follows the epochs through a stand-in for the loader, which only Lightning's fetcher sees."""
+    """Tracks the position in the training data by giving Lightning's data fetcher a proxy for the loader.
+
+    The program itself still sees its own loader.
+    """
 
     def __init__(self, trainer: Any, training: TrainerSession) -> None:
         self._trainer, self._training, self._kept = trainer, training, training.values
         self._epoch: Any = None
-        self.batches: int | None = None  # the length of the loader
-        self.is_resuming = bool(training.has_snapshot or training.checkpoint)  # this stays true until the first batch
+        self.batches: int | None = None  # The length of the loader, or None if that is unknown.
+        # Whether a resume is in progress. Hooks clears this flag when the first batch starts.
+        self.is_resuming = bool(training.has_snapshot or training.checkpoint)
 
     def position(self) -> Any:
         """Returns the position before the present batch, or None if the loader cannot go back to it."""
@@ -33,31 +37,36 @@ class Data:
         return list(map(_unwrapped, getattr(self._trainer.fit_loop._combined_loader, "flattened", ())))
 
     def close(self) -> None:
-        self._epoch = None  # the epoch's iterator would keep the loader's workers alive
+        self._epoch = None  # Drop the epoch's iterator, which would keep the loader's worker processes alive.
         if (combined := self._trainer.fit_loop._combined_loader) is not None:
             combined.flattened = self.loaders()
 
     def resume_validation(self) -> None:
-        """Starts the persistent workers that ran at the snapshot, and restores when the loaders were last reloaded."""
+        """Restarts the validation loaders' persistent workers, and restores the epochs of the loaders' last reload."""
         trainer, loop = self._trainer, self._trainer.fit_loop.epoch_loop.val_loop
         if states := self._kept.get("validation"):
             trainer.validating = True
             loop.setup_data()
             trainer.training = True
             for workers, state in zip(_validation_workers(loop), states):  # noqa: B905
-                state["are_running"] &= not self._training.is_finished  # no validation would end them
+                # A finished training starts no workers, since no validation would follow to shut them down.
+                state["are_running"] &= not self._training.is_finished
                 is_resized = self._training.old_world_size != trainer.world_size
                 (workers.load_resized if is_resized else workers.load_state_dict)(state)
         if reloads := self._kept.get("reloads"):
             trainer.fit_loop._last_train_dl_reload_epoch, loop._last_val_dl_reload_epoch = reloads
 
     def setup_data(self, plain: Callable[[], None]) -> None:
-        """Wraps the fit loop's method, which estimated_stepping_batches may call as early as the sanity check."""
+        """Wraps fit_loop.setup_data(), so that each training loader gets a _LoaderStandIn.
+
+        Lightning may call the method as early as the sanity check, through trainer.estimated_stepping_batches.
+        """
         strategy = self._trainer.strategy
         process = strategy.process_dataloader
 
         def make_stand_in(loader: Any) -> _LoaderStandIn:
-            loader = _unwrapped(loader)  # the program's own CombinedLoader keeps an earlier stand-in
+            # If the program has its own CombinedLoader, that may still contain the stand-in from an earlier call.
+            loader = _unwrapped(loader)
             return _LoaderStandIn(process(loader), self._iterate)
 
         with replaced(strategy, "process_dataloader", make_stand_in):
@@ -84,19 +93,24 @@ class Data:
         return iter(self._epoch)
 
     def _resumed(self) -> Iterator[Any]:
-        """This is a generator, since Lightning asks for the iterator before it has told the sampler the epoch."""
+        """Yields the rest of the resumed epoch.
+
+        As a generator, it opens the loader only at the first batch. That matters because Lightning creates the iterator
+        before it calls set_epoch() on the sampler.
+        """
         trainer = self._trainer
         position: Any = self._kept.get("position")
         batch = trainer.fit_loop.epoch_loop.batch_progress.current.ready if self._unused == 1 else position["batch"]
         if position and position["loader"] is not None and self._training.old_world_size != trainer.world_size:
-            position, batch = None, 0  # another rank's state would give wrong data
+            # At another world size the loader's saved state would give wrong data, so the epoch starts over.
+            position, batch = None, 0
         is_first_epoch = self._kept.get("epoch", trainer.current_epoch) == 0
         self._epoch.resume_at(moved(position, batch), is_first_epoch, self._training.check.doubt)
         yield from self._epoch
 
 
 class _LoaderStandIn:
-    """Stands for the training's loader in every way but iteration."""
+    """A proxy for the training loader. It forwards everything except iteration, for which it calls `iterate`."""
 
     def __init__(self, loader: Any, iterate: Callable[[Any], Iterator[Any]]) -> None:
         vars(self).update(_loader=loader, _iterate=iterate)

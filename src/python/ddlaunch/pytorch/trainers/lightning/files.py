@@ -1,4 +1,4 @@
-"""Finds and follows the checkpoints that Lightning itself writes: files, and the folders of sharded strategies."""
+"""Finds and tracks the checkpoints that Lightning itself writes. They are files, or folders for sharded strategies."""
 from __future__ import annotations
 
 import contextlib
@@ -15,12 +15,13 @@ import torch
 from ..own_checkpoints import OwnCheckpoint, Remarks, modified, warn_if_unreadable
 from ..training import TrainerSession, wrapped
 
-# The callbacks that had no folder before a trial run, by id. Lightning gives them one during that run.
+# The checkpoint callbacks that had no dirpath before a fast_dev_run or a Tuner search, by id. Lightning assigns them a
+# dirpath during that run, which must not be mistaken for the program's choice.
 _without_folder: weakref.WeakValueDictionary[int, Any] = weakref.WeakValueDictionary()
 
 
 class Saves:
-    """Notes the checkpoints that are newer than the last snapshot, since a resume writes them again."""
+    """Records which checkpoints Lightning has saved since the last snapshot, since a resume will save them again."""
 
     def __init__(self, trainer: Any, training: TrainerSession) -> None:
         self._trainer, self._training = trainer, training
@@ -34,7 +35,9 @@ class Saves:
             for callback in self._trainer.checkpoint_callbacks:
                 if self._repeated and hasattr(callback, "file_exists"):
                     stack.enter_context(wrapped(callback, "file_exists", self._exists))
-            if self._training.stop and self._repeated:  # a later training may have taken a removed file's name
+            # A stopped call that repeats its last steps deletes no checkpoints. A later training may have reused the
+            # name of a file that this call deleted the first time.
+            if self._training.stop and self._repeated:
                 stack.enter_context(wrapped(self._trainer.strategy, "remove_checkpoint", lambda *_: None))
             yield
 
@@ -55,11 +58,14 @@ class Saves:
             plain(filepath, *args, **named)
 
     def _exists(self, plain: Callable[..., bool], filepath: Any, *args: Any, **named: Any) -> bool:
-        """Keeps ModelCheckpoint from adding "-v1" to the name of a file that it writes again."""
+        """Wraps ModelCheckpoint.file_exists(), so that a checkpoint that is saved again gets no "-v1" suffix."""
         return plain(filepath, *args, **named) and not self._is_repeated(filepath)
 
     def _is_repeated(self, path: Any) -> bool:
-        """Rank 0 decides, since a name may hold a metric that differs between the ranks."""
+        """Returns whether this checkpoint had already been saved between the snapshot and the restart.
+
+        Rank 0 decides for all ranks, since a file name may contain a metric that differs between them.
+        """
         return bool(self._trainer.strategy.broadcast(str(path) in self._repeated))
 
 
@@ -82,23 +88,26 @@ def list_checkpoints(folders: list[str]) -> dict[str, int]:
         warn_if_unreadable(folder)
     times = modified([path for folder in folders
                       for path in glob.glob(os.path.join(glob.escape(folder), "**", "*.ckpt"), recursive=True)])
-    for path in filter(os.path.isdir, times):  # a sharded checkpoint that is saved again keeps its folder
+    # Saving a sharded checkpoint again reuses its folder, so use the time of the newest file in the folder.
+    for path in filter(os.path.isdir, times):
         times[path] = max(modified(glob.glob(os.path.join(glob.escape(path), "*"))).values(), default=times[path])
     return dict(sorted(times.items(), key=lambda item: -item[1]))
 
 
 def inspect_checkpoint(weights_only: bool, path: str, remarks: Remarks) -> OwnCheckpoint | None:
-    """Returns None for a checkpoint that is half written, or has only weights.
+    """Returns the checkpoint's step, or None if the checkpoint is only partly written or has only weights.
 
-    The note "saving" has a checkpoint's step until the snapshot after it has been tried. Until then an earlier snapshot
-    is preferred, since a checkpoint has no random state."""
+    The note "saving" holds a checkpoint's step from its save until the next snapshot has been attempted. Such a
+    checkpoint is reported as not whole, so that an earlier snapshot is preferred: a checkpoint has no random state.
+    """
     saving = remarks.notes.get("saving")
     file = _main_file(Path(path), may_be_mixed=saving is not None) if os.path.isdir(path) else path
     if not file or not zipfile.is_zipfile(file):
         return None
     try:
         checkpoint = torch.load(str(file), map_location="cpu", mmap=True, weights_only=weights_only)
-    except Exception:  # unpickling may raise anything, and a snapshot or an older checkpoint may still load
+    # Unpickling may raise anything. Skip this checkpoint, since a snapshot or an older checkpoint may still load.
+    except Exception:
         return None
     # A checkpoint without this key has only weights.
     if ("optimizer_states" if file == path else "lr_schedulers") not in checkpoint:
@@ -109,10 +118,11 @@ def inspect_checkpoint(weights_only: bool, path: str, remarks: Remarks) -> OwnCh
 
 
 def _main_file(folder: Path, may_be_mixed: bool) -> Path | None:
-    """The file with Lightning's own state in a sharded checkpoint, or None if that is half written.
+    """Returns the file with Lightning's own state in a sharded checkpoint, or None if the checkpoint is incomplete.
 
-    Rank 0 writes DeepSpeed's `latest` or FSDP's `meta.pt` last. If another file is newer, a second save into the
-    same folder was interrupted."""
+    Rank 0 writes DeepSpeed's `latest` or FSDP's `meta.pt` last. If another file is newer, a second save into the same
+    folder was interrupted. That is checked only with `may_be_mixed`.
+    """
     models = sorted(folder.glob("checkpoint/*model_states.pt"))
     last, earlier = (folder / "latest", models[:1]) if models else (folder / "meta.pt", list(folder.glob("*.distcp")))
     if not last.exists() or not all(map(zipfile.is_zipfile, folder.glob("checkpoint/*.pt"))):

@@ -1,4 +1,7 @@
-"""Hooks into Lightning's loop, and decides when to load and when to offer a snapshot: before a step's first batch."""
+"""Hooks into Lightning's training loop to load a snapshot at the start, and to offer one before each optimizer step.
+
+The offer comes before the step's first batch, when no gradients have been accumulated.
+"""
 from __future__ import annotations
 
 import contextlib
@@ -17,13 +20,17 @@ from .state import State
 
 
 class Hooks:
-    """A Lightning callback, and the first one. Its base class depends on the package that the script uses."""
+    """The Lightning callback that takes and loads snapshots. It is inserted before all other callbacks.
+
+    describe() adds the Callback base class, from `lightning` or `pytorch_lightning`, whichever the script uses.
+    """
 
     def __init__(self, lightning: Any, trainer: Any, training: TrainerSession) -> None:
         self._lightning, self._trainer, self._training = lightning, trainer, training
         self._state = State(trainer, training, InnerCheckpoints(lightning, trainer, training, self))
         self._data, self._saves = Data(trainer, training), Saves(trainer, training)
-        self._kept = training.values  # the snapshot's small state; it is emptied once the resume is complete
+        # The small state loaded from the snapshot. The dict is emptied once the resume is complete.
+        self._kept = training.values
         self._until_loaded = contextlib.ExitStack()
         loggers = [one for one in trainer.loggers if isinstance(one, lightning.loggers.CSVLogger)]
         self._is_continued = training.has_snapshot or bool(training.checkpoint and training.is_continued)
@@ -52,7 +59,8 @@ class Hooks:
             self._data.close()
 
     def setup(self, trainer: Any, module: Any, stage: str) -> None:
-        # A logger makes a new version_N in each round, and ModelCheckpoint forgets its best models in another folder.
+        # Point the checkpoint callbacks at their folders from before the restart. A logger creates a new version_N
+        # folder at each restart, and ModelCheckpoint forgets its best models if its folder changes.
         notes = self._training.notes
         if not notes.get("is_unsupported"):
             for callback in callbacks_without_folder(trainer):
@@ -63,12 +71,16 @@ class Hooks:
         self._training.on_state_built(module, trainer.optimizers, schedulers, [trainer.fit_loop._data_source.instance])
 
     def _run_stage(self, plain: Callable[[], Any]) -> Any:
-        """Runs the training. Lightning has wrapped and restored the model before, and moves it to the host after."""
+        """Wraps trainer._run_stage(), which runs the training loop, to load the state before it and save it after.
+
+        At this point Lightning has wrapped and restored the model. It moves the model to the CPU only after the return.
+        """
         trainer, training = self._trainer, self._training
         if not trainer.training:  # a callback has called test() or the like
             return plain()
         self._until_loaded.close()
-        if training.has_snapshot and training.is_continued:  # ModelCheckpoint never removes the file at ckpt_path
+        # Clear ckpt_path, because ModelCheckpoint would never delete the checkpoint that it names.
+        if training.has_snapshot and training.is_continued:
             trainer._checkpoint_connector._ckpt_path = None
         self._state.attach_and_load()
         if "folders" not in training.notes:
@@ -80,7 +92,9 @@ class Hooks:
             stack.enter_context(self._saves.followed())
             for log in self._logs:
                 stack.enter_context(log.recording(trainer.fit_loop.epoch_loop._batches_that_stepped))
-            if training.stop:  # the callback may now decide sooner or later, as a timer does
+            # This call repeats one that a callback had stopped. Stop at the same step, whatever the callback decides
+            # now: a timer, for example, may fire sooner or later than before.
+            if training.stop:
                 stack.enter_context(replaced(trainer.fit_loop.epoch_loop, "min_steps", training.stop["step"]))
                 trainer.should_stop = self._has_reached_its_stop()
             result = (self._pass_through if training.is_finished else plain)()
@@ -89,7 +103,7 @@ class Hooks:
         return result
 
     def _pass_through(self) -> None:
-        """A finished call runs no sanity check and no loop, but has its loaders."""
+        """Replaces the training loop if the call had already finished: it only sets up loaders and restores state."""
         self._training.complete_resume()
         self._trainer.fit_loop.setup_data()
         self._data.resume_validation()
@@ -105,9 +119,11 @@ class Hooks:
                             "is_within_epoch": self._stops_within_epoch})
 
     def _is_finished(self) -> bool:
-        """The last step and early stopping finish a training. Other stops may answer a signal or a time limit.
+        """Returns whether the training is finished, because it has reached its last step or has stopped early.
 
-        All ranks call it and get the same result, although EarlyStopping may see another metric on each."""
+        Other stops do not count, since they may be due to a signal or a time limit. All ranks must call this method.
+        They get the same result, even if EarlyStopping sees a different metric on each.
+        """
         trainer = self._trainer
         is_early = any(one.stopped_epoch or one.wait_count >= max(1, one.patience)
                        for one in trainer.early_stopping_callbacks)
@@ -117,11 +133,15 @@ class Hooks:
     def on_train_start(self, trainer: Any, module: Any) -> None:
         if len(trainer.fit_loop._combined_loader.flattened) > 1:
             self._training.give_up("Lightning with several training loaders")
-        if check := self._kept.get("check_trainer"):  # a converted snapshot has one
+        # Only a snapshot that was converted from an old format has this function.
+        if check := self._kept.get("check_trainer"):
             check(trainer)
 
     def _begin_batches(self, plain: Callable[..., None], *args: Any) -> None:
-        """Lightning calls it after the hooks of an epoch's start, and before it fetches the epoch's batches."""
+        """Wraps epoch_loop.on_run_start(), and completes a pending resume there.
+
+        Lightning calls that method after the on_train_epoch_start hooks, and before it trains on the epoch's batches.
+        """
         self._state.attach()
         if "loops" in self._kept:
             self._state.resume_loop(lambda: plain(*args), self._data.batches)
@@ -142,15 +162,20 @@ class Hooks:
             return
         self._step = trainer.global_step
         if position := self._data.position():
-            # A planned stop is not delayed, since programs log in training_step(), which comes before the update.
+            # `delays_stop` is not set, so a planned stop happens right after the snapshot. Waiting for the optimizer's
+            # update would run training_step(), where programs log, and the resume would log that step again.
             is_taken = self._training.offer(self._step, {"batch": batch}, lambda: self._collect(position),
                                             force=self._saves.needs_snapshot)
-            if is_taken and trainer.received_sigterm:  # Lightning would first train this batch, which would be lost
+            # After SIGTERM, stop now. Lightning would first train on this batch, which the snapshot does not include.
+            if is_taken and trainer.received_sigterm:
                 raise self._lightning.utilities.exceptions.SIGTERMException
             self._saves.on_snapshot()
 
     def _is_accumulating(self) -> bool:
-        """DeepSpeed accumulates across the end of an epoch, so its steps need not be where Lightning counts them."""
+        """Returns whether this batch is in the middle of a gradient accumulation, where no snapshot can be taken.
+
+        DeepSpeed accumulates across the end of an epoch, so its steps may not begin where Lightning's do.
+        """
         engine = getattr(self._trainer.strategy, "deepspeed_engine", None)
         is_mid_step = engine is not None and engine.micro_steps % engine.gradient_accumulation_steps() != 0
         return bool(is_mid_step or self._trainer.global_step == self._step)
@@ -163,7 +188,9 @@ class Hooks:
             trainer.should_stop = True
 
     def on_train_epoch_end(self, trainer: Any, module: Any) -> None:
-        self._stops_within_epoch = bool(trainer.should_stop)  # such a stop brings on a validation
+        # Record whether the stop came in the middle of the epoch. Lightning validates after such a stop, so a repeated
+        # call must stop in the same way.
+        self._stops_within_epoch = bool(trainer.should_stop)
         if self._has_reached_its_stop():
             trainer.should_stop = True
 

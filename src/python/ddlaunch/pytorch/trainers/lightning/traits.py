@@ -1,6 +1,7 @@
-"""Chooses what tells one call of fit() from the program's others.
+"""Collects the traits (settings, data and start values) by which a restart tells a program's calls of fit() apart.
 
-The call opens before setup() has made any data or layers. The attributes from which it will make them stand in.
+The traits are needed before setup() has built any data or layers. So the attributes of the model and of the data
+module, from which setup() will build them, are used instead.
 """
 from __future__ import annotations
 
@@ -19,7 +20,7 @@ _CLOCK = re.compile(r"(^|_)(time|start|started|began|t0|tic)(_|$)")
 
 
 def traits_of(lightning: Any, trainer: Any, given: dict[str, Any]) -> dict[str, str | None]:
-    """`given` has the arguments of fit()."""
+    """Returns the traits of a call of fit(). `given` has the arguments of that call, by name."""
     model = given["model"]
     source: Any = given.get("datamodule") or given.get("train_dataloaders")
     is_module = isinstance(source, lightning.LightningDataModule)
@@ -29,19 +30,23 @@ def traits_of(lightning: Any, trainer: Any, given: dict[str, Any]) -> dict[str, 
         data += [one for one in of_source.values() if not isinstance(one, (int, float, str, os.PathLike, dict))]
     else:
         data += [source, given.get("val_dataloaders")]
-    if model._trainer is not None:  # they may be the results of an earlier call
+    # If the model has been in a trainer before, ignore its attributes: they may be results of that earlier call.
+    if model._trainer is not None:
         of_model = {}
     limits = [getattr(trainer, name) for name in _SETTINGS]
     settings = of_settings(type(model).__name__, limits, os.environ.get("PL_GLOBAL_SEED"), model, model.hparams,
                            of_model, source.hparams if is_module else source, of_source)
-    # A path may change at a restart, so it is no setting.
+    # A path may change at a restart, so strings and paths go under "values" rather than "settings".
     named = [*of_source.values(), *(source.hparams.values() if is_module else ())]
     texts = sorted(str(one) for one in named if isinstance(one, (str, os.PathLike)))
     return {"settings": settings, "data": of_data(*data), "values": ascii((trainer.global_step, texts))}
 
 
 def _attributes(module: Any) -> dict[str, Any]:
-    """Leaves out what the hooks of the set-up assign, since that is there only after an earlier call."""
+    """Returns the attributes that the program has given a model or a data module, except for timers.
+
+    Attributes that prepare_data() or setup() assign are left out too, since they exist only after an earlier call.
+    """
     kind: Any = type(module)
     hooks = [vars(base).get(name) for base in kind.__mro__ for name in ("prepare_data", "setup")]
     left_out = inherited_names(kind).union(*map(assigned_names, hooks))

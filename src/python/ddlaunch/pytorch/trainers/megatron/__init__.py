@@ -11,7 +11,10 @@ from .setups import check_release
 
 
 def pretrain(module: Any, plain: Callable[[], Any]) -> Any:
-    """`module` is megatron.training.training, and `plain` calls its pretrain()."""
+    """Runs pretrain(), with snapshots if this release of Megatron is supported.
+
+    `module` is megatron.training.training, and `plain` calls its original pretrain().
+    """
     try:
         check_release(module)
     except Unsupported as reason:

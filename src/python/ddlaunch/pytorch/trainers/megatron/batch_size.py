@@ -16,6 +16,10 @@ def is_about_to_change() -> bool:
 
 
 def _consumed_samples() -> int:
-    """Megatron 0.17 counts samples in its arguments, and 0.21 in its train state. A stale count is the smaller one."""
+    """Returns the number of samples that the training has consumed.
+
+    Megatron 0.17 keeps the count in its arguments, and 0.21 in its train state. If both have one, the larger is
+    current.
+    """
     state = global_vars.get_train_state() if hasattr(global_vars, "get_train_state") else None
     return max(getattr(owner, "consumed_train_samples", 0) for owner in (global_vars.get_args(), state))

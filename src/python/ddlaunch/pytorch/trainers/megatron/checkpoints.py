@@ -1,4 +1,4 @@
-"""Describes Megatron's own checkpoints to the training's session, and makes Megatron load the one that it chooses."""
+"""Describes Megatron's own checkpoints to the TrainerSession, and makes Megatron load the checkpoint it chooses."""
 from __future__ import annotations
 
 import contextlib
@@ -12,8 +12,9 @@ from ..own_checkpoints import OwnCheckpoint, Remarks, warn_if_unreadable
 from ..start import Call
 from .settings import overridden, setting
 
-_TRACKER = "latest_checkpointed_iteration.txt"  # Megatron writes it when a checkpoint is complete
-# These settings shape a training's first load, and have these values in a plain resume.
+# Megatron writes a checkpoint's step into this file once the checkpoint is complete.
+_TRACKER = "latest_checkpointed_iteration.txt"
+# A script may use these settings to control its first load, as for fine-tuning. An ordinary resume needs these values.
 _PLAIN_RESUME = {"finetune": False, "no_load_optim": False, "no_load_rng": False, "ckpt_step": None,
                  "override_ckpt_iteration": None}
 
@@ -30,12 +31,12 @@ def describe(chunks: list[Any]) -> Call:
 
 
 def resuming_from(folder: str, **more: Any) -> contextlib.AbstractContextManager[None]:
-    """Makes Megatron go on with all that the folder's checkpoint has, even if the script began by fine-tuning."""
+    """Returns a context in which Megatron resumes fully from `folder`, even if the script asks for fine-tuning."""
     return overridden(**{**_PLAIN_RESUME, "load": folder, "pretrained_checkpoint": None, **more})
 
 
 def newest_step(folder: str) -> int:
-    """Returns 0 if the folder has no checkpoint, or only a release's weights."""
+    """Returns the step of the folder's newest checkpoint, or 0 if it has none or only a weights-only "release"."""
     try:
         return int(Path(folder, _TRACKER).read_text())
     except (OSError, ValueError):
@@ -43,7 +44,7 @@ def newest_step(folder: str) -> int:
 
 
 def _list_checkpoints(folder: str) -> dict[str, int]:
-    """Megatron loads only the checkpoint that its tracker names."""
+    """Returns the newest checkpoint's path and time. Megatron loads only the one that its tracker file names."""
     warn_if_unreadable(folder)
     step = newest_step(folder)
     return {os.path.abspath(f"{folder}/iter_{step:07d}"): Path(folder, _TRACKER).stat().st_mtime_ns} if step else {}

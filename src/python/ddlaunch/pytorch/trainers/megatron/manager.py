@@ -1,7 +1,8 @@
-"""Takes the place of NVIDIA's LocalCheckpointManager, through which Megatron saves and loads its sharded state dict.
+"""Replaces NVIDIA's LocalCheckpointManager, through which Megatron saves and loads its sharded state dict.
 
-Each ShardedTensor becomes a block of the snapshot. All else goes into the rank's small values. The library finds a
-ShardedObject that another rank has saved by a tiny block, which has the object's key and that rank's number.
+Each ShardedTensor becomes a Block of the snapshot: a part of a global tensor, which any rank can load by its key.
+Everything else is pickled with the rank's small values. For each ShardedObject, a one-element block stores the saving
+rank's number under the object's key, so that another rank can find out whose values hold the object.
 """
 from __future__ import annotations
 
@@ -25,7 +26,10 @@ _REMOVED = object()
 
 
 class ShardedState(Holder):
-    """Has no entries, but only the blocks that the manager sets. Megatron loads its objects from them."""
+    """Holds Megatron's sharded tensors for a snapshot, as the `blocks` that Manager sets.
+
+    capture() and load() do nothing, since Megatron's own code builds the state dict and loads its objects from it.
+    """
 
     kind = "Megatron's sharded tensors"
     section = Section.TRAINED
@@ -48,25 +52,29 @@ class ShardedState(Holder):
         return {**dict(self._model.named_parameters()), **optimizers.master_weights(self.inner_optimizers)}
 
     def trained_tensors(self) -> dict[str, Any]:
-        """The model's own weights are left out, since an overlapped gather may be writing them between two steps."""
+        """Returns the optimizers' master weights and moments.
+
+        The model's own weights are left out, since an overlapped all-gather may be writing them between two steps.
+        """
         return optimizers.masters_and_moments(self.inner_optimizers)
 
 
 class Manager:
-    """Megatron calls the public methods, which have NVIDIA's names."""
+    """The checkpoint manager that Megatron calls. Its public methods imitate NVIDIA's LocalCheckpointManager."""
 
     def __init__(self, training: TrainerSession, holder: ShardedState) -> None:
         self._training, self._holder = training, holder
         self.local_ckpt_dir = training.directory
-        self.values: dict[str, Any] = {}  # the small values of the last save
+        self.values: dict[str, Any] = {}  # Everything in the last saved state dict except the sharded tensors.
 
     @staticmethod
     def from_state_dict(state: dict[str, Any], **_: Any) -> tuple[dict[str, Any], None]:
-        """Replaces the method of MCoreTensorAwareStateDict, in which each rank would gather all ranks' tables."""
+        """Replaces MCoreTensorAwareStateDict.from_state_dict(), which would gather all ranks' shard metadata."""
         return state, None
 
     def save(self, state: dict[str, Any], _iteration: int, **_: Any) -> None:
-        """Copies nothing. The snapshot that is being taken does that once Megatron's save has returned."""
+        """Splits `state` into blocks and small values. The snapshot copies the tensors after Megatron's save returns.
+        """
         shards: list[Any] = []
         common = _without_shards(state, shards)
         blocks, objects, rank = [], {}, torch.tensor([own_rank()], device="cpu")
@@ -76,7 +84,8 @@ class Manager:
             else:
                 objects[shard.unique_key] = shard.data
         self._holder.blocks = blocks + [_owner_block(key, rank) for key in objects]
-        common["args"] = copy.copy(common["args"])  # they must keep the overrides that hold during this save
+        # Copy the arguments, so that the saved ones keep the overrides that are in force only during this save.
+        common["args"] = copy.copy(common["args"])
         self.values = {"common": common, "objects": objects}
 
     def find_latest(self) -> int:
@@ -86,7 +95,10 @@ class Manager:
         return self, self.local_ckpt_dir
 
     def to_state_dict(self, wanted: dict[str, Any] | None, **_: Any) -> dict[str, Any]:
-        """Returns the saved state. Megatron calls this twice: without shards for its arguments, and then with them."""
+        """Returns the saved state dict.
+
+        Megatron calls this twice: first without `wanted` to read its arguments, and then with the shards that it needs.
+        """
         state: dict[str, Any] = dict_list_map_outplace(lambda value: value, self._training.values["common"])
         if wanted:
             wanted, unsaved, factories = load_preprocess(wanted)
@@ -96,7 +108,7 @@ class Manager:
         return state
 
     def _read(self, sharded: dict[str, Any]) -> Any:
-        """Fills the tensors in place, and returns the same nesting with each shard's data."""
+        """Loads the tensors of `sharded` in place. Returns the same structure with each shard replaced by its data."""
         objects = dict(self._training.values["objects"])
         blocks, owners = [], {}
         for shard in nested_values(sharded):
@@ -119,7 +131,8 @@ class Manager:
 def _without_shards(value: Any, shards: list[Any]) -> Any:
     """Moves the shards in `value` to `shards`, and returns the rest. A container that loses all members is removed too.
 
-    Megatron's save_preprocess() does the same in five passes, which would add a fifth to a snapshot's stall."""
+    Megatron's save_preprocess() does the same in five passes, which would pause the training 20% longer per snapshot.
+    """
     if isinstance(value, mapping.ShardedTensorFactory):
         return _without_shards(value.build(), shards)
     if isinstance(value, (mapping.ShardedTensor, mapping.ShardedObject)):
@@ -135,7 +148,10 @@ def _without_shards(value: Any, shards: list[Any]) -> Any:
 
 
 def _block_of(shard: Any) -> Block:
-    """Megatron stacks equal layers along leading axes that a layer's own tensor lacks."""
+    """Converts a ShardedTensor to a Block.
+
+    Megatron stacks the tensors of equal layers along extra leading axes, so these axes are added to the local tensor.
+    """
     local = shard.data.detach()
     for _ in range(shard.prepend_axis_num):
         local = local.unsqueeze(0)

@@ -1,8 +1,10 @@
-"""One call of Megatron's pretrain() with snapshots.
+"""Runs one call of Megatron's pretrain() with snapshots.
 
-A snapshot is one of Megatron's local checkpoints, which its own code makes and loads through manager.py. This module
-chooses their steps. It offers each step after Megatron's evaluation and its own save. It leaves out the final step, and
-any step after which the batch size changes: Megatron writes a checkpoint next, and a resume from there would skip that.
+A snapshot is a Megatron local checkpoint, which Megatron's own code saves and loads through manager.py. This module
+chooses the steps. It offers a snapshot after each step, once Megatron has evaluated and saved its own checkpoint.
+
+It offers none after the final step, or after a step at which the batch size changes. In both cases Megatron is about to
+write a checkpoint, and a resume from such a snapshot would skip that write.
 """
 from __future__ import annotations
 
@@ -29,19 +31,25 @@ from .manager import Manager, ShardedState
 from .settings import overridden, run_config, setting
 
 Function = Callable[..., Any]
-_MANAGER = "local_checkpoint_manager"  # its key in Megatron's checkpointing context
-# These settings hold while Megatron saves or loads a snapshot, whatever the script asks of its checkpoints.
+# The key of the local checkpoint manager in Megatron's `checkpointing_context` dict.
+_MANAGER = "local_checkpoint_manager"
+# These values override the script's checkpoint settings while Megatron saves or loads a snapshot.
 _SNAPSHOT_SETTINGS = {"async_save": False, "no_save_optim": False, "no_save_rng": False}
 
 
 class Run:
-    """Wraps functions of megatron.training.training. Each wrapper is first given the plain function."""
+    """Adds snapshots to one call of pretrain() by wrapping functions of megatron.training.training.
+
+    Each wrapper receives the original function as its argument `plain`.
+    """
 
     def __init__(self, module: Any) -> None:
         self._module, self._until_end = module, contextlib.ExitStack()
         self._training: TrainerSession | None = None
-        self._random_state: dict[str, Any] | None = None  # the generators' state right after a snapshot's load
-        self._has_moments = False  # all ranks' optimizers have made an update, so a snapshot would load
+        # The state of the random generators right after a snapshot was loaded.
+        self._random_state: dict[str, Any] | None = None
+        # Whether all ranks' optimizers have created their state. A snapshot taken before that could not be loaded.
+        self._has_moments = False
         self._saved_step = 0  # the step of the last checkpoint that Megatron has begun to write
         self._described_config = None  # the cached result of the run config's to_dict()
 
@@ -54,7 +62,7 @@ class Run:
             return result
 
     def _set_up(self, plain: Function, *args: Any, **named: Any) -> Any:
-        """By now the arguments are parsed, and the process group exists."""
+        """Wraps setup_model_and_optimizer(), by which time the arguments are parsed and the process group exists."""
         self._interval = setting("non_persistent_save_interval")
         if getattr((named.get("checkpointing_context") or {}).get(_MANAGER), "is_stand_in", False):
             self._until_end.enter_context(overridden(non_persistent_save_interval=None))
@@ -95,7 +103,8 @@ class Run:
         return loaded
 
     def _load_snapshot(self, training: TrainerSession, load: Function) -> Any:
-        """Points --load at the snapshots' folder, so that Megatron cannot prefer a checkpoint of its own."""
+        """Has Megatron load the snapshot. --load points at the snapshots, so that Megatron finds no other checkpoint.
+        """
         with checkpoints.resuming_from(training.directory, **_SNAPSHOT_SETTINGS):
             loaded = load(checkpointing_context={_MANAGER: self._manager})
         self._random_state = random_state.capture(self._device)
@@ -107,7 +116,8 @@ class Run:
 
     def _train(self, plain: Function, *args: Any, **named: Any) -> Any:
         assert self._training
-        if self._random_state:  # this undoes the random draw that opening the DataLoader has made since the load
+        # Opening the DataLoader has drawn a random number since the load. Restore the random state to undo that draw.
+        if self._random_state:
             random_state.restore(self._random_state, self._device)
         self._training.between_steps()
         after_step = functools.partial(self._after_step, self._training)
@@ -117,7 +127,10 @@ class Run:
         return result
 
     def _after_step(self, training: TrainerSession, plain: Function, *args: Any, **named: Any) -> bool:
-        """Returns whether Megatron is to exit, as for --exit-interval. It has then saved a checkpoint."""
+        """Wraps checkpoint_and_decide_exit(), and offers a snapshot after it.
+
+        Returns whether Megatron is to exit, as for --exit-interval. In that case Megatron has saved a checkpoint.
+        """
         _chunks, _optimizer, _scheduler, step, *_ = args
         # Megatron must not save at --non-persistent-save-interval itself. offer() below takes a snapshot instead.
         with overridden(non_persistent_save_interval=None):
@@ -135,7 +148,8 @@ class Run:
 
     def _save(self, chunks: list[Any], optimizer: Any, scheduler: Any, step: int, operations: float, _context: Any,
               batches: Any) -> dict[str, Any]:
-        """Has Megatron save a local checkpoint, and returns its small values."""
+        """Has Megatron save a local checkpoint through Manager, and returns the state that is not in sharded tensors.
+        """
         with contextlib.ExitStack() as stack:
             stack.enter_context(overridden(**_SNAPSHOT_SETTINGS))
             stack.enter_context(replaced(tensor_aware_state_dict, "MCoreTensorAwareStateDict", Manager))
@@ -151,17 +165,21 @@ class Run:
                 self._module.save_checkpoint_and_time(step, chunks, optimizer, scheduler, operations,
                                                       {_MANAGER: self._manager}, non_persistent_ckpt=True,
                                                       train_data_iterator=batches)
-            except Exception as error:  # the training cannot go on, since the other ranks may wait inside the save
+            # The training cannot go on, since the other ranks may be waiting for this one inside the save.
+            except Exception as error:
                 raise Error(f"Megatron has failed to save a local checkpoint for a snapshot: {error!r}") from error
         return {**self._manager.values, "saved_step": self._saved_step}
 
     def _describe_config(self, plain: Function, **named: Any) -> Any:
-        """Each save asks for this description of the run, which is slow to make and stays the same."""
+        """Wraps the run config's to_dict() and caches its result. Each save calls it, and it is slow but constant."""
         self._described_config = self._described_config or plain(**named)
         return self._described_config
 
     def _all_have_moments(self) -> bool:
-        """With float16, Megatron skips the first updates until the loss scale fits."""
+        """Returns whether the optimizers of all ranks have state, which they create in their first update.
+
+        That can take several steps with float16, since Megatron skips updates until it has found a working loss scale.
+        """
         if not self._has_moments:
             optimizers = self._holder.inner_optimizers
             lacks_moments = any(group["params"] and not one.state for one in optimizers for group in one.param_groups)
@@ -170,13 +188,16 @@ class Run:
 
 
 def _is_supported(check: Callable[[], None]) -> bool:
-    """All ranks call it, and get the same answer. If that is no, one line says why."""
+    """Runs `check` and returns whether it has passed on all ranks. If not, it warns with the reason.
+
+    All ranks must call this function.
+    """
     reason = None
     try:
         check()
     except Unsupported as error:
         reason = str(error)
-    except Exception as error:  # a fork of Megatron may lack anything
+    except Exception as error:  # A fork of Megatron may lack any name that the check uses.
         reason = f"this use or version of Megatron: {error!r}"
     if reason := find_absent_ranks() or agreed(reason):
         decline(reason, is_required=False)

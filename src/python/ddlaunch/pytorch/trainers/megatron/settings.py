@@ -1,4 +1,4 @@
-"""Reads and overrides Megatron's settings. Those for checkpoints have moved from its arguments to its run config."""
+"""Reads and overrides Megatron's settings, which are in its arguments or, in newer releases, in its run config."""
 from __future__ import annotations
 
 import contextlib
@@ -13,7 +13,10 @@ _SECTIONS = ("checkpoint", "train", "validation", "fault_tolerance", "rng", "mod
 
 
 def setting(name: str) -> Any:
-    """Returns the value of the argument `name`, or None. The run config has `load_rng` in place of `no_load_rng`."""
+    """Returns the value of Megatron's argument `name`, or None.
+
+    For a name such as `no_load_rng`, the run config has the opposite flag, `load_rng`. Its value is returned negated.
+    """
     for owner in _owners():
         if vars(owner).get(name) is not None:
             return vars(owner)[name]
@@ -24,7 +27,7 @@ def setting(name: str) -> Any:
 
 @contextlib.contextmanager
 def overridden(**values: Any) -> Iterator[None]:
-    """Changes these settings for the block, wherever this release has them."""
+    """Overrides these settings inside the `with` block, in both the arguments and the run config."""
     values.update({name[3:]: not value for name, value in values.items() if name.startswith("no_")})
     with contextlib.ExitStack() as stack:
         for owner in _owners():
@@ -34,11 +37,11 @@ def overridden(**values: Any) -> Iterator[None]:
 
 
 def run_config() -> Any:
-    """None before release 0.20."""
+    """Returns Megatron's run config, or None for releases before 0.20, which have none."""
     return global_vars.get_run_config() if hasattr(global_vars, "get_run_config") else None
 
 
 def _owners() -> list[Any]:
-    """The objects with settings. The first that has a value for one decides."""
+    """Returns the objects that hold Megatron's settings, in order of precedence."""
     sections = [getattr(run_config(), name, None) for name in _SECTIONS]
     return [*filter(None, sections), global_vars.get_args()]

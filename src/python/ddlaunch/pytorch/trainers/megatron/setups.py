@@ -1,4 +1,4 @@
-"""Decides before the first step whether snapshots can serve a Megatron job. Each check raises Unsupported."""
+"""Checks before the first step whether snapshots support a Megatron job. A check that fails raises Unsupported."""
 from __future__ import annotations
 
 import os
@@ -42,7 +42,7 @@ def check_release(module: Any) -> None:
 
 
 def missing_arguments() -> list[str]:
-    """Returns those of Megatron's arguments that its local checkpoints need, and the script lacks."""
+    """Returns the arguments that Megatron needs for local checkpoints and that the script has not given."""
     is_given = {"--save DIR": setting("save"),
                 "--load DIR": setting("load") or setting("pretrained_checkpoint"),
                 "--non-persistent-ckpt-type local": setting("non_persistent_ckpt_type") == "local",
@@ -66,7 +66,10 @@ def check_arguments() -> None:
 
 
 def _refuses_pickled_state() -> bool:
-    """Transformer Engine saves the scales as a pickle. From release 2.18 on, it loads that only if the user agrees."""
+    """Returns whether Transformer Engine would refuse to load its FP8 scales, which it saves as a pickle.
+
+    From release 2.18 on, it loads the pickle only if the user allows that with an environment variable.
+    """
     version = getattr(sys.modules.get("transformer_engine"), "__version__", "")
     release = tuple(map(int, re.findall(r"\d+", version)[:2]))
     is_older = bool(release) and release < (2, 18)
@@ -74,7 +77,8 @@ def _refuses_pickled_state() -> bool:
 
 
 def check_objects(chunks: list[Any], optimizer: Any) -> None:
-    if setting("modelopt_enabled") or setting("transformations"):  # building the model may have set these
+    # These settings are checked only now, because building the model may set them.
+    if setting("modelopt_enabled") or setting("transformations"):
         raise Unsupported("Megatron with ModelOpt")
     for chunk in chunks:
         for name, parameter in chunk.named_parameters():
