@@ -1,14 +1,17 @@
-"""Keeps a training's position in its data, and its random state. docs/reference/data.md has the rules.
+"""Saves and restores a training's position in its data, and its random state. docs/reference/data.md has the rules.
 
-batches, trainer_epoch              adapt a Pass to ddlaunch.Batches and the trainers
-persistent                          ddlaunch.PersistentWorkers, for a loader that does not train
-resize                              turns a position into one for another number of ranks
-position                            Pass: one pass over a loader, which tells its position and continues from one
-start, replay, fingerprint          rewind a pass, read its batches again, and compare them
-kept_iterators, read_ahead          find the loaders and loops that a replay cannot continue
-outside_position                    looks for an index or epoch that a resumed loop counts from 0
+A "pass" is one iteration over a loader, usually an epoch. A "replay" reads the batches of a pass again, to get back to
+a saved position. The modules are:
+
+batches, trainer_epoch              adapt the class Pass to ddlaunch.Batches, and to Trainer and Lightning
+persistent                          defines ddlaunch.PersistentWorkers, for validation loaders
+resize                              converts a position to another number of ranks
+position                            defines Pass, an iterator that reports its position and can resume from one
+start, replay, fingerprint          rewind a pass, read its batches again, and compare them with the earlier ones
+kept_iterators, read_ahead          detect the loaders and loops for which a replay gives the wrong batches
+outside_position                    detects a resumed loop that counts its batches or epochs from 0 again
 instances                           lists the objects of a class in this process
-own_state                           uses a loader's own state_dict() instead
-random_state, seeding               the generators' states, and the streams of new ranks
-loader, division, workers           what is known of the loaders of PyTorch and other libraries
+own_state                           resumes through a loader's own state_dict() instead of a replay
+random_state, seeding               save the random generators' states, and seed ranks that join the job
+loader, division, workers           inspect the loaders of PyTorch and other libraries
 """

@@ -1,4 +1,4 @@
-"""ddlaunch.Batches: a loader that counts its epochs and batches, and continues where it was."""
+"""Defines ddlaunch.Batches, a wrapper that counts a loader's epochs and batches and can resume in mid-epoch."""
 from __future__ import annotations
 
 import contextlib
@@ -22,7 +22,7 @@ from .skipping import StandIn, serve_accelerate
 
 
 class Batches(StandIn):
-    """Gives the batches of `loader`, and has their position as its state. Each pass over it is one epoch.
+    """Wraps `loader` so that its position can be saved and restored. Each pass (iteration) over it is one epoch.
 
         data = ddlaunch.Batches(loader)
         training = ddlaunch.Training("run", model=model, optimizer=optimizer, data=data)
@@ -31,43 +31,56 @@ class Batches(StandIn):
                 ...
                 training.step_done()
 
-    `epoch` is the number of the first epoch, by default 0. Attributes that this class lacks, such as `sampler`, are the
-    loader's.
+    `epoch` is the number of the first epoch, by default 0. Attributes that this class lacks, such as `sampler`, are
+    forwarded to the loader.
 
-    After your own checkpoint, start it with `epoch` and skip_first_batches(); an Accelerator's method of that name does
-    the same. state_dict() also serves your own checkpoints, and works without the launcher. These are the special
-    cases:
+    To continue from your own checkpoint, pass `epoch` and call skip_first_batches(). Accelerator.skip_first_batches()
+    has the same effect. You can also put state_dict() into your own checkpoints, even without the launcher.
+
+    These are the special cases:
 
     - A prefetcher that draws random numbers in the training's process may be up to three batches ahead.
-    - Random numbers that code before the inner loop draws are undone when the resumed pass begins. So prefer endless()
-      to a generator of your own, which begins the pass in the middle of a step.
-    - A `break` ends the epoch, once no variable holds the iterator. Test for it at the top of the body, since a resume
-      does not run what follows step_done().
-    - A look at next(iter(data)) is no epoch. After a resume it sees the next batch, and not the first.
-    - A generator that is an attribute of a data set, sampler or transform comes back. Generators that lie deeper do
-      not.
-    - A stream without workers cannot be read again exactly if it shuffles with a global generator that the model uses
-      too. Give it a generator of its own.
+    - When a resumed pass begins, it undoes the random draws of the code before the inner loop. So prefer endless() to a
+      generator of your own, which would begin the pass in the middle of a step.
+    - A `break` ends the epoch, once no variable holds the iterator. Put the `break` at the top of the loop's body,
+      since a resume does not run the code that follows step_done().
+    - Peeking at a batch with next(iter(data)) does not count as an epoch. After a resume it returns the batch at the
+      saved position, and not the epoch's first.
+    - A random generator that is an attribute of a data set, sampler or transform is restored. Generators that are
+      nested more deeply are not.
+    - An iterable data set without workers cannot be read again exactly if it shuffles with a global random generator
+      that the model uses too. Give the data set a generator of its own.
     - At another world size, a shuffled loader with Accelerate's use_stateful_dataloader needs use_seedable_sampler too.
     """
 
     loader: Any = None
-    mismatch = ""  # says how the batches of a resumed pass differ from the earlier ones; empty: they do not
-    on_continue: Callable[[], None] | None = None  # is called when a resumed pass has found its position
+    # A message that says how the batches of a resumed pass differ from the earlier ones. It is empty if they are the
+    # same.
+    mismatch = ""
+    # This callback is called when a resumed pass has reached its saved position.
+    on_continue: Callable[[], None] | None = None
     _pass: Pass | None = None
-    _pending: Position | None = None  # where the next pass begins, if not at its start
-    _resumed: Position | None = None  # where the current pass began
-    _is_just_loaded = False           # no pass has begun since a state was loaded
-    _has_trained = False              # whether a pass has ended that was no mere look at the first batch
-    _looks = _expected_looks = 0      # such looks before the first epoch: in this process, and before the restart
+    # The position at which the next pass begins, or None if it begins at the start of the epoch.
+    _pending: Position | None = None
+    # The position at which the current pass began, or None if it began at the start of the epoch.
+    _resumed: Position | None = None
+    _is_just_loaded = False  # Whether a state has been loaded and no pass has begun since.
+    _has_trained = False  # Whether a real pass has ended, as opposed to a peek at the first batch with next(iter(...)).
+    # How often the program has peeked at the first batch before its first epoch: in this process, and before the
+    # restart.
+    _looks = _expected_looks = 0
     _epoch = 0
-    _counts_from_zero = False         # a loop over its epochs would begin at 0, since no epoch was given or loaded
-    _known: frozenset[str] = frozenset()  # it has "epoch" and "index" if the program has read them since the load
-    _flaw: Flaw | None = None             # the first reason that was found why a resume can give other batches
-    _unfinished: int | None = None        # the id() of the loader, while it has given batches and has not ended
-    _has_read_ahead = False               # the loaded state counts batches that were not trained on
+    _counts_from_zero = False  # Whether the first epoch is 0 only by default, because no epoch was given or loaded.
+    # Which of the properties "epoch" and "index" the program has read since the state was loaded.
+    _known: frozenset[str] = frozenset()
+    _flaw: Flaw | None = None  # The first reason found why a resume could give other batches than an uninterrupted run.
+    # The id() of the loader if it has yielded batches and has not reached its end, and otherwise None.
+    _unfinished: int | None = None
+    # Whether the loaded state counts batches that the loop had fetched ahead and not trained on.
+    _has_read_ahead = False
     _read_ahead: Any = None
-    _on_first_fetch: Callable[[], None] | None = None  # is called within the program's first fetch of a pass
+    # This callback is called during the program's first fetch of each pass.
+    _on_first_fetch: Callable[[], None] | None = None
 
     def __init__(self, loader: Any, epoch: int | None = None) -> None:
         if not hasattr(loader, "__iter__") and not hasattr(loader, "__getitem__"):
@@ -87,7 +100,7 @@ class Batches(StandIn):
 
     @property
     def index(self) -> int:
-        """The number of batches of this epoch that the program has got."""
+        """The number of batches of this epoch that the program has received."""
         self._known |= {"index"}
         if self._pass:
             return self._pass.index
@@ -99,7 +112,7 @@ class Batches(StandIn):
 
     @property
     def fixed_size_cause(self) -> str | None:
-        """Says why the position does not load at another world size. None: it does."""
+        """The reason why the position cannot be loaded at another world size, or None if it can."""
         return resize.obstacle(Loader(self.loader))
 
     def __iter__(self) -> Iterator[Any]:
@@ -124,19 +137,27 @@ class Batches(StandIn):
                 yield first.pop()
                 yield from batches
 
-        self._known |= {"epoch", "index"}  # such a loop counts steps
+        # A loop over endless() counts steps and needs neither `epoch` nor `index`. Mark both as read, so that no
+        # warning says that the loop ignores them.
+        self._known |= {"epoch", "index"}
         self._counts_from_zero = False
         return itertools.chain(begin(), later_epochs())
 
     def skip_first_batches(self, count: int) -> Batches:
-        """Begins the next pass at this index, as for the program's own checkpoint. A loaded position wins."""
+        """Makes the next pass skip its first `count` batches, as after the program's own checkpoint.
+
+        It skips nothing if a position has been loaded from a saved state, since that position takes precedence.
+        """
         self._end_pass(is_complete=False)
         if count and not self._pending:
             self._pending = skipping(count)
         return self
 
     def state_dict(self) -> dict[str, Any]:
-        """Counts each batch that the program has got as done. The global random state is not restored from it."""
+        """Returns the epoch and the position in it. Each batch that the program has received counts as done.
+
+        Loading this state does not restore the global random state.
+        """
         position = self._pass.position() if self._pass else self._pending
         return {"epoch": self._epoch, "is_in_pass": position is not None,
                 "position": position or self._between_passes(), "looks": max(self._looks, self._expected_looks),
@@ -155,7 +176,7 @@ class Batches(StandIn):
             self._load(loader, state, position)
 
     def load_resized(self, state: dict[str, Any]) -> None:
-        """Loads the state that rank 0 had at another world size. All ranks call it."""
+        """Loads the state that rank 0 had at another world size. All ranks must call this method."""
         loader = Loader(self.loader)
         position = resize.carried_over(loader, state["position"])
         if position is None:
@@ -165,17 +186,18 @@ class Batches(StandIn):
         self._load(loader, state, position)
 
     def __len__(self) -> int:
-        """Stays the same during a pass, also with ddlaunch's Sampler."""
+        """Returns the number of batches in the epoch. It does not change during a pass, even with ddlaunch.Sampler."""
         layout = self._pending["layout"] if self._pending else Layout()
         if self._pass:
             layout = self._pass.layout
         return layout.get("length") or len(self.loader)
 
     def __bool__(self) -> bool:
-        return True  # a stream has no length to decide that by
+        return True  # Without this method, bool() would call __len__(), which fails for a loader without a length.
 
     def __getattr__(self, name: str) -> Any:
-        if name == "worker_init_fn":  # only code that copies a loader reads it
+        # Only code that builds a copy of a loader reads this attribute, and the copy would not track the position.
+        if name == "worker_init_fn":
             refuse("Batches", "a loader that is built from its attributes would lose the position; to skip batches, "
                    "call its skip_first_batches(), and otherwise wrap the finished loader")
         if name.startswith("__"):
@@ -198,7 +220,8 @@ class Batches(StandIn):
         current, kept = Pass(loader), KeptIterators(loader)
         if not self._pending:
             current.begin()
-        elif not self._pending["start"]:  # the program skips batches
+        # A position without a start comes from skip_first_batches(), not from a saved state.
+        elif not self._pending["start"]:
             current.resume(self._pending)
         else:
             self._continue(current, self._pending, kept)
@@ -233,7 +256,8 @@ class Batches(StandIn):
             if self._pass or not self._is_just_loaded:
                 raise Error("Batches: a pass has begun during this one; use `.loader` for passes that do not train")
             with random_state.preserved() if self._pending else contextlib.nullcontext():
-                batches = self._begin_pass()  # the program has made its iterator before the load
+                # The program created this iterator before the state was loaded, so begin again at the loaded position.
+                batches = self._begin_pass()
             yield from batches
 
     def _continue(self, current: Pass, position: Position, kept: KeptIterators) -> None:
@@ -253,7 +277,8 @@ class Batches(StandIn):
             return
         self._read_ahead.on_end_of_pass()
         fetches = ended.fetches - (self._resumed["batch"] if self._resumed else 0)
-        # A resumed pass may really train on just one batch. It counts as a look only if the earlier run looked too.
+        # A resumed pass may really train on just one batch. So a pass of one batch counts as a look only if the run
+        # before the restart made more looks than this process has made so far.
         may_be_look = not self._resumed or self._looks < self._expected_looks
         is_look = not is_complete and (fetches == 0 or (fetches == 1 and may_be_look))
         if "sampler" in ended.start:
@@ -270,7 +295,8 @@ class Batches(StandIn):
         loader = Loader(self.loader)
         position = Position(batch=0, start=start.capture(loader, None), layout=describe(loader))
         keeper = own_state.keeper(loader)
-        # The state of these is that of the last pass, which a new pass does not depend on.
+        # For torchdata and `datasets`, state_dict() describes the previous pass. A new pass does not depend on that, so
+        # it is not saved.
         begins_anew = loader.is_of_torchdata or is_of_datasets(keeper)
         if keeper is not None and not begins_anew:
             position["loader"] = copy.deepcopy(keeper.state_dict())
@@ -284,7 +310,8 @@ class Batches(StandIn):
         if state["is_in_pass"]:
             self._pending = position
             if loader.sampler and "sampler" in position["start"]:
-                loader.sampler.seek(position["start"]["sampler"])  # the program may read the sampler's epoch
+                # Move the sampler now, since the program may read the sampler's epoch before the pass begins.
+                loader.sampler.seek(position["start"]["sampler"])
             return
         with random_state.preserved():
             start.rewind(loader, position["start"], None)
@@ -293,6 +320,9 @@ class Batches(StandIn):
 
 
 def _move_sampler(loader: Loader, current: Pass, batches: int | None) -> None:
-    """Moves ddlaunch's Sampler past `batches` of this pass (None: all), whether or not the program calls advance()."""
+    """If the loader uses ddlaunch.Sampler, sets its position to after `batches` of this pass, or all if None.
+
+    This keeps the sampler's position right whether or not the program calls its advance().
+    """
     if loader.sampler:
         loader.sampler.seek(resize.sampler_position(loader, current.start, current.layout, batches))

@@ -1,7 +1,7 @@
 """Describes how a loader divides an epoch's samples among the ranks.
 
-DistributedSampler and Accelerate put all samples into one order, and each step takes the next ones. So the number of
-samples that are done is a position that holds for any number of ranks.
+DistributedSampler and Accelerate put all samples into one global order, and each step takes the next samples from it.
+So the number of samples used so far is a position that is valid for any number of ranks.
 """
 from __future__ import annotations
 
@@ -22,7 +22,8 @@ _TORCHDATA = "torchdata.stateful_dataloader.sampler"
 
 class Order(TypedDict):
     samples: int
-    shuffle: torch.Tensor | None  # the state of the generator from which randperm() makes the order
+    # The state of the generator from which randperm() makes the order, or None if the samples are not shuffled.
+    shuffle: torch.Tensor | None
 
 
 def samples_in(order: Order) -> Sequence[int]:
@@ -38,11 +39,11 @@ class Division:
     loader: Loader
     sampler: Any
     batch_sampler: Any
-    shard: Any  # Accelerate's batch sampler around that one, or None
+    shard: Any  # Accelerate's BatchSamplerShard that wraps `batch_sampler`, or None.
 
     @staticmethod
     def of(loader: Loader) -> Division | None:
-        """Returns None unless all of the loader's samplers are known."""
+        """Returns the loader's division, or None if it uses a sampler whose behaviour this module does not know."""
         if not loader.is_indexed():
             return None
         shard = loader.batch_sampler if _iterates_as(loader.batch_sampler, _ACCELERATE, "BatchSamplerShard") else None
@@ -54,7 +55,7 @@ class Division:
 
     @property
     def is_by_rank(self) -> bool:
-        """False: each rank reads its whole data set."""
+        """Whether the samples are divided among the ranks. If not, each rank reads its whole data set."""
         return _is_distributed(self.sampler) or self.loader.accelerate is not None
 
     @property
@@ -73,7 +74,9 @@ class Division:
     def knows_the_order(self) -> bool:
         """Whether the samples are divided among the ranks in an order that order() can predict.
 
-        torchdata may have drawn the order when the loader was made."""
+        A RandomSampler under torchdata is not predictable, since its order may have been drawn when the loader was
+        made.
+        """
         return self.is_by_rank and not (self.loader.is_of_torchdata and type(self.sampler) is RandomSampler)
 
     def order(self, starts_workers: bool) -> Order:
@@ -88,13 +91,14 @@ class Division:
         else:
             generator.set_state((self.sampler.generator or torch.default_generator).get_state())
             if starts_workers and self.loader.base.generator is self.sampler.generator:
-                _draw_seed(generator)  # a new iterator draws the workers' seed first, even if there are none
+                # A new DataLoader iterator first draws a seed for its workers, even if it has none.
+                _draw_seed(generator)
             if self.sampler.generator is None:
                 generator.manual_seed(_draw_seed(generator))
         return Order(samples=self.samples, shuffle=generator.get_state())
 
     def batches(self, samples: Sequence[int]) -> Any:
-        """Returns this rank's batch sampler for these samples. It pads or drops as the loader does in a whole epoch."""
+        """Returns this rank's batch sampler over `samples`. It pads or drops samples as the loader itself does."""
         if _is_distributed(self.sampler):
             each = len(samples) // self.ranks if self.sampler.drop_last else -(-len(samples) // self.ranks)
             samples = list(itertools.islice(itertools.cycle(samples), self.sampler.rank, each * self.ranks, self.ranks))
@@ -103,11 +107,15 @@ class Division:
             return batches
         shard = copy.copy(self.shard)
         shard.batch_sampler = batches
-        shard.even_batches = True  # a rank with one more batch would wait for the others for ever
+        # All ranks must get equally many batches, or the rank with an extra batch would wait for the others for ever.
+        shard.even_batches = True
         return shard
 
     def _epoch(self) -> int:
-        """Accelerate and Fabric set the sampler's epoch in the first fetch."""
+        """Returns the epoch with which the sampler will shuffle.
+
+        Accelerate and Fabric set the sampler's epoch only during the first fetch, so their own counters are used.
+        """
         if self.loader.accelerate is not None:
             return self.loader.accelerate.iteration
         fabric = next(filter(is_of_fabric, self.loader.wrappers), None)
@@ -126,7 +134,7 @@ def _is_distributed(sampler: Any) -> bool:
 
 
 def _is_whole(sampler: Any) -> bool:
-    """Whether the sampler gives each sample once, in their order or in one that it draws on the CPU."""
+    """Whether the sampler yields each sample exactly once, either in sequence or shuffled by a CPU generator."""
     if type(sampler) is RandomSampler or _iterates_as(sampler, _ACCELERATE, "SeedableRandomSampler"):
         is_on_cpu = sampler.generator is None or sampler.generator.device.type == "cpu"
         return is_on_cpu and not sampler.replacement and len(sampler) == len(sampler.data_source)

@@ -16,7 +16,11 @@ _MAX_DEPTH = 4
 
 
 class Fingerprint:
-    """Copies its sample at once, since the program may change the batch. Only digest() waits for a GPU."""
+    """Holds a few values from a batch, for comparison with another batch.
+
+    The constructor copies the values, since the program may change the batch in place. It does not wait for the GPU.
+    Only the methods that read the values do.
+    """
 
     def __init__(self, batch: Any) -> None:
         self._samples = [_sample(value) for value in itertools.islice(_values(batch, 0), _MAX_VALUES)]
@@ -36,7 +40,8 @@ def _values(batch: Any, depth: int) -> Iterator[Any]:
     if depth == _MAX_DEPTH or not isinstance(batch, (Mapping, list, tuple)):
         yield batch
         return
-    if isinstance(batch, Mapping):  # keys that come from a set have another order in each process
+    # Sort the keys, since keys that come from a set have a different order in each process.
+    if isinstance(batch, Mapping):
         batch = [batch[key] for key in sorted(batch, key=str)]
     for item in batch:
         yield from _values(item, depth + 1)
@@ -54,6 +59,9 @@ def _sample(value: Any) -> Any:
 
 
 def _inside(size: int) -> slice:
-    """Avoids the start and the middle, where a row begins, often with a fixed prompt or border."""
+    """Returns the slice of a flat array to sample, which begins about 3/7 of the way in.
+
+    That avoids the start and the middle. A row of the batch begins there, often with a fixed prompt or image border.
+    """
     first = max(size - _MAX_ELEMENTS, 0) * 3 // 7
     return slice(first, first + _MAX_ELEMENTS)

@@ -7,11 +7,13 @@ from typing import Any
 
 
 def instances_of(*bases: type[Any]) -> list[Any]:
-    """Searches all objects of this process, except those that gc.freeze() has hidden.
+    """Returns all instances of these classes in this process, except those that gc.freeze() has hidden.
 
-    The list of all objects may include a tuple that another thread is still filling. That thread gets a SystemError if
-    it goes on while the list exists. Python switches threads only between instructions, so one call of list() runs
-    the three lazy steps below: it fills the list, picks the instances, and clears the list."""
+    The result of gc.get_objects() may include a tuple that another thread is still filling. That thread gets a
+    SystemError if it continues while our list refers to the tuple. Python switches threads only between bytecode
+    instructions, so all the work is done inside one call of list(). That call runs three lazy steps: it fills
+    `objects`, picks the instances, and clears `objects`.
+    """
     objects: list[Any] = []
     fill = map(objects.extend, itertools.starmap(gc.get_objects, [()]))
     pick = itertools.compress(objects, map(issubclass, map(type, objects), itertools.repeat(bases)))

@@ -1,6 +1,7 @@
-"""Finds iterators that go on from before a pass. A replay needs a loader that begins each pass anew.
+"""Detects loaders that keep an iterator from one pass to the next instead of starting each pass anew.
 
-It only looks at attributes, and never moves an iterator or keeps one alive that has workers.
+A resume finds its position by reading the epoch again from its start, which gives other batches with such a loader.
+This module only looks at attributes. It never advances an iterator, and keeps none alive that has worker processes.
 """
 from __future__ import annotations
 
@@ -16,7 +17,7 @@ from .loader import Loader, has_state, is_a, members_of
 
 @dataclass(frozen=True)
 class Flaw:
-    """A reason why a resume can give other batches."""
+    """A reason why a resume can give other batches than an uninterrupted run, with advice for the user."""
 
     cause: str
     remedy: str
@@ -24,12 +25,16 @@ class Flaw:
 
 @dataclass
 class _Mark:
-    identity: Any  # it differs if the iterator is replaced or reset
-    progress: int | None  # it grows when the iterator is read; None: it was begun, but shows no progress
+    identity: Any  # A value that changes if the iterator is replaced or reset.
+    # A count that grows as the iterator is read. It is None if the iterator has no such count and may have been read.
+    progress: int | None
 
 
 class KeptIterators:
-    """Make it before a pass begins, and call find() once the pass has given a batch."""
+    """Detects an iterator inside a loader that continues from an earlier pass.
+
+    Construct it before a pass begins, and call find() once the pass has yielded a batch.
+    """
 
     def __init__(self, loader: Loader) -> None:
         self._loader = loader
@@ -42,7 +47,8 @@ class KeptIterators:
             if before is None or before.identity != now.identity:
                 continue
             has_moved = now.progress is None or now.progress > (before.progress or 0)
-            if has_moved and (has_epochs or before.progress != 0):  # a fresh one may serve one endless epoch
+            # An unused iterator in a loader without a length is harmless: it may serve a single endless epoch.
+            if has_moved and (has_epochs or before.progress != 0):
                 owner = type(self._loader.parts[path]).__name__
                 return Flaw(f"{owner} keeps its iterator `{name}` from one epoch to the next",
                             "make a new one in each __iter__(), or use a plain DataLoader with persistent workers")
@@ -50,10 +56,14 @@ class KeptIterators:
 
 
 def find_used_iterator(outer: Any, has_given_batches: bool) -> Flaw | None:
-    """Looks at a loader that is itself an iterator. `has_given_batches` tells of earlier passes that it did not end."""
+    """Returns a Flaw if the loader `outer` is itself an iterator, and has been read before this pass.
+
+    `has_given_batches` says whether an earlier pass has taken batches from it without reaching its end.
+    """
     if not _cannot_restart(outer) or has_state(outer):
         return None
-    mark = None if isinstance(outer, itertools.cycle) else _mark_of(outer)  # a fresh cycle looks like a used one
+    # A new itertools.cycle cannot be told from a used one, so it gets no mark.
+    mark = None if isinstance(outer, itertools.cycle) else _mark_of(outer)
     if has_given_batches or (mark and mark.progress != 0):
         return Flaw(f"the {'generator' if inspect.isgenerator(outer) else 'iterator'} in Batches was read before the "
                     "loop began its epoch", "read it only in the loop, or give Batches a loader that starts anew")
@@ -61,7 +71,7 @@ def find_used_iterator(outer: Any, has_given_batches: bool) -> Flaw | None:
 
 
 def _cannot_restart(value: Any) -> bool:
-    """Whether it is an iterator whose __iter__() only returns it."""
+    """Whether `value` is an iterator whose __iter__() just returns self, so that it cannot start over."""
     kind = type(value)
     code = getattr(getattr(kind, "__iter__", None), "__code__", None)
     only_returns = not code.co_names if code else kind.__module__ in ("builtins", "itertools")
@@ -81,13 +91,17 @@ def _marks_in(loader: Loader) -> dict[tuple[str, str], _Mark]:
 
 
 def _mark_of(value: Any) -> _Mark | None:
-    """Returns None for all but the known kinds of iterators. A file, for one, is often read after a seek()."""
+    """Returns the identity and progress of a generator, a DataLoader iterator or a cycle, and otherwise None.
+
+    Other iterators are ignored, since they may be rewound in place, as a file is by seek().
+    """
     if not hasattr(type(value), "__next__"):
         return None
     if inspect.isgenerator(value):
         is_begun = inspect.getgeneratorstate(value) in (inspect.GEN_SUSPENDED, inspect.GEN_RUNNING)
         return _Mark(weakref.ref(value), None if is_begun else 0)
-    if is_a(value, "torch.utils.data.dataloader", "_BaseDataLoaderIter"):  # persistent workers reset theirs in place
+    # With persistent workers, a DataLoader reuses its iterator, so the sampler's iterator identifies the pass.
+    if is_a(value, "torch.utils.data.dataloader", "_BaseDataLoaderIter"):
         return _Mark(getattr(value, "_sampler_iter", None), getattr(value, "_num_yielded", 0))
     if isinstance(value, itertools.cycle):
         return _Mark(id(value), None)

@@ -19,11 +19,11 @@ _WRAPPED = ("base_dataloader", "loader", "dataloader", "data_loader", "_dataload
 _PARTS = ("dataset", "sampler", "batch_sampler", "collate_fn", "transform")
 _MAX_DEPTH = 4
 _CONTAINERS = (list, tuple, set, dict, collections.OrderedDict, collections.defaultdict, collections.deque)
-_MAX_MEMBERS = 32  # a longer container holds samples, and no loaders
+_MAX_MEMBERS = 32  # A longer container is assumed to hold samples rather than loaders, and is not searched.
 
 
 def is_a(value: Any, module: str, name: str) -> bool:
-    """Does not import the module."""
+    """Returns whether `value` is an instance of the class `name` in `module`, without importing the module."""
     return isinstance(value, getattr(sys.modules.get(module), name, ()))
 
 
@@ -40,10 +40,13 @@ def is_of_datasets(value: Any) -> bool:
 
 
 def has_state(value: Any) -> bool:
-    if is_of_accelerate(value):  # it has the methods even if they cannot work
+    # Accelerate's loaders always have the state methods, but those work only if the wrapped loader has them too.
+    if is_of_accelerate(value):
         value = getattr(value, "base_dataloader", None)
     try:
-        inspect.signature(value.state_dict).bind()  # some streams need arguments that only their own loader knows
+        # state_dict() must be callable without arguments. Some data sets need arguments that only their own loader
+        # knows.
+        inspect.signature(value.state_dict).bind()
     except (AttributeError, TypeError):
         return False
     except ValueError:  # compiled methods have no signature
@@ -52,7 +55,10 @@ def has_state(value: Any) -> bool:
 
 
 def parts_of(root: Any, path: str) -> dict[str, Any]:
-    """Returns `root` and the objects below it that make the batches. A part's path names it in a snapshot."""
+    """Returns `root` and the data sets, samplers, collate functions and transforms below it, by dotted path.
+
+    Snapshots store each part's state under its path.
+    """
     parts = {path: root}
     if path.count(".") < _MAX_DEPTH:
         for name in _PARTS:
@@ -62,7 +68,7 @@ def parts_of(root: Any, path: str) -> dict[str, Any]:
 
 
 def members_of(owner: Any) -> Iterator[tuple[str, Any]]:
-    """Yields the attributes with their names. In place of a short container, it yields what is in it."""
+    """Yields the name and value of each attribute of `owner`. A short container is replaced by its members."""
     def flattened(name: str, value: Any, depth: int) -> Iterator[tuple[str, Any]]:
         if type(value) not in _CONTAINERS:
             yield name, value
@@ -70,13 +76,13 @@ def members_of(owner: Any) -> Iterator[tuple[str, Any]]:
             for key, item in list(value.items() if isinstance(value, dict) else enumerate(value)):
                 yield from flattened(f"{name}[{key!r}]", item, depth - 1)
 
-    with contextlib.suppress(Exception):  # the program's objects may raise anything
+    with contextlib.suppress(Exception):  # Inspecting the program's objects may raise any exception.
         for name, value in list(_attributes(owner).items()):
             yield from flattened(name, value, depth=2)
 
 
 class Generators:
-    """The random generators that are attributes of some parts."""
+    """Finds, saves and restores the random generators that are attributes of a loader's parts."""
 
     def __init__(self, parts: dict[str, Any]) -> None:
         self.by_path: dict[str, Any] = {}
@@ -93,7 +99,11 @@ class Generators:
             random_state.set_state(self.by_path[path], states[path])
 
     def branch(self, states: dict[str, Any], progress: int, common: Any = None) -> None:
-        """Begins new streams from `states`. Ranks get the same one if they have seeded it alike, or it is `common`."""
+        """Restores `states`, and then reseeds each generator from its state and `progress`, for a new world size.
+
+        Ranks whose generators had equal states before this call get the same new seed. The generator `common` gets the
+        same seed on all ranks.
+        """
         seeded = self.capture()
         self.restore(states)
         for path, generator in self.by_path.items():
@@ -102,7 +112,11 @@ class Generators:
 
 
 class Loader:
-    """`outer` is what the program iterates over, and `base` is the innermost loader. Both can be any iterable."""
+    """Describes the structure of a program's loader.
+
+    `outer` is the object that the program iterates over, and `base` is the innermost loader inside its wrappers. Both
+    can be any iterable.
+    """
 
     def __init__(self, outer: Any) -> None:
         self.outer = self.base = outer
@@ -119,14 +133,14 @@ class Loader:
         self.has_workers = bool(getattr(self.base, "num_workers", 0))
         self.accelerate: Any = next(filter(is_of_accelerate, [*self.wrappers, self.base]), None)
         self.is_of_torchdata = is_a(self.base, "torchdata.stateful_dataloader", "StatefulDataLoader")
-        # ddlaunch's Sampler, if it makes the batches.
+        # The ddlaunch.Sampler that makes this loader's batches, or None.
         self.sampler: Any = self.batch_sampler._sampler if isinstance(self.batch_sampler, SamplerBatches) else None
 
     def length(self) -> int | None:
         return length_of(self.outer)
 
     def inner_loaders(self) -> list[Loader]:
-        """Returns the further DataLoaders below `outer`, such as those in a list of stages."""
+        """Returns the other DataLoaders that are nested in this loader, such as those in a list of stages."""
         layers = [*self.wrappers, self.base]
         seen, owners, found = set(map(id, layers)), [*layers, self.dataset], []
         for _ in range(_MAX_DEPTH):
@@ -134,12 +148,13 @@ class Loader:
             seen.update(members)
             found += [Loader(one) for one in members.values() if issubclass(type(one), DataLoader)]
             owners = [one for one in members.values() if hasattr(type(one), "__iter__")][:_MAX_MEMBERS]
-        for inner in found:  # its owner counts as an unknown wrapper, since it may go on with an unfinished pass
+        # Treat the object that holds an inner loader as an unknown wrapper, since it may continue an unfinished pass.
+        for inner in found:
             inner.wrappers.insert(0, object())
         return list({id(inner.base): inner for inner in found}.values())
 
     def is_standard(self) -> bool:
-        """Whether the base iterates with the code of PyTorch or torchdata, and that has the known private names."""
+        """Whether `base` uses the iteration code of PyTorch or torchdata, in a release whose internals we know."""
         methods = [getattr(type(self.base), name, None) for name in ("__iter__", "_get_iterator")]
         modules = (DataLoader.__module__, "torchdata.stateful_dataloader.stateful_dataloader")
         is_theirs = all(getattr(method, "__module__", None) in modules for method in methods)
@@ -149,7 +164,7 @@ class Loader:
         return not all(is_of_accelerate(one) or is_of_fabric(one) for one in self.wrappers)
 
     def is_indexed(self) -> bool:
-        """Whether each batch is made of one item of the batch sampler."""
+        """Whether each batch of the loader is loaded from exactly one list of indices from its batch sampler."""
         if not self.is_standard() or self.is_stream or self.batch_sampler is None:
             return False
         if is_a(self.accelerate, "accelerate.data_loader", "DataLoaderDispatcher"):
@@ -158,7 +173,11 @@ class Loader:
         return not self.has_unknown_wrapper() or (length is not None and length == length_of(self.base))
 
     def iterate_with(self, batch_sampler: Any) -> Iterator[Any]:
-        """Starts a pass with another batch sampler. A wrapper may start the base only when it gets its first batch."""
+        """Starts a pass that takes its indices from `batch_sampler` instead of the loader's own batch sampler.
+
+        The sampler is swapped in both for iter() and for the first fetch, since a wrapper may start its loader only
+        then.
+        """
         with self._using(batch_sampler):
             batches = iter(self.outer)
 
@@ -179,13 +198,18 @@ class Loader:
             self._set_batch_sampler(self.batch_sampler)
 
     def _set_batch_sampler(self, batch_sampler: Any) -> None:
-        vars(self.base)["batch_sampler"] = batch_sampler  # DataLoader refuses an assignment
-        if self.base._iterator is not None:  # persistent workers use it for the next pass
+        # Write to __dict__, since DataLoader.__setattr__() refuses to change the batch sampler.
+        vars(self.base)["batch_sampler"] = batch_sampler
+        # With persistent workers, the next pass reuses this iterator, which has its own reference to the sampler.
+        if self.base._iterator is not None:
             self.base._iterator._index_sampler = batch_sampler
 
 
 def iterable(batches: Iterator[Any]) -> Iterator[Any]:
-    """Avoids a second call of __iter__(), at which a loader that is its own iterator would start again."""
+    """Yields the items of `batches` without calling its __iter__().
+
+    A loader that is its own iterator would start over at a second call of __iter__().
+    """
     with contextlib.suppress(StopIteration):
         while True:
             yield next(batches)
@@ -203,7 +227,7 @@ def length_of(value: Any) -> int | None:
 
 
 def _wrapped_by(wrapper: Any) -> Any:
-    """Returns None unless there is exactly one loader inside."""
+    """Returns the loader that `wrapper` holds in an attribute, or None if it holds none or several."""
     found = {}
     for name, value in _attributes(wrapper).items():
         if isinstance(value, DataLoader) or (name in _WRAPPED and hasattr(value, "__iter__")):

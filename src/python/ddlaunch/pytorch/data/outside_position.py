@@ -1,4 +1,7 @@
-"""Looks for a position that a resumed loop keeps outside Batches, and that therefore begins at 0 again."""
+"""Detects a resumed loop that counts its batches or epochs itself, and so starts again from 0.
+
+Such a loop should take its counters from Batches.index and Batches.epoch.
+"""
 from __future__ import annotations
 
 import contextlib
@@ -7,9 +10,11 @@ from .instances import instances_of
 
 
 def likely_cause(epoch: int, index: int, known: frozenset[str]) -> str:
-    """Returns a clause for a resume that differs, or "". Call it within the loop's first fetch.
+    """Returns a hint for the user on why a resume may differ from the earlier run, or "" if there is none.
 
-    `known` has the names of the attributes of Batches that the program has read since the load."""
+    Call this during the loop's first fetch. `known` says which of the properties "epoch" and "index" of Batches the
+    program has read since the load.
+    """
     if index and "index" not in known and _has_new_enumerate():
         return f"enumerate() begins anew, but the epoch goes on at batch {index}; use enumerate(batches, batches.index)"
     if epoch and "epoch" not in known:
@@ -20,7 +25,8 @@ def likely_cause(epoch: int, index: int, known: frozenset[str]) -> str:
 def _has_new_enumerate() -> bool:
     """Whether an enumerate() that counts from 0 or 1 is waiting for its first item."""
     for one in instances_of(enumerate):
-        with contextlib.suppress(SystemError):  # it is still being made
+        # __reduce__() raises SystemError for an enumerate object that is still being constructed.
+        with contextlib.suppress(SystemError):
             source, count = one.__reduce__()[1]
             if count == 0 or (count == 1 and getattr(source, "gi_running", False)):
                 return True

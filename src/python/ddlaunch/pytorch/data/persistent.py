@@ -16,14 +16,13 @@ from .loader import Loader
 
 
 class PersistentWorkers:
-    """The state of a loader that does not train: whether its workers run, and its generators.
+    """Saves the state of a validation loader: whether its persistent workers are running, and its random generators.
 
         training = ddlaunch.Training("run", model=model, validation=ddlaunch.PersistentWorkers(validation_loader))
 
-    The program goes on using the loader itself. It may also be None, or have no persistent workers.
-
-    If its workers were running at the snapshot, a resume starts them at once, with new seeds. A Training prints a line
-    for such a loader that exists already and is not named.
+    The program goes on using the loader itself. The loader may also be None, or have no persistent workers. If its
+    workers were running at the snapshot, a resume starts them at once, with new seeds. A Training prints a hint if it
+    finds an existing loader with persistent workers that it was not given.
     """
 
     def __init__(self, loader: Any) -> None:
@@ -38,7 +37,8 @@ class PersistentWorkers:
         Loader(self.loader).generators.restore(state["generators"])
 
     def load_resized(self, state: dict[str, Any]) -> None:
-        """Only starts the workers, since the generators in this state are rank 0's."""
+        """Loads the state at another world size. It only starts the workers, since the saved generators are rank 0's.
+        """
         base = Loader(self.loader).base
         if state["are_running"] and _has_unstarted_workers(base):
             with random_state.preserved():
@@ -46,9 +46,11 @@ class PersistentWorkers:
 
 
 def find_unnamed(named_loaders: Iterable[Any]) -> Iterator[Any]:
-    """Yields this process's other loaders that have yet to draw the seed of persistent workers.
+    """Yields the DataLoaders outside `named_loaders` that will draw a global seed to start their persistent workers.
 
-    Loaders are told apart by their data sets, because Accelerate and Fabric leave the program's originals unused."""
+    Loaders are compared by their data sets, because Accelerate and Fabric replace the program's loaders with copies,
+    and leave the originals unused.
+    """
     named = {id(one.dataset) for outer in map(Loader, named_loaders) for one in (outer, *outer.inner_loaders())}
     for one in instances_of(DataLoader):
         if _has_unstarted_workers(one):

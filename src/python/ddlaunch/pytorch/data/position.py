@@ -1,8 +1,8 @@
-"""One pass over a loader, which can tell its position and continue from one.
+"""Defines Pass, one iteration over a loader that can report its position and resume from a saved position.
 
-A pass continues through the loader's own state_dict(), or else by a replay: the loader is rewound to the pass's start,
-and the batches that were done are dropped. The last fetches get the random state that they had, since a wrapper may
-have used them to load batches that are still to come.
+A pass resumes through the loader's own state_dict(), or else by a replay: the loader is rewound to the start of the
+pass, and the batches that were already done are read and dropped. The last few fetches of a replay get the random state
+that they had originally, since a prefetching wrapper may have loaded upcoming batches during them.
 """
 from __future__ import annotations
 
@@ -23,42 +23,49 @@ from .loader import Loader, iterable
 from .replay import Indices, Shortcut, replay
 from .start import PassStart
 
-_MAX_FETCHED_AHEAD = 3  # the most batches that a wrapper in this process may have fetched ahead
-# Accelerate's state lacks the batch that it has fetched ahead. So an older state is kept, and these fetches repeated.
+# A prefetching wrapper in this process may be at most this many batches ahead for a resume to be exact.
+_MAX_FETCHED_AHEAD = 3
+# Accelerate fetches one batch ahead, and its state lacks that batch. So the state from this many fetches earlier is
+# saved, and a resume repeats those fetches.
 _FETCHES_AFTER_ACCELERATES_STATE = 3
 _USUAL_REASONS = "; usually its data set is unseeded, it keeps an iterator, or its files were edited"
 
 
 class Layout(TypedDict, total=False):
-    """Which batches a pass gives. A pass that began in the middle of an epoch has `first`."""
+    """Describes which batches a pass yields. `first` is set only if the pass began in the middle of an epoch."""
 
-    first: int                # the index of its first batch in the epoch
-    length: int | None        # the index at which it ends
+    first: int  # The index in the epoch of the pass's first batch.
+    length: int | None  # The batch index at which the pass ends, or None if the loader has no length.
     rank: int
-    ranks: int                # the ranks among which the samples are divided
+    ranks: int  # The number of ranks among which the samples are divided.
     global_batch: int
     order: Order
-    done: int                 # the samples of `order` that were done before, at another size
-    is_skipping: bool         # the program has left out the batches before `first`
+    done: int  # How many samples of `order` were already used before the world size or the batch size changed.
+    is_skipping: bool  # This is set if the program has asked to skip the batches before `first`.
     is_empty: bool
 
 
 class Position(TypedDict, total=False):
-    """Plain values, apart from what the loader's own state holds. Only `batch` and `start` are always there."""
+    """A position within a pass, as it is saved in a snapshot. Only `batch` and `start` are always present.
 
-    batch: int                  # the number of fetches that are done
+    All values are plain data, except possibly the loader's own state.
+    """
+
+    batch: int  # The number of batches that have been fetched in this pass.
     start: PassStart
     layout: Layout
-    before: dict[int, Any]      # the random state before the first fetch and the last ones
-    digests: dict[int, str]     # the digests of the first batch and the last
-    generators: dict[str, Any]  # the loader's own, at the time of the snapshot
-    loader: Any                 # the loader's own state, or None
-    repeated: int               # the fetches between that state and `batch`
-    has_stream_ended: bool      # the last batch has used up the stream, whose state may be the next pass's
+    # The random state before the first fetch and before each of the last few, by the fetch's number.
+    before: dict[int, Any]
+    digests: dict[int, str]  # The digests of the first and the last fetched batch, by the fetch's number.
+    generators: dict[str, Any]  # The states of the loader's own random generators at the time of the snapshot.
+    loader: Any  # The result of the loader's own state_dict(), or None.
+    repeated: int  # How many fetches before `batch` the state in `loader` was taken. A resume repeats these fetches.
+    # Whether the last batch has exhausted the iterable data set, whose state may then describe the next pass.
+    has_stream_ended: bool
 
 
 def describe(loader: Loader) -> Layout:
-    """Returns the layout of a whole epoch, without its order."""
+    """Returns the layout of a whole epoch of this loader, without the key `order`."""
     layout = Layout(length=loader.length(), rank=int(os.environ.get("RANK", "0")))
     layout["ranks"] = int(os.environ.get("WORLD_SIZE", "1"))
     if loader.sampler:
@@ -75,7 +82,7 @@ def index_of(position: Position) -> int:
 
 
 def skipping(batches: int) -> Position:
-    """Returns the position of a new pass without its first batches."""
+    """Returns the position of a new pass that skips its first `batches` batches."""
     return Position(batch=0, start=PassStart(), layout=Layout(first=batches, is_skipping=True))
 
 
@@ -96,7 +103,10 @@ def _made_of(indices: Indices, batches: Iterator[Any]) -> Iterator[Any]:
 
 
 class Pass:
-    """An iterator. Call begin() or resume() first. `depth` is the most fetches that position() is asked to go back."""
+    """An iterator over one pass of a loader, which tracks its position. Call begin() or resume() before iterating.
+
+    `depth` is the largest value of `unused` that the caller will pass to position().
+    """
 
     def __init__(self, loader: Loader, device: torch.device | None = None, depth: int = 0,
                  uses_own_state: bool = True) -> None:
@@ -106,22 +116,27 @@ class Pass:
         if self._keeper is not None and self._keeper is loader.accelerate:
             self._repeated = _FETCHES_AFTER_ACCELERATES_STATE
         self._batches: Iterator[Any] = iter(())
-        # These three are kept for the first fetch and the last ones.
+        # These dicts hold the random state and the loader's state before a fetch, and the fetched batch's fingerprint.
+        # They are indexed by the fetch's number, and only the first fetch and the last few are kept.
         self._before: dict[int, Any] = {}
         self._states: dict[int, Any] = {}
         self._fingerprints: dict[int, Fingerprint] = {}
-        self._saved = Position()  # what resume() was given
+        self._saved = Position()  # The position that resume() was given.
         self.start = PassStart()
         self.layout = Layout()
-        self.fetches = 0    # the number of fetches, including one that has found the end
-        self._difference = ""  # says how the batches that resume() has read differ; empty: they do not
+        self.fetches = 0  # The number of fetches so far, including a last one that raised StopIteration.
+        # This text says how the batches that resume() has read differ from the saved ones. It is empty if they match.
+        self._difference = ""
 
     @property
     def mismatch(self) -> str:
         return self.explain_mismatch()
 
     def explain_mismatch(self, cause: str = "") -> str:
-        """Returns a clause about what resume() has found, or "". Only another length proves that data has changed."""
+        """Returns a message if resume() has read other batches than the saved run, and otherwise "".
+
+        The message blames changed data only if the epoch's length has changed. Otherwise it names `cause`, if given.
+        """
         if not self._difference:
             return ""
         old, new = self._saved.get("layout", Layout()), describe(self._loader)
@@ -139,7 +154,10 @@ class Pass:
         return self.layout.get("first", 0) + self.fetches
 
     def last_digest(self) -> str:
-        """Returns "" after a mismatch, so that a verdict does not also say that the batch differs."""
+        """Returns the digest of the last fetched batch, or "" if there is none.
+
+        It is also "" if resume() has found other batches, so that the resume check does not report that twice.
+        """
         last = self._fingerprints.get(self.fetches - 1)
         return last.digest() if last and not self._difference else ""
 
@@ -152,7 +170,10 @@ class Pass:
         self.layout = {**describe(self._loader), **self.layout}
 
     def begin(self, batches: Iterator[Any] | None = None) -> None:
-        """A caller that makes the iterator itself calls note_start() before that."""
+        """Starts the pass at its first batch.
+
+        A caller that passes its own iterator as `batches` must call note_start() before it creates that iterator.
+        """
         if batches is None:
             self.note_start()
             batches = iter(self._loader.outer)
@@ -191,7 +212,9 @@ class Pass:
         self._saved, self.start = position, position["start"]
         self.layout = position.get("layout", Layout()).copy()
         if self._has_other_indices():
-            self._keeper = None  # its state would count batches of the loader's own sampler
+            # The loader's own state is useless here: it counts the batches of its own sampler, which this pass
+            # replaces.
+            self._keeper = None
         if position.get("loader") is None or self._keeper is None:
             self._replay(self._shortcut())
         else:
@@ -242,7 +265,8 @@ class Pass:
 
     def _shortcut(self) -> Shortcut:
         loader = self._loader
-        if not loader.is_indexed() or self._keeper is not None:  # a loader that counts its batches must see them all
+        # Batches cannot be skipped by index if the loader has its own state, since that must count every batch.
+        if not loader.is_indexed() or self._keeper is not None:
             return Shortcut.NONE
         has_hidden_state = loader.has_workers or loader.has_unknown_wrapper()
         if has_hidden_state or "loader.dataset" in start.stateful_parts(loader):
@@ -290,7 +314,8 @@ class Pass:
             self._batches = iter(self._loader.outer)
         try:
             if number < saved["batch"]:
-                self._restore_random_state(0)  # this fetch draws the order
+                # The first fetch draws the epoch's order, so it needs the random state from the start of the pass.
+                self._restore_random_state(0)
                 next(self._batches)
             for later in range(number + 1, saved["batch"]):
                 self._fetch_again(later)

@@ -1,6 +1,7 @@
-"""The state of random generators as plain values, and new streams for ranks that join a training.
+"""Saves and restores the state of random generators as plain values, and reseeds them for ranks that join a job.
 
-The global generators are Python's, NumPy's, PyTorch's on the CPU and on an accelerator, and Megatron's streams.
+The global generators are those of Python and NumPy, PyTorch's for the CPU and for an accelerator, and the named random
+states that Megatron keeps for model parallelism.
 """
 from __future__ import annotations
 
@@ -21,9 +22,10 @@ _ACCELERATORS = ("cuda", "xpu")
 
 
 def capture(device: torch.device | None = None) -> dict[str, Any]:
-    """Returns the global state. Imports and initialises nothing.
+    """Returns the states of all global generators. It neither imports a library nor initialises a device.
 
-    `device` is the training's, if that may not be the current one."""
+    `device` is the training's device. Pass it if that may differ from the current device.
+    """
     state = {"python": get_state(random), "torch": torch.get_rng_state()}
     if numpy_random := sys.modules.get("numpy.random"):
         state["numpy"] = get_state(numpy_random)
@@ -62,7 +64,7 @@ def restore(state: dict[str, Any], device: torch.device | None = None) -> None:
 
 @contextlib.contextmanager
 def preserved(device: torch.device | None = None) -> Iterator[None]:
-    """Undoes what the block does to the global generators."""
+    """Restores the global generators after the `with` block, which undoes the block's random draws."""
     state = capture(device)
     try:
         yield
@@ -71,7 +73,7 @@ def preserved(device: torch.device | None = None) -> Iterator[None]:
 
 
 def global_generators(device: torch.device | None = None) -> dict[str, Any]:
-    """The generators whose states capture() returns, under the same keys. Megatron's streams are left out."""
+    """Returns the generators whose states capture() saves, under the same keys, except for Megatron's."""
     generators = {"python": random, "torch": torch.default_generator, "numpy": sys.modules.get("numpy.random")}
     for kind in _accelerators_in_use():
         module, index = getattr(torch, kind), _device_of(kind, device).index
@@ -80,10 +82,12 @@ def global_generators(device: torch.device | None = None) -> dict[str, Any]:
 
 
 def branch_generator(generator: Any, step: int, stream: int) -> None:
-    """Moves a generator to a new stream, which depends on its state, the step and the number `stream`.
+    """Reseeds a generator with a seed that is derived from its present state, `step` and the number `stream`.
 
-    The step keeps a rank that joins for a second time from repeating its numbers. `stream` is added and not hashed:
-    PyTorch's CPU generator uses only 32 bits, in which hashes could collide."""
+    Including the step keeps a rank that joins for a second time from repeating its random numbers. `stream` is added to
+    the hash rather than hashed, because PyTorch's CPU generator uses only 32 bits of a seed, in which the hashes of two
+    streams could collide.
+    """
     seed = digest(get_state(generator), step) + stream
     if isinstance(generator, torch.Generator):
         generator.manual_seed(seed)
@@ -107,7 +111,7 @@ def is_generator(value: Any) -> bool:
 
 
 def get_state(generator: Any) -> Any:
-    """Long rows of numbers become bytes, which a snapshot stores faster."""
+    """Returns the state of a PyTorch, Python or NumPy generator. Arrays become bytes, which are faster to save."""
     if isinstance(generator, torch.Generator):
         return generator.get_state()
     if hasattr(generator, "getstate"):
@@ -119,7 +123,7 @@ def get_state(generator: Any) -> Any:
 
 
 def set_state(generator: Any, state: Any) -> None:
-    """Also takes the generator's own form of its state, which old snapshots have."""
+    """Restores a result of get_state(). It also accepts the generator's native format, which old snapshots use."""
     if isinstance(generator, torch.Generator):
         generator.set_state(state)
     elif hasattr(generator, "setstate"):
@@ -146,9 +150,13 @@ def _with_arrays(state: Any) -> Any:
 
 
 def _megatron_streams() -> dict[str, Any]:
-    """Megatron's own table of the streams for dropout. Each is a generator's state, or with CUDA graphs a generator."""
+    """Returns Megatron's own dict of random states for dropout, or {} if there is none.
+
+    Each value is a generator's state tensor or, with CUDA graphs, a generator.
+    """
     module = sys.modules.get("megatron.core.tensor_parallel.random")
-    with contextlib.suppress(AssertionError):  # the program has not seeded them
+    # Megatron raises AssertionError if the program has not seeded these states yet.
+    with contextlib.suppress(AssertionError):
         return getattr(module, "get_all_rng_states", dict)() or {}
     return {}
 

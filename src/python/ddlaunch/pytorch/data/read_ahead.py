@@ -1,7 +1,8 @@
-"""Notices a loop that fetches batches before the step that trains on them. A snapshot counts those as done.
+"""Detects a loop that fetches batches before the step that trains on them.
 
-The first step of such a loop fetches more batches than the later ones, and also more before it computes anything.
-PyTorch numbers the nodes of its graphs, so that number shows without a hook whether the model has run.
+A snapshot counts all fetched batches as done, so a resume of such a loop would skip some. The loop is recognized by its
+first step, which fetches more batches than later steps, both in total and before it runs the model. Autograd's sequence
+number, which grows with each node of a graph, shows without any hook whether the model has run.
 """
 from __future__ import annotations
 
@@ -15,29 +16,34 @@ from .kept_iterators import Flaw
 READS_AHEAD = Flaw("the loop reads Batches ahead of its steps, or its iterator gave a batch before the loop",
                    "fetch each batch in the step that uses it, give a prefetcher to Batches, "
                    "and look at a batch with next(iter(batches))")
-_MAX_STEPS = 8  # only the first steps are watched
-_ALIKE_STEPS = 3  # this many steps must fetch alike, since some loops take a varying number of batches
-_MAX_AHEAD = 4  # a first step that fetches even more skips batches or calibrates
+_MAX_STEPS = 8  # Only this many steps at the start of the loop are examined.
+# This many later steps must have equal numbers of fetches, since some loops take a varying number of batches per step.
+_ALIKE_STEPS = 3
+# If the first step has more extra fetches than this, it is assumed to skip batches or to calibrate, not to read ahead.
+_MAX_AHEAD = 4
 
 
 @dataclass
 class _Step:
     fetches: int = 0
-    early_fetches: int = 0  # the fetches before the step's first computation with gradients
+    early_fetches: int = 0  # The number of fetches before the step's first computation with gradients.
     is_within_pass: bool = True
 
 
 class ReadAhead:
-    """Batches reports its passes and fetches, and a Training the ends of its steps."""
+    """Counts the fetches in each of a loop's first steps, to detect whether the loop reads ahead.
+
+    Batches calls the on_*() methods, and a Training calls end_step().
+    """
 
     def __init__(self) -> None:
-        self.steps: list[_Step] = []  # the steps that have ended
+        self.steps: list[_Step] = []  # The counts of the steps that have ended.
         self._step = _Step()
-        self._first_node: int | None = None  # the number that autograd had reached when the step began
-        self._threads: set[int] = set()  # the threads that have fetched
+        self._first_node: int | None = None  # Autograd's sequence number at the beginning of the present step.
+        self._threads: set[int] = set()  # The ids of the threads that have fetched a batch.
 
     def on_new_pass(self) -> None:
-        if not self.steps:  # the earlier passes were looks at a batch
+        if not self.steps:  # No step has ended yet, so any earlier pass only peeked at a batch. Discard its counts.
             self._step, self._first_node = _Step(), None
         self.on_end_of_pass()
 
@@ -45,7 +51,8 @@ class ReadAhead:
         self._step.is_within_pass = False
 
     def on_fetch(self) -> None:
-        if len(self.steps) == _MAX_STEPS or not torch.is_grad_enabled():  # an evaluation may come before the first step
+        # Fetches without gradients are ignored, since an evaluation may come before the first step.
+        if len(self.steps) == _MAX_STEPS or not torch.is_grad_enabled():
             return
         if self._first_node is None:
             self._first_node = _node_number()
@@ -54,7 +61,7 @@ class ReadAhead:
         self._step.early_fetches += _node_number() == self._first_node
 
     def end_step(self) -> bool:
-        """Returns whether the steps show that the loop reads ahead."""
+        """Ends the present step, and returns whether the steps so far show that the loop reads ahead."""
         if len(self.steps) == _MAX_STEPS:
             return False
         self.steps.append(self._step)

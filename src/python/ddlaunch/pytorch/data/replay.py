@@ -1,6 +1,7 @@
-"""Reads the batches of a pass again up to a position, and decides when that takes too long.
+"""Reads the batches of a pass again up to a saved position, and takes a shortcut if that would take too long.
 
-Only loading them brings back the random state of workers, and whatever else a stream or a wrapper keeps to itself.
+Really loading the batches is the only way to restore the random state of the loader's workers, and any other state
+hidden in an iterable data set or a wrapper.
 """
 from __future__ import annotations
 
@@ -14,23 +15,27 @@ from ..._progress import heartbeat
 
 _MAX_SECONDS = 10
 _SECONDS_FOR_AN_ESTIMATE = 1
-# The fetch that jumps has the wrong random state. So it must not load the last batch, which is compared.
+# After a jump over batches, this many are still loaded. The fetch that jumps has the wrong random state, so it must not
+# be the one that loads the last batch, which is compared with the snapshot.
 _LOADED_AFTER_A_JUMP = 2
 
 
 class Shortcut(enum.Enum):
-    """What can take the place of loading all batches."""
+    """The ways to reach a position without loading all batches before it. A jump skips batches by their indices."""
 
     NONE = enum.auto()
-    EXACT_JUMP = enum.auto()  # leaving out indices loses nothing, so it is done at once
+    # A jump loses no state with this loader, so it is taken without trying to load all batches.
+    EXACT_JUMP = enum.auto()
     JUMP = enum.auto()
     OWN_STATE = enum.auto()
 
 
 class Indices:
-    """Stands in for a batch sampler. Gives `batches`, without those between batch 0 and `first`.
+    """Replaces a loader's batch sampler, so that a replay can skip batches without loading them.
 
-    Batch 0 is always loaded, since its fetch may draw the order."""
+    It yields the index lists from `batches`, except those after batch 0 and before batch `first`. Batch 0 is always
+    loaded, since its fetch may draw the epoch's order.
+    """
 
     def __init__(self, batch_sampler: Any, batches: Callable[[], Iterable[Any]]) -> None:
         self._batch_sampler, self._batches = batch_sampler, batches
@@ -56,7 +61,10 @@ class Indices:
 
 
 def replay(count: int, fetch: Callable[[int], None], indices: Indices, shortcut: Shortcut) -> bool:
-    """Calls `fetch` with the number of each batch to load. False: it has given up in favour of the own state."""
+    """Replays `count` batches by calling `fetch` with the number of each batch that has to be loaded.
+
+    Returns False if that would take too long and the caller should load the loader's own state instead.
+    """
     is_decided = shortcut is Shortcut.EXACT_JUMP
     if is_decided:
         indices.first = count - _LOADED_AFTER_A_JUMP
@@ -76,7 +84,7 @@ def replay(count: int, fetch: Callable[[int], None], indices: Indices, shortcut:
                 say(f"reading {count} batches again to find the position in the data")
         fetch(number)
         heartbeat()
-        if not loaded:  # the first batch also waits for the workers' start
+        if not loaded:  # Start the clock after the first batch, whose time includes starting the workers.
             began = time.monotonic()
         loaded += 1
     return True

@@ -1,4 +1,4 @@
-"""Carries a position over to another number of ranks, or another batch size."""
+"""Converts a position in the data to another number of ranks, or to another batch size."""
 from __future__ import annotations
 
 from ..._lines import say, warn_once
@@ -10,7 +10,7 @@ from .start import PassStart
 
 
 def obstacle(loader: Loader) -> str | None:
-    """Says why the loader's position cannot be carried over, if it cannot."""
+    """Returns the reason why the loader's position cannot be converted to another world size, or None if it can."""
     division = Division.of(loader)
     keeper = own_state.keeper(loader)
     if loader.is_stream or loader.length() is None:
@@ -38,7 +38,10 @@ def announce_global_batch(loader: Loader, position: Position) -> None:
 
 
 def carried_over(loader: Loader, position: Position) -> Position | None:
-    """Returns the start of a pass over the rest of the epoch, or None. `position` can be that of any old rank."""
+    """Returns the position at which a new pass covers the rest of the epoch, or None if that is not possible.
+
+    `position` may have been saved by any rank of the old job.
+    """
     old = position.get("layout", Layout())
     begin = PassStart(epochs=dict(position["start"].get("epochs", {})))
     layout = describe(loader)
@@ -51,7 +54,8 @@ def carried_over(loader: Loader, position: Position) -> Position | None:
         _continue_order(division, position, begin, layout)
     elif index_of(position) or "done" in old:
         return None
-    # A sampler's generator must stay the same on all ranks. The others seed workers or augment samples.
+    # The sampler's generator must be the same on all ranks, since they share one order. The loader's other generators
+    # seed workers or augment samples, and may differ by rank.
     common = division and getattr(division.sampler, "generator", None)
     progress = hash((layout.get("done", 0), begin.get("sampler", 0), *begin["epochs"].values()))
     loader.generators.branch(position.get("generators", position["start"].get("generators", {})), progress, common)
@@ -60,7 +64,7 @@ def carried_over(loader: Loader, position: Position) -> Position | None:
 
 
 def sampler_position(loader: Loader, begin: PassStart, layout: Layout, batches: int | None) -> int:
-    """Returns the position of ddlaunch's Sampler after so many batches of a pass. None: after all."""
+    """Returns the position of ddlaunch.Sampler after `batches` batches of a pass, or after the whole pass if None."""
     if layout.get("is_empty"):
         return begin["sampler"]
     if batches is None:
@@ -83,7 +87,7 @@ def _continue_order(division: Division, position: Position, begin: PassStart, la
     done = min(old.get("done", 0) + batches_done * old["global_batch"], division.samples)
     left = division.samples - done
     sizes = [len(indices) for indices in division.batches(range(left))]
-    # The index ends at len(loader), since programs find the last batch by that.
+    # Number the remaining batches so that the index ends at len(loader), by which programs detect the last batch.
     first = max(len(loader.outer) - len(sizes), 0)
     layout.update({"order": old["order"], "done": done, "first": first, "length": first + len(sizes)})
     if surplus := sum(sizes) * division.ranks - left:
@@ -91,4 +95,5 @@ def _continue_order(division: Division, position: Position, begin: PassStart, la
             f"{'repeats' if surplus > 0 else 'drops'} {abs(surplus)} of them")
     for path in begin["epochs"]:
         if not sizes and loader.accelerate is not None and loader.parts.get(path) is loader.accelerate:
-            begin["epochs"][path] += 1  # Accelerate does not count an empty pass
+            # Accelerate does not advance its epoch counter after an empty pass, so advance it here.
+            begin["epochs"][path] += 1

@@ -1,6 +1,7 @@
-"""Lets Accelerate's skip_first_batches() work on an object that stands in for a loader.
+"""Makes Accelerate's skip_first_batches() work on a wrapper around a loader, such as ddlaunch.Batches.
 
-That function builds a new loader from the attributes of the old one, whose batches would not be counted.
+Accelerate's function builds a new loader from the old one's attributes. That would bypass the wrapper, which could then
+no longer count the batches.
 """
 from __future__ import annotations
 
@@ -14,11 +15,14 @@ from typing import Any
 class StandIn(abc.ABC):
     @abc.abstractmethod
     def skip_first_batches(self, count: int) -> Any:
-        """Returns what the program iterates over in the next pass."""
+        """Makes the next pass skip `count` batches, and returns the object that the program should iterate over."""
 
 
 def serve_accelerate() -> None:
-    """Wraps the function, if Accelerate is imported. It treats all other loaders as before."""
+    """Patches Accelerate's skip_first_batches(), if Accelerate is imported, to call a StandIn's own method.
+
+    The patched function treats all other loaders as before.
+    """
     for name in ("accelerate", "accelerate.accelerator", "accelerate.data_loader"):
         module: Any = sys.modules.get(name)
         original = getattr(module, "skip_first_batches", None)

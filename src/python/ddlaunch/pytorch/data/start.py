@@ -1,4 +1,4 @@
-"""Captures and restores what decides a pass's batches at its start."""
+"""Captures and restores the state at the start of a pass over a loader, which determines the batches of that pass."""
 from __future__ import annotations
 
 import copy
@@ -12,16 +12,21 @@ from .loader import Loader, has_state, is_of_accelerate, is_of_datasets, is_of_f
 
 
 class PassStart(TypedDict, total=False):
-    """rewind() leaves alone what is missing. The keys of the dictionaries are the paths of the loader's parts."""
+    """The state at the start of a pass. If a key is missing, rewind() does not restore that state.
 
-    random: dict[str, Any]      # the global generators
-    generators: dict[str, Any]  # the loader's own
-    epochs: dict[str, int]      # what set_epoch() has set, or a wrapper has counted
-    states: dict[str, Any]      # the state_dict() of samplers and data sets
-    sampler: int                # the position of ddlaunch's Sampler
-    workers: list[Any]          # the random states of persistent workers, if they were running already
-    inner_workers: list[Any]    # the same for each further loader inside; None: its workers were not running
-    is_prepared: bool           # torchdata had made this pass's iterator already, for a call of state_dict()
+    `generators`, `epochs` and `states` are indexed by the paths of the loader's parts, such as "loader.sampler".
+    """
+
+    random: dict[str, Any]  # The states of the global random generators.
+    generators: dict[str, Any]  # The states of the loader's own random generators.
+    epochs: dict[str, int]  # The epoch of each part, as set_epoch() has set it or a wrapper has counted it.
+    states: dict[str, Any]  # The state_dict() of each sampler and data set that has one.
+    sampler: int  # The position of ddlaunch.Sampler.
+    workers: list[Any]  # The random state of each persistent worker, if the workers were already running.
+    # The workers' random states for each nested loader, or None for a loader whose workers were not running.
+    inner_workers: list[Any]
+    # Whether torchdata had already created this pass's iterator, which a call of its state_dict() does.
+    is_prepared: bool
 
 
 def capture(loader: Loader, device: torch.device | None) -> PassStart:
@@ -65,12 +70,13 @@ def epochs(loader: Loader) -> dict[str, int]:
 
 
 def stateful_parts(loader: Loader) -> dict[str, Any]:
-    """Returns the samplers and data sets with a state that no loader keeps for them."""
+    """Returns the samplers and data sets that have a state_dict(), unless the loader has one that covers them."""
     if any(map(has_state, [*loader.wrappers, loader.base])):
         return {}
     found: dict[str, Any] = {}
     for path, part in loader.parts.items():
-        # These begin each pass anew, but would go on from the last pass's end if they were given their state.
+        # Skip these kinds: they start each pass anew, but loading their state would make them continue from the end of
+        # the previous pass.
         begins_anew = is_of_datasets(part) or isinstance(part, DistributedSampler)
         is_known = any(part is other for other in found.values())
         if path.endswith(("dataset", "sampler")) and not begins_anew and not is_known and has_state(part):
@@ -103,15 +109,19 @@ def _persistent_inner_loaders(loader: Loader) -> list[Loader]:
 
 
 def _start_workers(loader: Loader, states: list[Any] | None) -> None:
-    """Only the pass that starts persistent workers draws a seed for them."""
-    can_start = loader.is_standard() or not has_state(loader.base)  # an unknown loader might count that as an epoch
+    """Starts the persistent workers and gives them their saved random `states`, if they were running in the saved run.
+
+    Otherwise the next pass would start them and draw a seed for them, which the saved pass did not do.
+    """
+    # An unknown loader with its own state might count the extra iter() below as an epoch.
+    can_start = loader.is_standard() or not has_state(loader.base)
     if states is not None and getattr(loader.base, "persistent_workers", False) and can_start:
         iter(loader.base)
         workers.restore(loader, states)
 
 
 def _drop_iterator(loader: Loader) -> None:
-    """The program may have started the workers since the restart, to look at a batch."""
+    """Discards the loader's cached iterator, which exists if the program has peeked at a batch since the restart."""
     if loader.is_standard():
         loader.base._iterator = None
         if loader.is_of_torchdata:

@@ -1,4 +1,7 @@
-"""A pass under Trainer or Lightning. They count the epochs themselves, and fetch a step's batches before it begins."""
+"""Tracks one pass over the training loader for Hugging Face's Trainer and for Lightning.
+
+Unlike a loop over ddlaunch.Batches, these count the epochs themselves, and fetch a step's batches before the step.
+"""
 from __future__ import annotations
 
 from collections.abc import Callable
@@ -9,7 +12,10 @@ from .position import Pass
 
 
 def moved(position: dict[str, Any] | None, batch: int) -> dict[str, Any]:
-    """The same epoch at another batch. Without a position, the generators are left as they are."""
+    """Returns a position in the same epoch as `position`, but at the index `batch`.
+
+    If `position` is None, the result has no random state, so resuming from it leaves the generators as they are.
+    """
     if position is None:
         return {"batch": batch, "start": {}}
     if batch == position["batch"]:
@@ -20,7 +26,10 @@ def moved(position: dict[str, Any] | None, batch: int) -> dict[str, Any]:
 
 
 class Epoch(Pass):
-    """Make it just before iter(loader), and then call begin() with that iterator, or resume_at()."""
+    """One epoch of a trainer's loader.
+
+    Construct it just before iter(loader). Then call either begin() with that iterator, or resume_at().
+    """
 
     def __init__(self, loader: Any, depth: int, is_stateful: bool = False) -> None:
         super().__init__(Loader(loader), depth=depth, uses_own_state=is_stateful)
@@ -28,18 +37,24 @@ class Epoch(Pass):
         self.note_start()
 
     def position_before(self, unused: int) -> dict[str, Any] | None:
-        """Returns None at the first batch of a stateful loader, whose state is ambiguous."""
+        """Returns the position before the last `unused` fetches.
+
+        Returns None if that is the first batch of a loader with state_dict(), whose state is ambiguous at that point.
+        """
         if self._is_stateful and self.fetches == unused:
             return None
         return dict(self.position(unused))
 
     def resume_at(self, position: Any, is_first_epoch: bool, on_mismatch: Callable[[str], None]) -> None:
         begin = position["start"]
-        begin = begin(self._loader) if callable(begin) else dict(begin)  # converting an old start needs the loader
+        # In a snapshot of an old format, the start is a function that needs the loader to convert itself.
+        begin = begin(self._loader) if callable(begin) else dict(begin)
         begin.pop("epochs", None)
         position = {**position, "start": begin}
-        position.pop("generators", None)  # they are from after the unused fetches
-        if position.pop("layout", {}).get("ranks") != self.layout["ranks"]:  # this may be another rank's position
+        # The saved generator states are from after the unused fetches, so they do not match this position.
+        position.pop("generators", None)
+        # At another world size the position may have been saved by another rank, so drop what is specific to a rank.
+        if position.pop("layout", {}).get("ranks") != self.layout["ranks"]:
             position.pop("digests", None)
             begin.pop("states", None)
             begin.pop("workers", None)

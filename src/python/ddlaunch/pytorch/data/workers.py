@@ -1,8 +1,10 @@
 """Reads and sets the random state of a DataLoader's worker processes, between two passes.
 
-Persistent workers are seeded only once, so their state depends on all earlier epochs. PyTorch has no call for it. But
-a worker sends back the message that announces a new pass, so a message that is made inside the worker can carry an
-answer. The batches of an unfinished pass are dropped, as they are when the next pass begins.
+Persistent workers are seeded only once, so their state depends on all earlier epochs. PyTorch has no API for that
+state. But a worker echoes the _ResumeIteration message that announces a new pass. So this module sends an object that
+runs a function when the worker unpickles it, and turns into such a message with the result inside.
+
+This drops the prefetched batches of an unfinished pass, just as the start of the next pass would.
 """
 from __future__ import annotations
 
@@ -20,9 +22,12 @@ from torch.utils.data import IterDataPipe, get_worker_info
 from . import random_state
 from .loader import Generators, Loader, parts_of
 
-worker: Any = sys.modules.get("torch.utils.data._utils.worker")  # None if a release has moved it
-_REFERENCES_WHEN_UNUSED = 2  # the loader's, and the argument of getrefcount()
-_TWISTER_WORDS = 624  # a Mersenne Twister has this position until it is first used
+# PyTorch's private module for loader workers, or None if a release has moved it.
+worker: Any = sys.modules.get("torch.utils.data._utils.worker")
+# The reference count of an iterator that only its loader holds. The second reference is getrefcount()'s argument.
+_REFERENCES_WHEN_UNUSED = 2
+# A freshly seeded Mersenne Twister has this value as its position, until the first number is drawn.
+_TWISTER_WORDS = 624
 
 
 def are_running(loader: Loader) -> bool:
@@ -30,7 +35,7 @@ def are_running(loader: Loader) -> bool:
 
 
 def capture(loader: Loader) -> list[Any]:
-    """Returns a state for each running worker, or none if they cannot be asked."""
+    """Returns the random state of each running worker, or an empty list if the workers cannot be asked safely."""
     return _call_in_workers(loader, _capture, [()] * loader.base.num_workers)
 
 
@@ -40,14 +45,17 @@ def restore(loader: Loader, states: list[Any]) -> None:
 
 
 def draw_random_numbers(loader: Loader) -> bool:
-    """Starts the workers of torchdata's loader, and tells whether their first batches have used a global generator."""
+    """Starts the workers of a torchdata loader, and returns whether their first batches use a global generator."""
     iter(loader.base)
     return any(_call_in_workers(loader, _has_drawn, [()] * loader.base.num_workers))
 
 
 @dataclass
 class _Call:
-    """Runs in the worker that unpickles it. Tensors go as bytes, which keeps them out of shared memory."""
+    """A function call that runs in the worker process that unpickles this object.
+
+    The arguments and the result travel as pickled bytes, so that PyTorch does not put their tensors in shared memory.
+    """
 
     function: Callable[..., Any]
     arguments: tuple[Any, ...]
@@ -59,7 +67,8 @@ class _Call:
 def _answer(function: Callable[..., Any], arguments: bytes) -> Any:
     info: Any = get_worker_info()
     answer: Any = pickle.dumps((info.id, function(*pickle.loads(arguments))))
-    return worker._ResumeIteration(seed=answer)  # only data pipes read the seed
+    # The `seed` field can carry the answer, since PyTorch reads it only for data pipes, which are never asked.
+    return worker._ResumeIteration(seed=answer)
 
 
 def _call_in_workers(loader: Loader, function: Callable[..., Any], arguments: list[Any]) -> list[Any]:
@@ -79,13 +88,16 @@ def _call_in_workers(loader: Loader, function: Callable[..., Any], arguments: li
 def _can_be_asked(loader: Loader) -> bool:
     """Whether a _Call can be sent to the workers without disturbing the data.
 
-    The message makes a worker call its stream's __iter__(), which has no effect only if that is a generator."""
+    The message makes a worker call __iter__() on an iterable data set. That is sure to be harmless only if __iter__()
+    is a generator function, whose body does not run yet.
+    """
     if not loader.is_standard() or isinstance(loader.dataset, IterDataPipe):
         return False
     if loader.is_stream and not inspect.isgeneratorfunction(loader.dataset.__iter__):
         return False
     if loader.has_unknown_wrapper() and sys.getrefcount(loader.base._iterator) > _REFERENCES_WHEN_UNUSED:
-        return False  # the wrapper may go on with this pass, and would wait for the dropped batches
+        # The wrapper holds the iterator and may continue this pass. It would then wait for the dropped batches.
+        return False
     iterator = loader.base._iterator
     has_message = hasattr(getattr(worker, "_ResumeIteration", None), "seed")
     has_queues = len(getattr(iterator, "_index_queues", ())) == loader.base.num_workers
