@@ -1,1 +1,1 @@
-"""Training, with which a program names its state, and the core that resumable() shares with it."""
+"""Implements ddlaunch.Training, to which a program passes the state to save, and the core shared with resumable()."""

@@ -19,7 +19,9 @@ from ..refusal import refuse
 
 
 class Training:
-    """Names a training's state, and loads its newest snapshot into it. All ranks make it, just before their loop.
+    """Takes snapshots of a training's state, and loads the newest snapshot into that state when it is constructed.
+
+    All ranks construct it just before their loop. Each keyword argument names one piece of state:
 
         training = ddlaunch.Training("snapshots", model=model, optimizer=optimizer, tokens=0)
         for step in range(training.step, steps):
@@ -27,34 +29,36 @@ class Training:
             training.step_done()
         training.finish()
 
-    Objects with state_dict(), tensors, arrays, generators, dicts and lists are loaded in place. Numbers, texts and None
-    cannot be, so the program reads and assigns them as attributes. The global random state comes back too.
+    Objects with state_dict(), tensors, arrays, generators, dicts and lists are loaded in place. Numbers, strings and
+    None cannot be, so the program reads and assigns them as attributes. The global random state is restored too.
 
-    `step` is that of the program's own checkpoint, if it has loaded one; an older snapshot is then ignored. `identity`
-    names the training in place of its arguments and files. With frozen_weights="check", snapshots hold only checksums
-    of frozen parameters. `place` is the present round under run_elastic, also if it is left out. `stall_budget` and
-    `disk_interval` are those of Snapshots. Without ddlaunch, the object only counts steps and holds its attributes.
+    If the program has loaded its own checkpoint, pass that checkpoint's `step`; an older snapshot is then ignored. A
+    restart normally recognizes the training by its arguments and files; if `identity` is given, it uses that name
+    instead. With frozen_weights="check", snapshots hold only checksums of frozen parameters. Under run_elastic, `place`
+    is the present Round, which is also the default. `stall_budget` and `disk_interval` mean the same as for Snapshots.
+    If the program is not started by ddlaunch, the object only counts steps and holds its attributes.
 
     docs/reference/loops.md says what can be named, and which code runs again after a resume. These are the rarer cases:
 
-    - A named optimiser also keeps those of its parameters that no named object has.
+    - If a named optimiser has parameters that belong to no other named object, they are saved with the optimiser.
     - Lists, dicts and sets inside a named dict or list are loaded in place too, unless the program has replaced them.
-    - torchdata's StatefulDataLoader can be named without Batches, and then fixes the world size.
-    - A snapshot at an epoch's last batch is put off by a step, so that the end of an epoch runs only once.
+    - torchdata's StatefulDataLoader can be named without Batches. The training then resumes only at the same world
+      size.
+    - A snapshot at an epoch's last batch is put off by a step, so that the code at the end of an epoch runs only once.
     - If step_done() is called for each micro-batch, it counts those, and snapshots wait for a step of any named
       optimiser.
     - If one optimiser accumulates while another makes steps, a snapshot waits until those gradients are used or set to
       None. After 128 steps it is taken without them, with a warning. Gradients that FSDP has not yet reduced are not
       seen.
-    - Under a replayed CUDA graph, state is copied at once.
-    - If the program ends without finish(), the snapshots stay, and the same command goes on from them.
+    - If the step is a replayed CUDA graph, all state is copied before step_done() returns.
+    - If the program ends without finish(), the snapshots stay, and the same command resumes from them.
 
     Parameters and optimiser state are copied during the next forward and backward pass, and the training waits only
     before the optimiser's step. Under DDP, a node's ranks share the copying. Buffers, small tensors, parameters with
-    max_norm, and all state under a compiled optimiser are copied at once.
+    max_norm, and all state under a compiled optimiser are copied before step_done() returns.
 
-    Checksums notice a write through `.data` during the copy, unless it only reorders values. Optimiser state on the
-    host is only sampled, so change it through `optimizer.state`, which waits for the copy.
+    Checksums detect a write through `.data` during the copy, unless the write only reorders values. For optimiser state
+    in CPU memory only a sample is checked, so change it through `optimizer.state`, which waits for the copy.
     """
 
     def __init__(self, directory: str | os.PathLike, place: Round | World | None = None, *, step: int | None = None,
@@ -88,7 +92,7 @@ class Training:
 
     @property
     def step(self) -> int:
-        """The number of steps that are done, also those before a resume."""
+        """The number of completed steps, including those before a resume."""
         return self._step
 
     @property
@@ -98,7 +102,10 @@ class Training:
 
     @property
     def finished(self) -> bool:
-        """Whether finish() was called, also before a resume. A loop that ends by `break` must then be skipped."""
+        """Whether finish() has been called, in this process or before the restart.
+
+        If so, a program whose loop ends with `break` must skip the loop, since its range of steps is not used up.
+        """
         return self._finished
 
     def step_done(self) -> None:
@@ -111,7 +118,10 @@ class Training:
             self._loop.on_step_done(self._step)
 
     def finish(self) -> None:
-        """Takes a last snapshot; if the job then succeeds, all are removed. All ranks call it right after the loop."""
+        """Marks the training as finished, and takes a last snapshot. All ranks call it right after the loop.
+
+        If the job then succeeds, all snapshots are removed.
+        """
         if self._loop:
             self._loop.finish(self._step)
         self._loop = None
@@ -123,7 +133,7 @@ class Training:
         return self._state[name]
 
     def __setattr__(self, name: str, value: Any) -> None:
-        """Refuses each assignment that a snapshot would miss."""
+        """Assigns a named number, string or None. Raises AttributeError for an assignment that snapshots would miss."""
         if name.startswith("_"):
             super().__setattr__(name, value)
         elif name in self._assignable:

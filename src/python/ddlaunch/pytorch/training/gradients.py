@@ -1,6 +1,7 @@
-"""Finds the gradients that an optimizer accumulates while another one, on any rank, makes steps.
+"""Detects accumulated gradients that no optimizer step has used yet. A snapshot would lose them.
 
-A snapshot would lose them."""
+They exist between two steps if one optimizer accumulates while another one, on this or another rank, makes steps.
+"""
 from __future__ import annotations
 
 import contextlib
@@ -14,21 +15,26 @@ from ..state.optimizer import parameters_of, unwrapped
 from ..state.tensors import is_dtensor, local_of
 from .optimizer_watch import is_compiling
 
-MAX_WAIT = 128  # steps
+MAX_WAIT = 128  # A snapshot waits at most this many steps for accumulated gradients to be used.
 
 
 class _Gradients:
-    """Follows the gradients of one optimizer.
+    """Tracks whether one optimizer has gradients that it has not used yet.
 
-    If it `is_alone` on its rank, nothing else adds to its gradients, and the first shows whether all have been used."""
+    `is_alone` says that this is the rank's only optimizer. Nothing else adds to its gradients then, so checking its
+    first gradient is enough to know whether all have been used.
+    """
 
     def __init__(self, optimizer: Any, is_alone: bool) -> None:
         self.optimizer, self._is_alone = optimizer, is_alone
         self.hook = unwrapped(optimizer, "optimizer").register_step_post_hook(self._on_step)
-        self.last_update = -1  # the training's step in which the optimizer made its last one
-        self.are_discarded = False  # whether the program dropped the accumulated gradients before its last step
+        self.last_update = -1  # The training step in which the optimizer last made an update.
+        # Whether the program threw away the accumulated gradients before the optimizer's last update.
+        self.are_discarded = False
         self._has_stepped = False
-        self._carried: Any = None  # a weak reference to a gradient that it had after the last step, if it was idle
+        # A weak reference to one of the optimizer's gradients after the last training step in which it made no update.
+        # If that gradient is gone at its next update, the program has discarded the accumulated gradients.
+        self._carried: Any = None
         self._note_used()
 
     def on_step_done(self, step: int, has_any_stepped: bool) -> None:
@@ -60,25 +66,31 @@ class _Gradients:
 
 
 class PendingGradients:
-    """Says whether this rank wants a snapshot to wait for an optimizer's step.
+    """Decides whether this rank wants a snapshot to wait until an optimizer has used its accumulated gradients.
 
-    If optimizers take turns, as in a GAN, one of them may always have gradients. So a snapshot waits for only one step
-    of an optimizer that discards them, and for MAX_WAIT steps in all."""
+    If optimizers take turns, as in a GAN, one of them may always have gradients. So if the program discards an
+    optimizer's accumulated gradients anyway, a snapshot waits for only one update of that optimizer. No snapshot waits
+    for more than MAX_WAIT steps.
+    """
 
     def __init__(self, optimizers: list[Any], state: NamedState) -> None:
         self._watched: list[_Gradients] = []
-        self._has_given_up = False  # a wait has reached MAX_WAIT; a snapshot without gradients resets this
+        # Whether a wait has reached MAX_WAIT. Snapshots then stop waiting, until one finds no pending gradients.
+        self._has_given_up = False
         for optimizer in optimizers:
-            with contextlib.suppress(AttributeError):  # a wrapper that has not initialised its base has no hooks
+            # An optimizer wrapper that has not called Optimizer.__init__() cannot register hooks.
+            with contextlib.suppress(AttributeError):
                 self._watched.append(_Gradients(optimizer, is_alone=len(optimizers) == 1))
         self._of_copies = [one for one in self._watched if state.trains_copies(one.optimizer)]
-        self.skips = 0  # a digest of the steps in which an optimizer of a DDP model made no update
+        # A hash of the steps in which an optimizer of a DDP model made no update. The ranks compare their hashes.
+        self.skips = 0
         parameters = (one for optimizer in optimizers for one in parameters_of(optimizer))
-        self._are_hidden = bool(state.engines) or any(map(is_dtensor, parameters))  # they use tensors of their own
+        # DeepSpeed and FSDP accumulate gradients in their own tensors, so `.grad` does not show them.
+        self._are_hidden = bool(state.engines) or any(map(is_dtensor, parameters))
         self._step, self._has_stepped = 0, False
 
     def on_step_done(self, step: int, has_stepped: bool) -> None:
-        """`has_stepped` says whether any optimizer or engine of this rank has made an update."""
+        """Records the end of a step. `has_stepped` says whether any optimizer or engine of this rank made an update."""
         self._step, self._has_stepped = step, has_stepped
         for gradients in self._watched:
             gradients.on_step_done(step, has_stepped)
@@ -87,7 +99,7 @@ class PendingGradients:
                 self.skips = hash((self.skips, step, number)) >> 1
 
     def put_off(self, due_since: int, waited: int) -> bool:
-        """Whether a snapshot should wait. It fell due at the step `due_since`, and has waited for `waited` updates."""
+        """Whether the snapshot that is due should wait. It fell due at step `due_since`, `waited` updates ago."""
         if self._has_stepped and len(self._watched) < 2:
             return False
         updated = {id(parameter) for one in self._watched if one.last_update == self._step

@@ -1,4 +1,4 @@
-"""The loaders among a Training's objects: where their epochs end, and what happens when a resumed one goes on."""
+"""Watches the data loaders that a Training was given, for the ends of their epochs and for their resume."""
 from __future__ import annotations
 
 import functools
@@ -18,13 +18,16 @@ from ..data.read_ahead import READS_AHEAD
 from ..fields import Fields
 from ..state import NamedState, is_a
 
-_MAX_NAMED_VALUES = 256  # this many are searched for a batch that was read ahead
+# At most this many values of the Training's state are searched for a batch that the loop has fetched ahead.
+_MAX_NAMED_VALUES = 256
 
 
 class _BareLoader:
-    """Gives torchdata's StatefulDataLoader the attributes of Batches that Loaders uses.
+    """Adapts torchdata's StatefulDataLoader to the part of Batches' interface that the class Loaders uses.
 
-    That loader draws a seed from the global generator for each iterator, even for one that continues a pass."""
+    A StatefulDataLoader draws a seed from the global generator for each iterator, even when it continues a saved pass.
+    So this adapter calls `on_continue` after that draw, which lets Loaders undo it.
+    """
 
     mismatch = ""
     on_continue: Callable[[], None] | None = None
@@ -58,9 +61,10 @@ class _BareLoader:
 class Loaders:
     """Detects the last batch of an epoch, and the moment at which a resumed loader continues.
 
-    The code between a Training and the inner loop runs again after a resume, and may draw random numbers. So the
-    random state is restored once more when the first loader goes on. This class also reports what a Batches has found
-    that a resume cannot repeat."""
+    The code between the Training's construction and the inner loop runs again after a resume, and may draw random
+    numbers. So the random state is restored once more when the first loader continues. This class also warns if a
+    Batches object has found a reason why a resume could give other batches.
+    """
 
     def __init__(self, objects: dict[str, Any], state: NamedState, check: ResumeCheck) -> None:
         named = {id(one): one for one in _flattened(objects)}.values()
@@ -68,15 +72,21 @@ class Loaders:
                       if is_a(one, "torchdata.stateful_dataloader", "StatefulDataLoader")]
         self._batches: list[Any] = [*self._bare, *(one for one in named if isinstance(one, Batches))]
         self._generators, self._device, self._check = state.generators, state.device, check
-        self._restorers: list[Callable[[], None]] = []  # these bring back the loaded random state, until the first step
-        self._first: Any = None  # the first loader to continue; it continues again after a mere look at a batch
-        self.repeats_epochs = False  # the loop has gone back to epoch 0, although the program's checkpoint is later
+        # These functions restore the random state that was loaded. The list is cleared after the first step.
+        self._restorers: list[Callable[[], None]] = []
+        # The first loader that has continued after the resume. It continues twice if the program peeks at a batch
+        # first.
+        self._first: Any = None
+        # Whether the loop has started at epoch 0 although the program has loaded its own checkpoint of a later epoch.
+        self.repeats_epochs = False
         for batches in self._batches:
             batches.on_continue = functools.partial(self._on_continue, batches)
         wrapped = [one for one in named if isinstance(one, Batches)]
         self._objects, self._wrapped = objects, wrapped
         for batches in wrapped:
-            if not batches._read_ahead.steps:  # a resume would replay an iterator that the program has moved already
+            # Before the first step, check whether the program has already advanced an iterator, which a resume would
+            # miss.
+            if not batches._read_ahead.steps:
                 batches._look_for_used_iterator()
         check.batch_digest = lambda: "".join(one._pass.last_digest() for one in wrapped if one._pass)
         _mention_unnamed_workers(named)
@@ -94,12 +104,15 @@ class Loaders:
             self._restorers.append(functools.partial(random_state.set_state, generator, state))
 
     def on_own_checkpoint(self, step: int) -> None:
-        """The program may still place a Batches after this call, so only the loop's first fetch shows a mistake."""
+        """Arranges to check that the loop continues in the right epoch after the program's own checkpoint of `step`.
+
+        The check runs at the loop's first fetch, since the program may still set the position of a Batches until then.
+        """
         for batches in self._wrapped:
             batches._on_first_fetch = functools.partial(self._look_for_lost_epoch, batches, step)
 
     def restore_random_state(self) -> None:
-        """Undoes all draws since the load, unless a step has been made."""
+        """Undoes all random draws since the snapshot was loaded. It does nothing once a step has been made."""
         for restore in self._restorers:
             restore()
 
@@ -121,20 +134,25 @@ class Loaders:
             batches.on_continue = batches._on_first_fetch = None
 
     def _has_last_batch(self, batches: Batches) -> bool:
-        """A loop may read ahead if it names the batch that is waiting."""
+        """Returns whether the last fetched batch is part of the Training's state, which makes reading ahead safe."""
         values = itertools.islice(_flattened(self._objects), _MAX_NAMED_VALUES)
         return batches._pass is not None and any(map(batches._pass.is_part_of_last_batch, values))
 
     def _look_for_lost_epoch(self, batches: Batches, step: int) -> None:
-        """A Batches that skips as many batches as the checkpoint has steps is rightly in its first epoch."""
+        """Sets `repeats_epochs` if the loop starts at epoch 0 although the program's checkpoint is from a later epoch.
+
+        If `batches` skips at least as many batches as the checkpoint has steps, epoch 0 is correct.
+        """
         if batches._counts_from_zero and "epoch" in batches._known and batches._epoch == 0 and batches.index < step:
             self.repeats_epochs = True
 
     def _suggest_cause(self, batches: Batches) -> None:
-        known = batches._known  # reading the index adds to it
+        # Save `_known` and put it back, since reading `batches.index` here would count as a read by the program.
+        known = batches._known
         clause = outside_position.likely_cause(batches._epoch, batches.index, known)
         batches._known = known
-        if clause or batches is self._first:  # the loop's own pass withdraws what a look at a batch has suggested
+        # An empty clause is passed on too: the loop's real pass thus withdraws a hint from an earlier peek at a batch.
+        if clause or batches is self._first:
             self._check.suggest_cause(clause)
 
     def _on_continue(self, batches: Batches | _BareLoader) -> None:
@@ -150,7 +168,10 @@ def loaders_in(objects: dict[str, Any]) -> list[Any]:
 
 
 def _mention_unnamed_workers(named: Iterable[Any]) -> None:
-    """The check of a resume would miss their effect, which begins only with their next pass."""
+    """Prints a hint for each kind of loader with persistent workers that the Training was not given.
+
+    Such a loader shifts the random numbers only at its next pass, which is too late for the resume check to notice.
+    """
     loaders = [one.loader for one in named if isinstance(one, (Batches, PersistentWorkers))]
     loaders += [one for one in named if isinstance(one, DataLoader)]
     for kind in sorted({type(one.dataset).__name__ for one in find_unnamed(loaders)}):

@@ -1,4 +1,5 @@
-"""What a Training does under ddlaunch: it reports to the lifecycle, loads, and takes snapshots between steps."""
+"""Implements a Training in a process that ddlaunch has started: it loads a snapshot, and takes new ones between steps.
+"""
 from __future__ import annotations
 
 import atexit
@@ -25,30 +26,37 @@ class Position:
 
 
 class NamedLoop:
-    """Call start(), then on_step_done() for each step, and finish() or close()."""
+    """Runs the snapshots of one Training. Call start(), then on_step_done() after each step, then finish() or close().
+    """
 
-    _finished_step = 0  # the last step of this process's previous training; a further stage may count on from it
+    # The last step of this process's previous Training. A next stage may pass it as its own first step, which does not
+    # mean that the program has loaded a checkpoint.
+    _finished_step = 0
 
     def __init__(self, objects: dict[str, Any], frozen_weights: str, options: Options) -> None:
         try:
             state = NamedState(objects, frozen_weights)
         except Unsupported as error:
             refuse("Training", str(error))
-        # Shapes do not name the training: one that differs is an error of the load, which names the tensor.
+        # Pass a constant as the model's description rather than the tensors' shapes. A changed shape then does not look
+        # like a different training, but fails the load with an error that names the tensor.
         self._session = Session(state, options, "named state", loaders_in(objects))
         self._loaders = Loaders(objects, state, self._session.check)
         self._timing = Timing(self._session, self._loaders)
         self._options, self._pid = options, os.getpid()
-        self._last_taken = -1  # the step under which this process has taken its last snapshot
-        self._loaded_step = 0  # the step under which the loaded snapshot was taken
-        self._checkpoint_step = 0  # the step of the program's own checkpoint, from the start until the first step's end
+        self._last_taken = -1  # The step number in the name of the last snapshot that this process has taken, or -1.
+        self._loaded_step = 0  # The step number in the name of the snapshot that was loaded.
+        # The step of the checkpoint that the program has loaded itself, or 0. It is reset to 0 after the first step.
+        self._checkpoint_step = 0
         self._is_finished = self._is_closed = False
 
     def start(self, own_step: int | None) -> Position | None:
-        """Returns None unless it has loaded a snapshot.
+        """Loads the newest snapshot if it should be used, and returns its position. Otherwise it returns None.
 
-        Without `own_step`, the optimizer's step count shows an own checkpoint. Under run_elastic it does not, since a
-        surviving process has made steps without loading one."""
+        `own_step` is the step of a checkpoint that the program has loaded itself. If it is None, a nonzero step count
+        in the optimizer is taken as the sign of such a checkpoint. That is not done under run_elastic, where a process
+        that survives a restart has made steps without loading any checkpoint.
+        """
         session, is_elastic = self._session, isinstance(self._options.place, Round)
         counts_steps = own_step is None and not is_elastic
         made = session.optimizer_watch.steps_made() if counts_steps else 0
@@ -56,7 +64,8 @@ class NamedLoop:
             session.snapshots._describe(Fact.CHECKPOINT, "")
         found = session.find(own_step or 0)
         lead = 0
-        if found and counts_steps and not is_debugging():  # a debugged rank may run alone
+        # Skip the collective when debugging, since a debugged rank may run without the others.
+        if found and counts_steps and not is_debugging():
             lead = all_reduce(made - found.values["optimizer_steps"], "min")
         order = session.start(found, lead)
         start, self._is_finished = found if order.loads else None, bool(order.is_finished)
@@ -89,7 +98,9 @@ class NamedLoop:
         NamedLoop._finished_step = step
         self._session.check.conclude()
         self._timing.finish()
-        if self._is_finished:  # the code before the loop has run again, and may have drawn random numbers
+        # The training had finished before the restart. The code before the loop has run again, so undo its random
+        # draws.
+        if self._is_finished:
             self._loaders.restore_random_state()
         self._is_finished = True
         if self._session.lifecycle.wants_last_snapshot():
@@ -105,7 +116,8 @@ class NamedLoop:
         self._loaders.detach()
         self._session.detach()
         self._session.snapshots.close()
-        del self._session, self._loaders, self._timing  # the program may want to free its model
+        # Drop the references to the program's state, so that the program can free its model.
+        del self._session, self._loaders, self._timing
         if self._is_finished or isinstance(self._options.place, Round):
             atexit.unregister(self._say_that_snapshots_stay)
 
@@ -113,17 +125,21 @@ class NamedLoop:
         self._loaded_step = start.snapshot.step
         self._session.load(start)
         self._loaders.on_loaded()
-        # The check needs steps to end where they did before, also if the first iterations make no update.
+        # Restore how the ends of steps were detected. The resume check needs the repeated steps to end at the same
+        # calls as before, even if the first iterations make no optimizer update.
         self._session.optimizer_watch.has_ever_stepped = start.values.get("sees_steps", False)
         self._timing.on_loaded(start.values["step"], start.values.get("stride", 0))
         if start.values.get("copies_differ"):
             self._session.state.keep_copies_apart()
-        if is_elastic:  # a surviving process still has the gradients of the interrupted step
+        if is_elastic:  # A process that has survived the restart still has the gradients of the interrupted step.
             for model in self._session.state.models:
                 model.zero_grad()
 
     def _report_own_checkpoint(self, first_step: int) -> None:
-        """Prints one line when the program's own checkpoint stands. It warns if the loop lacks its epoch or step."""
+        """Prints one line after the first step, if the program has resumed from its own checkpoint and not a snapshot.
+
+        The line is a warning if the loop has not been given the checkpoint's epoch or step.
+        """
         step, self._checkpoint_step = self._checkpoint_step, 0
         if self._loaders.repeats_epochs:
             further = "" if first_step else ", and its step as Training(..., step=N)"
@@ -148,7 +164,8 @@ class NamedLoop:
             self._session.lifecycle.on_step()
 
     def _take(self, label: int, step: int, expects_step: bool) -> None:
-        """`label` is the step in the snapshot's name, which must differ from that of the one before it."""
+        """Takes a snapshot at `step`. `label` is the step number in its name, and must differ from the previous one's.
+        """
         if self._last_taken < 0:
             atexit.register(self._say_that_snapshots_stay)
         self._last_taken = label

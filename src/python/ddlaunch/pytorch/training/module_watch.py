@@ -1,10 +1,11 @@
-"""Notices changes in the modules that a loop has not named, such as an average of the weights.
+"""Detects changes in the modules that a loop has not passed to its Training, such as a moving average of the weights.
 
-It compares samples of their values, since a write through `.data` leaves a tensor's version alone. Reading them waits
-for the GPU, so that happens only at snapshots, and in a few steps after a search for modules.
+It compares samples of their values, since a write through `.data` does not change a tensor's version counter. Reading
+values waits for the GPU, so it happens only at snapshots, and in a few steps after each search for modules.
 
-A copy that equals a named model at each comparison has no state of its own. Once it lags behind, it is reported,
-since its values cannot tell a copy for evaluations from a target network or a copy of the best weights.
+A module that equals a named model at each comparison is a mere copy, and is not reported. It is reported once it lags
+behind that model, because values alone cannot tell a harmless copy for evaluations from a target network or a copy of
+the best weights.
 """
 from __future__ import annotations
 
@@ -22,9 +23,11 @@ import torch.fx
 from ..data.instances import instances_of
 from ..state.tensors import as_plain, has_own_memory, local_of, span_of
 
-_STEPS_TO_COMPARE = (1, 2, 4, 8, 16)  # counted from the last search
-_MAX_TENSORS = 256  # the modules share this number
-_LAST_TENSORS = 4  # these are always sampled, since a model often trains only its head
+# The samples are compared when this many steps have passed since the last search for modules.
+_STEPS_TO_COMPARE = (1, 2, 4, 8, 16)
+_MAX_TENSORS = 256  # About this many tensors are sampled in total, divided among the modules.
+# This many of each module's last tensors are always sampled, since a model often trains only its head.
+_LAST_TENSORS = 4
 _SAMPLE_SIZE = 256
 
 
@@ -37,20 +40,24 @@ class _Sample:
     key: str
     form: Any = None
     values: bytes = b""
-    is_copy: bool = False  # it has changed, but only to the values that a named model had at that time
+    # Whether the tensor has changed, but only to the values that a named model had at the same time.
+    is_copy: bool = False
 
     def tensor(self) -> Any:
         return getattr(self.layer(), self.key, None)
 
     def module(self) -> Any:
-        """The outermost module may have been a wrapper that lived for only one step."""
+        """Returns the module to report: the outermost one, or the layer if that was a short-lived wrapper."""
         return self.layer() if (outermost := self.outermost()) is None else outermost
 
     def renew(self) -> bool:
-        """Returns whether the values have changed. A cast, a cache that grows and FSDP's gathering do not count.
+        """Takes a new sample, and returns whether the values have changed.
 
-        A copy always counts as changed, since the model may have moved away from it."""
-        with contextlib.suppress(Exception):  # the layer may be gone, or its tensor may be lazy
+        A change of dtype or shape does not count, as from a cast, a growing cache or FSDP's all-gather. A tensor with
+        `is_copy` always counts as changed, so that it is compared with the named model again, which may have moved on.
+        """
+        # The layer may have been freed, or its tensor may be an uninitialized lazy parameter.
+        with contextlib.suppress(Exception):
             tensor = local_of(self.tensor())
             if values := _values_of(tensor, tensor.dtype):
                 form = (tensor.dtype, tensor.shape, tensor.stride())
@@ -61,28 +68,35 @@ class _Sample:
 
 
 class ModuleWatch:
-    """`models` are the named ones. `find_held` is slower, and returns all that the named objects hold, by id."""
+    """Finds the modules outside the saved state whose tensors change during the training.
+
+    `models` are the models that snapshots save. `find_held` is a slow function that returns every object inside the
+    saved state, by id.
+    """
 
     def __init__(self, models: list[Any], find_held: Callable[[], dict[int, Any]]) -> None:
         self._models, self._find_held = models, find_held
         self._samples: list[_Sample] = []
         self._reported: weakref.WeakValueDictionary[int, Any] = weakref.WeakValueDictionary()
         self._classes: set[type] = set()
-        self._references = -1  # the fewest references to those classes since the last search
+        # The lowest total reference count of the module classes in `_classes` since the last search.
+        self._references = -1
         self._searches = self._searched_step = 0
 
     def after_step(self, step: int) -> list[Any]:
-        """Returns the modules that it has found changed. `step` is 1 after this process's first step.
+        """Returns the unsaved modules that have been found changed. `step` is 1 after this process's first step.
 
-        Each instance refers to its class, which reveals a model that is copied later. A search takes up to a
-        tenth of a second, so only one is added whenever the number of steps doubles."""
+        It searches for modules again if the reference counts of the module classes have grown: each instance refers to
+        its class, so that reveals a new copy of a model. A search takes up to a tenth of a second, so only one more
+        search is allowed each time that the number of steps doubles.
+        """
         references = self._count_references()
         searches = self._searches < step.bit_length() and references > self._references
         self._references = min(self._references, references)
         changed = self.find_changed() if searches or step - self._searched_step in _STEPS_TO_COMPARE else []
         if searches:
             self._searches, self._searched_step = self._searches + 1, step
-            with contextlib.suppress(Exception):  # any module of the process may raise when it is looked at
+            with contextlib.suppress(Exception):  # Any module in the process may raise when it is inspected.
                 self._search()
             self._references = self._count_references()
         return changed
@@ -96,7 +110,8 @@ class ModuleWatch:
         changed = [one for one in changed if not one.is_copy]
         if not changed:
             return []
-        held = self._find_held()  # the program may have assigned a module to named state since the search
+        # Look at the saved state again, since the program may have added a module to it since the search.
+        held = self._find_held()
         addresses = {_address_of(local_of(one)) for one in held.values() if issubclass(type(one), torch.Tensor)}
         lost = [one for one in changed if _address_of(local_of(one.tensor())) not in addresses]
         settled = set(map(id, changed)) | {id(one.outermost) for one in lost}
@@ -106,10 +121,10 @@ class ModuleWatch:
         return list(modules.values())
 
     def _named_values(self, forms: set[tuple[Any, Any]]) -> set[bytes]:
-        """Returns samples of the named models' tensors that have one of these shapes, cast to that shape's type."""
+        """Returns samples of the named models' tensors, for each (dtype, shape) in `forms` whose shape they have."""
         found = set()
         for tensor in [one for model in self._models for one in (*model.parameters(), *model.buffers())]:
-            with contextlib.suppress(Exception):  # the tensor may be lazy
+            with contextlib.suppress(Exception):  # The tensor may be an uninitialized lazy parameter.
                 local = local_of(tensor)
                 found |= {_values_of(local, dtype) for dtype, shape in forms if shape == local.shape}
         return found
@@ -136,11 +151,15 @@ class ModuleWatch:
 
 
 def _samples_in(outermost: Any, seen_ids: set[int]) -> Iterator[_Sample]:
-    """Skips the layers in `seen_ids`, and adds the others. Non-persistent buffers and metrics do not count."""
+    """Yields a _Sample for each parameter and persistent buffer in the layers of `outermost`.
+
+    It skips metrics and the layers in `seen_ids`, and adds the layers that it visits to `seen_ids`.
+    """
     reference = weakref.ref(outermost)
     for layer in torch.nn.Module.modules(outermost):
         is_metric = callable(getattr(type(layer), "reset", None)) and next(layer.parameters(), None) is None
-        is_graph = isinstance(layer, torch.fx.GraphModule)  # the compiler registers other objects' tensors in these
+        # torch.compile registers other objects' tensors in its GraphModules, so those have no state of their own.
+        is_graph = isinstance(layer, torch.fx.GraphModule)
         if id(layer) in seen_ids or is_metric or is_graph:
             continue
         seen_ids.add(id(layer))
@@ -150,7 +169,7 @@ def _samples_in(outermost: Any, seen_ids: set[int]) -> Iterator[_Sample]:
 
 
 def _values_of(tensor: Any, dtype: Any) -> bytes:
-    """Returns a sample of the values in that type. It is empty if they cannot be read cheaply."""
+    """Returns an evenly spaced sample of the tensor's values as `dtype`, or b"" if they cannot be read cheaply."""
     if not _address_of(tensor) or span_of(tensor) != tensor.numel():
         return b""
     flat = as_plain(tensor).as_strided((tensor.numel(),), (1,))
@@ -158,7 +177,7 @@ def _values_of(tensor: Any, dtype: Any) -> bytes:
 
 
 def _address_of(tensor: Any) -> int:
-    """The address of the tensor's storage. It is 0 if FSDP has freed that, or if the values cannot be read cheaply."""
+    """Returns the address of the tensor's storage, or 0 if FSDP has freed it or it cannot be read cheaply."""
     with contextlib.suppress(Exception):
         if has_own_memory(tensor) and tensor.device.type != "xla" and tensor.untyped_storage().size():
             return int(tensor.untyped_storage().data_ptr())

@@ -1,4 +1,7 @@
-"""Sees the steps of optimizers, and knows when it cannot: a CUDA graph replays a step without calling any hook."""
+"""Detects the steps of optimizers through hooks.
+
+It also knows when the hooks are unreliable: a CUDA graph replays a step without calling any hook.
+"""
 from __future__ import annotations
 
 import contextlib
@@ -16,14 +19,15 @@ is_compiling = getattr(getattr(torch, "compiler", None), "is_compiling", lambda:
 
 def steps_made(optimizer: Any) -> int:
     """Returns the step count in the optimizer's state, or 0 if it has none, as with plain SGD."""
-    local = getattr(optimizer, "optim", optimizer)  # ZeroRedundancyOptimizer has its shard there
+    # ZeroRedundancyOptimizer keeps this rank's optimizer in the attribute `optim`.
+    local = getattr(optimizer, "optim", optimizer)
     states = (state for state in local.state.values() if isinstance(state, dict))
     count = next((state["step"] for state in states if "step" in state), 0)
     return 0 if isinstance(count, torch.Tensor) and count.numel() != 1 else int(count)
 
 
 class OptimizerWatch:
-    """Calls `after_step` after each step of an engine, and of an optimizer that runs as Python code."""
+    """Calls `after_step` after each step of a DeepSpeed engine, and of an optimizer that runs as plain Python code."""
 
     def __init__(self, optimizers: list[Any], engines: list[Any], after_step: Callable[[], None]) -> None:
         of_engines = {id(engine.optimizer) for engine in engines}
@@ -31,31 +35,35 @@ class OptimizerWatch:
         self._engines, self._after_step = engines, after_step
         self._hooks = []
         for optimizer in self.optimizers:
-            with contextlib.suppress(AttributeError):  # a wrapper that has not initialised its base has no hooks
+            # An optimizer wrapper that has not called Optimizer.__init__() cannot register hooks.
+            with contextlib.suppress(AttributeError):
                 self._hooks.append(unwrapped(optimizer, "optimizer").register_step_post_hook(self._on_step))
-        for engine in engines:  # DeepSpeed has no hook, and its inner optimizer makes a step for each group
+        # Patch the engine's method: DeepSpeed has no step hook, and calls its inner optimizer once per parameter group.
+        for engine in engines:
             engine._take_model_step = functools.partial(self._step_engine, engine._take_model_step)
-        # Whether steps may be replayed as a CUDA graph, which may have been captured before the hooks were there.
+        # Whether steps may be replayed as a CUDA graph. The `capturable` option is checked, since the graph may have
+        # been captured before our hooks were installed.
         self._may_be_replayed = any(group.get("capturable") for one in self.optimizers for group in one.param_groups)
         self.has_ever_stepped = False
-        # These three describe the time since the last call of poll().
+        # The next three members let poll() tell what has happened since its last call.
         self._has_stepped = False
         self._engine_steps = 0
-        self._gradient_version: int | None = None  # None: unknown
+        # The sum of the gradients' version counters at the last poll(), or None if it is unknown.
+        self._gradient_version: int | None = None
 
     @property
     def sees_steps(self) -> bool:
-        """Whether the next step can be expected to run as Python code."""
+        """Whether the hooks can be expected to see the next step, which they cannot in a replayed CUDA graph."""
         return bool(self._engines) or (self.has_ever_stepped and not self._may_be_replayed)
 
     def steps_made(self) -> int:
-        """As the first engine or optimizer counts them."""
+        """Returns the step count of the first DeepSpeed engine, or else of the first optimizer, or else 0."""
         if self._engines:
             return int(self._engines[0].global_steps)
         return steps_made(self.optimizers[0]) if self.optimizers else 0
 
     def poll(self) -> bool:
-        """Whether a step has ended since the last call. False: gradients are being accumulated."""
+        """Returns whether a step has ended since the last call. False means that gradients are being accumulated."""
         engine_steps = sum(engine.global_steps for engine in self._engines)
         has_stepped = self._has_stepped or engine_steps != self._engine_steps
         self._has_stepped, self._engine_steps = False, engine_steps
@@ -77,16 +85,18 @@ class OptimizerWatch:
     def _may_have_accumulated(self) -> bool:
         """Whether a backward pass may have added to the gradients since the last poll().
 
-        A backward pass that adds to a gradient raises its version, and the replay of a graph does not."""
+        A backward pass that adds to a gradient increments its version counter. The replay of a CUDA graph does not.
+        """
         parameters = [one for optimizer in self.optimizers for one in parameters_of(optimizer)]
         versions = [one.grad._version for one in parameters if one.grad is not None]
         before, self._gradient_version = self._gradient_version, sum(versions) if versions else None
-        if any(map(is_dtensor, parameters)):  # FSDP accumulates in tensors of its own
+        # FSDP accumulates gradients in its own tensors, so the version counters of `.grad` show nothing.
+        if any(map(is_dtensor, parameters)):
             return not self._may_be_replayed
         return bool(versions) and self._gradient_version != before
 
     def _on_step(self, *_: Any) -> None:
-        """Compiled code only sets flags here, since a counter would make each step compile again."""
+        """The optimizers' step hook. Under torch.compile it only sets flags: a counter would recompile every step."""
         self._has_stepped = self.has_ever_stepped = True
         if is_compiling():
             return

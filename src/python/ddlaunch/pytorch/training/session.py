@@ -1,6 +1,7 @@
-"""The core of Training and resumable(): one training's snapshots, random state and self-check in one process.
+"""The core of Training and resumable(). It manages one training's snapshots, random state and resume check.
 
-Its callers decide where a step ends and where their loop goes on. All ranks make the same calls:
+The resume check verifies that the first steps after a resume repeat the earlier run. The callers of this module decide
+where a step ends and where their loop continues. All ranks make the same calls:
 
     session = Session(state, options, model, loaders)
     start = session.find(checkpoint_step)
@@ -41,8 +42,10 @@ from .description import traits_of
 from .optimizer_watch import OptimizerWatch
 from .unnamed import UnnamedObjects
 
-MAX_ITERATIONS_WITHOUT_STEP = 2000  # far more than any gradient accumulation
-ARRIVAL_SECONDS = 24 * 3600  # the limit of an agreement, since one rank may prepare data, evaluate or save for long
+# A loop is reported after this many iterations without an optimizer step. No gradient accumulation is that long.
+MAX_ITERATIONS_WITHOUT_STEP = 2000
+# How long a collective waits for the other ranks. One rank may prepare data, evaluate or save for hours.
+ARRIVAL_SECONDS = 24 * 3600
 
 
 @dataclasses.dataclass
@@ -59,15 +62,18 @@ class Resume:
     """A snapshot from which the training can go on."""
 
     snapshot: Snapshot
-    values: dict[str, Any]  # what this rank has given to take(); a new rank has those of rank 0
+    # The values that this rank had passed to Session.take(). A rank that the snapshot lacks gets those of rank 0.
+    values: dict[str, Any]
     is_new_rank: bool
 
 
 def say_that_snapshots_stay(directory: str) -> None:
     """Tells the user that the snapshots of an unfinished loop are kept.
 
-    A break and sys.exit() may mean the end of the training, or only the end of this job's time."""
-    if not hasattr(sys, "last_value"):  # after an exception the job's report says more
+    They are kept because a `break` or sys.exit() may mean only that this job's time is up, not that training is over.
+    """
+    # Say nothing after an uncaught exception, which sets sys.last_value. The job's failure report then says more.
+    if not hasattr(sys, "last_value"):
         say(f"the loop was left before its end, so its snapshots stay in {directory}, and the same command goes on "
             "from them; --resume=never starts anew")
 
@@ -75,7 +81,8 @@ def say_that_snapshots_stay(directory: str) -> None:
 class Session:
     """Opens a training's snapshots, and connects them to its state and to the check of a resume.
 
-    `model` is the text by which a launch tells this training's model from others."""
+    `model` is a description of the model, which a launch compares to tell this training from others.
+    """
 
     def __init__(self, state: NamedState, options: Options, model: str, loaders: list[Any]) -> None:
         self.state = state
@@ -95,21 +102,29 @@ class Session:
         self._joinable = [one for model in state.models for one in wrappers_of(model) if "_join_config" in vars(one)]
 
     def find(self, checkpoint_step: int) -> Resume | None:
-        """The newest snapshot, unless the program's own checkpoint is preferred. 0: it has loaded none."""
+        """Returns the newest snapshot, or None if there is none or the program's own checkpoint is preferred.
+
+        `checkpoint_step` is the step of the checkpoint that the program has loaded, or 0 if it has loaded none.
+        """
         snapshot = self.snapshots.resume(oldest_step(checkpoint_step, CheckpointKind.EXACT))
         if not snapshot:
             return None
         try:
             return Resume(snapshot, self.read_values(snapshot), self.rank >= snapshot.world_size)
         except Misfit as misfit:
-            agree_on_fit(self.snapshots, str(misfit))  # ends the job, and holds nothing against the snapshot
+            # The snapshot does not fit the program's state. This call ends the job, without marking the snapshot as
+            # bad.
+            agree_on_fit(self.snapshots, str(misfit))
             raise
 
     def read_values(self, snapshot: Snapshot) -> Any:
         return self.state.own_values(snapshot, self.rank if self.rank < snapshot.world_size else 0)
 
     def start(self, found: Resume | None, checkpoint_lead: int) -> RawLifecycleOrder:
-        """Asks the lifecycle what to do with the result of find(), and starts the check if it says so."""
+        """Asks the lifecycle whether to load `found`, the result of find(), and returns its decision.
+
+        It also starts the resume check, if the decision calls for one.
+        """
         self._order = self.lifecycle.start(bool(found and found.values.get("is_finished")), checkpoint_lead)
         if found and self._order.is_checked:
             self.check.on_resume(found.values)
@@ -117,7 +132,9 @@ class Session:
                 self.check.doubt(clause)
             if lost := found.values.get("lost"):
                 self.check.doubt(f"the snapshot does not bring back {some_names(lost)}")
-            if found.snapshot.world_size == self.world_size:  # a script may adapt its rate to the world size
+            # Changed learning rates are reported only at the same world size, since a script may scale its rate with
+            # the size.
+            if found.snapshot.world_size == self.world_size:
                 warn_of_overruled_rates(found.values.get("rates"), configured_rates(self.state.optimizers))
         if found and self._order.loads and found.snapshot.world_size < self.world_size:
             self._seeding.compare()
@@ -160,7 +177,7 @@ class Session:
                         on_captured=self.check.on_snapshot)
 
     def detach(self) -> None:
-        """Takes all hooks off the program's objects."""
+        """Removes all hooks that the session has installed on the program's objects."""
         self.state.close()
         self.check.watch(None, [])
         self.optimizer_watch.close()

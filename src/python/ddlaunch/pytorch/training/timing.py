@@ -1,7 +1,8 @@
 """Decides where a Training's steps end and when it takes a snapshot, with the same answer on all ranks.
 
-A rank may skip an update, or make its updates at other calls of step_done() than the rest. So what a rank has seen of
-its own optimizers goes into the votes, but never decides whether the rank takes part in one.
+The ranks agree through votes, each of which is an all-reduce. A rank may skip an optimizer update, or make its updates
+at other calls of step_done() than the other ranks. So what a rank has seen of its own optimizers affects how it votes,
+but never whether it takes part in a vote. Otherwise the other ranks would wait for it.
 """
 from __future__ import annotations
 
@@ -14,13 +15,17 @@ from .gradients import PendingGradients
 from .loaders import Loaders
 from .session import ARRIVAL_SECONDS, Session
 
-_REGULAR_GAPS = 3  # a rank's updates are regular if this many gaps between them were equal
-_UNKNOWN = 1 << 40  # a rank that sees no updates votes for this number of calls
+_REGULAR_GAPS = 3  # A rank's optimizer updates count as regular if this many consecutive gaps between them were equal.
+# A rank that cannot observe optimizer updates votes with this huge number of calls, so any real number beats it.
+_UNKNOWN = 1 << 40
 
 
 @dataclasses.dataclass
 class _Vote:
-    """The outcome of a vote has the greatest value that any rank gave for each member."""
+    """One rank's vote, or the outcome of a vote, which has the maximum over all ranks for each field.
+
+    A field named negated_* holds a negated number, so that the maximum yields that number's minimum.
+    """
 
     is_training: int = True
     has_updated: int = False
@@ -34,33 +39,43 @@ class _Vote:
 
     @property
     def ends_step(self) -> bool:
-        """Ranks that see no updates, such as those without an optimizer, decide only if no rank sees any."""
+        """Whether a step ends at this call of step_done(), which is so if any rank has seen an optimizer update.
+
+        If none has, the step still ends unless a rank is accumulating. That covers ranks that cannot observe updates,
+        such as those without an optimizer.
+        """
         return bool(self.has_updated or not self.is_idle)
 
 
 class Timing:
-    """Puts a snapshot off until some rank has made an update and none has unused gradients, and past an epoch's end.
+    """Decides after each call of step_done() whether to take a snapshot.
 
-    After a resume at an epoch's last batch, the code behind the inner loop would miss variables such as `loss`.
+    A snapshot that is due waits until some rank has made an optimizer update and no rank has unused gradients. It also
+    avoids an epoch's last batch: a resume there would skip the inner loop, so the code after that loop would lack
+    variables such as `loss`.
 
     The ranks vote while a snapshot is due, and that vote also sets `stride`. A loop with regular updates needs no other
-    vote. Without a stride, the ranks also vote on the ends of the two steps that the check of a resume compares."""
+    vote. Without a stride, the ranks also vote on the ends of the two steps that the check of a resume compares.
+    """
 
     def __init__(self, session: Session, loaders: Loaders) -> None:
         self._session, self._loaders, self._watch = session, loaders, session.optimizer_watch
         self._gradients = PendingGradients(self._watch.optimizers, session.state)
-        self.stride = 0  # the calls of step_done() that make a step on all ranks; 0 if the updates are irregular
-        self._origin = 0  # the strides count from this call
+        # The number of step_done() calls per optimizer update, as the ranks have agreed. It is 0 if that is irregular.
+        self.stride = 0
+        self._origin = 0  # The step of the last snapshot, from which strides are counted.
         self._steps_to_check = self._steps_to_verdict = 0
-        self._gaps = collections.deque([0], _REGULAR_GAPS)  # the calls from each of this rank's updates to its next
-        self.idle_calls = 0  # the calls since this rank's last update
+        # The numbers of step_done() calls between this rank's most recent optimizer updates.
+        self._gaps = collections.deque([0], _REGULAR_GAPS)
+        self.idle_calls = 0  # The number of step_done() calls since this rank's last optimizer update.
         self._due_since: int | None = None
-        self._next_vote = 0  # no rank expects an update before this call
-        self._waited = 0  # the steps for which a snapshot has been due
+        self._next_vote = 0  # The step of the next vote. No rank expects an optimizer update before it.
+        self._waited = 0  # The number of optimizer updates for which the due snapshot has been put off.
         self._was_put_off_for_epoch = False
 
     def on_loaded(self, step: int, stride: int) -> None:
-        """The check needs the repeated steps to end where they did before."""
+        """Restores the snapshot's stride, so that the steps that the resume check compares end where they did before.
+        """
         self.stride = stride
         self.on_snapshot(step)
         self._steps_to_verdict = self._steps_to_check
@@ -72,7 +87,8 @@ class Timing:
     def on_step_done(self, step: int) -> bool:
         """Tells the session if a step has ended, and returns whether to take a snapshot now."""
         has_stepped = self._note_updates(step)
-        ends_step = has_stepped or not self._watch.sees_steps  # poll() may guess otherwise after a resume
+        # If updates cannot be observed, each call ends a step. The guess of poll() could differ after a resume.
+        ends_step = has_stepped or not self._watch.sees_steps
         is_on_stride = (step - self._origin) % (self.stride or 1) == 0
         if self._steps_to_check:
             if not (is_on_stride if self.stride else self._vote(self._activity(ends_step)).ends_step):
@@ -87,7 +103,10 @@ class Timing:
         return self._due_since is not None and step >= self._next_vote and self._agrees(step, has_stepped)
 
     def finish(self) -> None:
-        """Answers the votes of ranks that make more steps, so that they put their snapshot off until they finish."""
+        """Keeps taking part in votes until all ranks have finished, since other ranks may make more steps than this.
+
+        It votes against each snapshot, so that the other ranks put theirs off until they finish too.
+        """
         while self._session.snapshots.enabled and self._vote(_Vote(is_training=False, has_gradients=True)).is_training:
             pass
 
@@ -124,7 +143,11 @@ class Timing:
         return True
 
     def _vote(self, own: _Vote) -> _Vote:
-        """Each vote also shows whether the ranks have skipped the same updates of their DDP models."""
+        """Returns the outcome of a vote among all ranks.
+
+        A vote also shows whether the ranks have skipped different updates of a DDP model. If so, their replicas are no
+        longer equal, and are saved separately from then on.
+        """
         own.skips, own.negated_skips = self._gradients.skips, -self._gradients.skips
         outcome = _Vote(*all_reduce(list(vars(own).values()), "max", ARRIVAL_SECONDS))
         if outcome.skips != -outcome.negated_skips:
@@ -132,7 +155,10 @@ class Timing:
         return outcome
 
     def _waits_for_epoch(self, is_at_last_batch: bool) -> bool:
-        """A snapshot never waits twice in a row, since each step may be an epoch's last."""
+        """Returns whether to put the snapshot off because this is an epoch's last batch.
+
+        It never does so twice in a row, since with one batch per epoch every batch is the last.
+        """
         self._was_put_off_for_epoch = is_at_last_batch and not self._was_put_off_for_epoch
         return self._was_put_off_for_epoch
 

@@ -1,7 +1,8 @@
-"""Finds the modules, optimizers, schedulers and loss scalers that a loop uses, but has not named.
+"""Finds the modules, optimizers, schedulers and loss scalers that a loop uses but has not passed to its Training.
 
-The garbage collector lists them after the first step. A hook on all optimizers would make compiled steps compile
-again. One that changes in a later step carries state between steps, unlike one that each step makes anew.
+These "unnamed" objects are missing from snapshots. They are found through the garbage collector after the first step,
+since a global optimizer hook would make compiled steps recompile. An object is reported if it changes in a later step.
+That shows that it carries state between steps, unlike an object that each step creates anew.
 """
 from __future__ import annotations
 
@@ -32,32 +33,39 @@ from ..state.model import wrappers_of
 from .module_watch import ModuleWatch
 
 _BASE_SCHEDULER = getattr(lr_scheduler, "LRScheduler", None) or lr_scheduler._LRScheduler
-_SCHEDULERS = (_BASE_SCHEDULER, lr_scheduler.ReduceLROnPlateau)  # unrelated in early releases of PyTorch 2
+# In early releases of PyTorch 2, ReduceLROnPlateau does not derive from the schedulers' base class.
+_SCHEDULERS = (_BASE_SCHEDULER, lr_scheduler.ReduceLROnPlateau)
 _SCALER = getattr(torch.amp, "GradScaler", None) or torch.cuda.amp.GradScaler
 _KINDS = {"module": torch.nn.Module, "optimiser": Optimizer, "scheduler": _SCHEDULERS, "loss scaler": _SCALER}
 _STORE_TIMEOUT_S = 2
-_EARLY_STEPS = 16  # after these, only snapshots look for changes
+# Optimizers, schedulers and scalers are checked after each of this many first steps, and later only at snapshots.
+_EARLY_STEPS = 16
 _MAX_DEPTH = 8
-_MAX_OBJECTS = 1 << 15  # at each depth, since a named loader may lead to a whole data set
+# The search visits at most this many objects at each depth, since a saved loader may lead to a whole data set.
+_MAX_OBJECTS = 1 << 15
 
 
 class UnnamedObjects:
-    """Warns once of each, and gives the check a doubt for each that has changed.
+    """Warns once about each stateful object that snapshots lack, and tells the resume check if it has changed.
 
-    Snapshots keep the `doubts`, since the object may not change in the steps that a resume repeats."""
+    `doubts` has one message for each changed object. Snapshots store these messages, since the object may not change
+    during the few steps that the resume check repeats.
+    """
 
     def __init__(self, state: NamedState, check: ResumeCheck) -> None:
         self.doubts: list[str] = []
-        self.found_ids: set[int] = set()  # of the named ones too
+        # The ids of all optimizers, schedulers and scalers found, whether saved or not, and of the reported modules.
+        self.found_ids: set[int] = set()
         self._state, self._check, self._steps = state, check, 0
         self._held_ids: set[int] = set()
-        self._first_marks: list[tuple[weakref.ref[Any], Any]] = []  # of those that have not changed yet
+        # Each unsaved object that has not changed yet, with the result of _mark_of() from when it was found.
+        self._first_marks: list[tuple[weakref.ref[Any], Any]] = []
         self._modules = ModuleWatch(state.models, lambda: _held_by(state))
 
     def between_steps(self) -> None:
-        """Call it before the first step, and after each."""
+        """Looks for unsaved objects and for changes in them. Call this before the first step, and after each step."""
         if self._steps == 1:
-            with contextlib.suppress(Exception):  # any object of the process may raise when it is looked at
+            with contextlib.suppress(Exception):  # Any object in the process may raise when it is inspected.
                 self._search()
         elif self._steps <= _EARLY_STEPS:
             self._compare_marks()
@@ -66,7 +74,7 @@ class UnnamedObjects:
         self._steps += 1
 
     def note_changes(self) -> None:
-        """Call it before a snapshot. It may wait for the GPU."""
+        """Reports the unsaved objects that have changed. Call this before a snapshot. It may wait for the GPU."""
         self._compare_marks()
         for module in self._modules.find_changed():
             self._report(module)
@@ -102,7 +110,10 @@ class UnnamedObjects:
         self._warn_of_waiting([one for one in found if isinstance(one, _SCHEDULERS)])
 
     def _warn_of_waiting(self, schedulers: list[Any]) -> None:
-        """A named optimizer's only scheduler gets its warning at once, since its first step may be an epoch away."""
+        """Warns of an unsaved scheduler that has not stepped yet, if it is the only scheduler of a saved optimizer.
+
+        Waiting for a change, as for other objects, could delay the warning by a whole epoch.
+        """
         by_optimizer: dict[int, list[Any]] = {}
         for one in schedulers:
             by_optimizer.setdefault(id(core_of(getattr(one, "optimizer", one))), []).append(one)
@@ -112,8 +123,8 @@ class UnnamedObjects:
                 _warn_of(_clause_for(scheduler))
 
     def _mark_of(self, one: Any) -> Any:
-        """Returns a value that changes with whatever a resume would lose of the object. It reads no tensor."""
-        with contextlib.suppress(Exception):  # a subclass need not have its base's attributes
+        """Returns a value that changes whenever the object's unsaved state does. It reads no tensor's data."""
+        with contextlib.suppress(Exception):  # A subclass may lack the attributes of its base class.
             if isinstance(one, _SCHEDULERS):
                 return [getattr(part, "last_epoch", 0) for part in (one, *vars(one).get("_schedulers", ()))]
             values = self._unheld_values(one) if isinstance(one, Optimizer) else [one._scale]
@@ -122,7 +133,10 @@ class UnnamedObjects:
         return None
 
     def _unheld_values(self, optimizer: Any) -> list[Any]:
-        """Plain SGD on named parameters has only its rate to lose."""
+        """Returns the optimizer's learning rates, parameters and state values that snapshots do not save.
+
+        For plain SGD on saved parameters, that is only the learning rate.
+        """
         values = []
         for group in optimizer.param_groups:
             if id(group) not in self._held_ids:
@@ -141,7 +155,7 @@ def _clause_for(one: Any) -> str:
 def _name_of(one: Any) -> str:
     """Returns the shortest path from a variable of the program, such as `average.model`, or else the class's name."""
     wrappers = wrappers_of(one)
-    with contextlib.suppress(Exception):  # the program's objects may raise anything
+    with contextlib.suppress(Exception):  # Inspecting the program's objects may raise any exception.
         for frame, _ in traceback.walk_stack(sys._getframe()):
             is_ours = frame.f_globals.get("__name__", "").startswith("ddlaunch.")
             for path, value in () if is_ours else values_in("", {**frame.f_globals, **frame.f_locals}):
@@ -151,7 +165,7 @@ def _name_of(one: Any) -> str:
 
 
 def _warn_of(clause: str, other_remedy: str = "") -> None:
-    """The first rank that has found the object prints the line, since rank 0 may lack that object."""
+    """Warns of an unsaved object. The first rank to find the object prints the line, since rank 0 may not have it."""
     line = f"{clause}, so a resume loses its state; pass it along with the model{other_remedy}"
     if os.environ.get("WORLD_SIZE", "1") != "1":
         with contextlib.suppress(Error):
@@ -176,7 +190,7 @@ def _objects_inside(objects: list[Any]) -> dict[int, Any]:
         share = max(_MAX_OBJECTS // max(len(objects), 1), 64)
         members: list[Any] = []
         for one in objects[:_MAX_OBJECTS]:
-            with contextlib.suppress(Exception):  # the program's objects may raise anything
+            with contextlib.suppress(Exception):  # Inspecting the program's objects may raise any exception.
                 members += itertools.islice(_objects_in(one), None if isinstance(one, torch.nn.Module) else share)
         new = {id(one): one for one in members if id(one) not in seen}
         seen.update(new)
@@ -185,7 +199,10 @@ def _objects_inside(objects: list[Any]) -> dict[int, Any]:
 
 
 def _objects_in(value: Any) -> Iterable[Any]:
-    """What the object's state may contain. That of a scheduler or a plain module never contains an optimizer."""
+    """Returns the objects that the saved state of `value` may contain.
+
+    An optimizer is never included for a scheduler or a plain module, whose state_dict() does not contain it.
+    """
     if isinstance(value, Fields):
         return value.state_dict().values()
     if isinstance(value, (dict, list, tuple)):
