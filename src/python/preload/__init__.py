@@ -1,15 +1,18 @@
-"""The preloader: imports a program's installed packages once, and forks the workers of later rounds.
+"""The preloader speeds up restarts: it imports a program's packages once, and forks the workers of later rounds.
 
-    observer   in a worker: writes to the record which modules it loads, and under which variables
-    record     chooses from that what to preload: the program's opening imports, and known frameworks
-    library    imports those, with a log of what each read and did, and refuses what a fork cannot share
-    lead       tells whether a round should wait for those imports
-    server     forks
-    replay     in a fork: hands out a module when the program imports it, after checking its log
-    recorder   in any worker of a job with --hang-timeout: dumps PyTorch's flight recorder on request
+In automatic mode, the first workers record their imports, and the preloader chooses from that record. With --preload,
+the user can list the modules instead. The main modules of this package are:
 
-All begin in `sitecustomize`, under the workers' own command line. The server never returns from there, but each fork
-does. So it is Python itself that runs the program, with no frame of ours below it.
+    observer   runs in a worker, and records which modules it loads under which environment variables
+    record     chooses from the record what to preload: the program's first imports, and known frameworks
+    library    imports the chosen modules, logs what each reads and does, and rejects those that forks cannot share
+    lead       decides whether a round should wait for the preloader's imports
+    server     forks the workers when the agent asks for them
+    replay     runs in a forked worker, and hands out a module when the program imports it, after checking its log
+    recorder   runs in any worker of a job with --hang-timeout, and dumps PyTorch's flight recorder on request
+
+All of them are started from `sitecustomize`, in a Python that has the workers' own command line. The server never
+returns from `sitecustomize`, but each fork does. So Python itself runs the program, with no frame of ours on the stack.
 
 The code runs on CPython 3.8 and newer. It adds no audit hook, because Python cannot remove one.
 """
@@ -18,21 +21,22 @@ from __future__ import annotations
 import _imp
 import os
 import sys
-from _io import FileIO  # the program may have replaced open()
+from _io import FileIO  # This package uses FileIO directly, since the program may have replaced open().
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Any, NoReturn
 
-# Tells sitecustomize what this process is: a local rank to observe, or "server" with its arguments.
+# This variable tells sitecustomize what the process is for. Its value is the local rank of a worker to observe,
+# "recorder", or "server" followed by the server's arguments.
 ROLE = "DDLAUNCH_PRELOAD_ROLE"
-# A variable that only makes room for a worker's own in /proc/PID/environ.
+# This variable only reserves space in the server's /proc/PID/environ, which a fork overwrites with its own variables.
 PADDING = "DDLAUNCH_PRELOAD_PADDING"
 STANDARD_LIBRARY = os.path.dirname(os.__file__) + "/"
 FILE_LOADERS = ("SourceFileLoader", "SourcelessFileLoader", "ExtensionFileLoader")
-# These are preloaded, with what they import, even behind other statements of the program.
+# These packages and their imports are preloaded even if the program runs other statements before it imports them.
 FRAMEWORKS = ("torch", "numpy", "scipy", "pandas", "transformers", "datasets", "accelerate")
-# Imports that take less are not worth a preloader.
+# If a worker's imports take less time than this, no preloader is worth starting.
 WORTHWHILE_SECONDS = 0.5
 
 # The namespace of Python's import machinery, whose functions we wrap.
@@ -40,19 +44,21 @@ machinery = vars(sys.modules["_frozen_importlib"])
 
 
 class Refusal(Exception):
-    """Why workers have to start as usual."""
+    """Raised if preloading is not possible, so that workers must start normally. The message gives the reason."""
 
 
 class Settings:
-    """What the agent has written into its folder (preloader.cpp), and how this Python was started."""
+    """The settings that the agent has written into `folder` (see preloader.cpp), and how this Python was started."""
 
     def __init__(self, folder: str) -> None:
         self.folder = folder
         listed, varying, observers, kind, self.target, *self.command = os.fsdecode(
             read(f"{folder}/settings")).split("\0")
-        self.listed = listed.split(",") if listed else []  # by --preload
-        self.varying = varying.split(",")  # names of the variables that differ between ranks or rounds
-        self.observers = int(observers)  # the first local ranks
+        # The modules that the user has listed with --preload. The list is empty in automatic mode.
+        self.listed = listed.split(",") if listed else []
+        self.varying = varying.split(",")  # The names of the environment variables that differ between ranks or rounds.
+        # The number of workers that record their imports. They are the lowest local ranks.
+        self.observers = int(observers)
         self.is_module = kind == "module"
         self.installed = tuple(entry + "/" for entry in sys.path if entry.endswith(("site-packages", "dist-packages")))
         self.libraries = self.installed + ddlaunch_folders()
@@ -67,7 +73,10 @@ class Settings:
         return (place + "/").startswith(self.libraries) or is_standard(place + "/")
 
     def append(self, name: str, text: str) -> None:
-        """A line for the file "record" or "excluded", or for the pipe "news". A failure costs only speed."""
+        """Appends a line to the file "record" or "excluded", or to the pipe "news", which the agent reads.
+
+        Write errors are ignored, since they only make later starts slower.
+        """
         try:
             flags = os.O_WRONLY | os.O_APPEND | os.O_NONBLOCK | (os.O_CREAT if name == "excluded" else 0)
             with FileIO(os.open(f"{self.folder}/{name}", flags, 0o600), "w") as file:
@@ -77,7 +86,7 @@ class Settings:
 
 
 def ddlaunch_folders() -> tuple[str, ...]:
-    """Where ddlaunch's Python package is found. --snapshots and PYTHONPATH can name places outside site-packages."""
+    """Returns the folders of ddlaunch's Python package. --snapshots and PYTHONPATH can put it outside site-packages."""
     folders = [f"{entry}/ddlaunch/" for entry in sys.path]
     if hook := os.environ.get("DDLAUNCH_HOOK"):
         folders.append(os.path.dirname(hook) + "/")
@@ -90,7 +99,7 @@ def is_standard(place: str) -> bool:
 
 
 def place_of(spec: Any) -> str:
-    """The file of a module, or the first folder of a namespace package. Empty if it has neither."""
+    """Returns a module's file, or the first folder of a namespace package, or "" if it has neither."""
     if getattr(spec, "has_location", False) and type(spec.loader).__name__ not in FILE_LOADERS:
         return "an import hook"
     origin = getattr(spec, "origin", None)
@@ -100,7 +109,7 @@ def place_of(spec: Any) -> str:
 
 
 def namespace(module: object) -> dict:
-    """Without waking a module that loads lazily. Empty for what only poses as a module."""
+    """Returns a module's __dict__ without triggering a lazy load, or {} if the object is not a real module."""
     return object.__getattribute__(module, "__dict__") if issubclass(type(module), type(os)) else {}
 
 
@@ -113,7 +122,7 @@ def version_of(file: str) -> tuple[int, int, int] | None:
 
 
 def digest_of(file: str) -> bytes:
-    """The same on all nodes. Empty if there is no such file."""
+    """Returns a hash of the file's content, which is the same on all nodes, or b"" if there is no such file."""
     return _imp.source_hash(0, read(file)) if os.path.isfile(file) else b""
 
 
@@ -136,7 +145,7 @@ def reason(error: BaseException) -> str:
 
 
 def leave(socket: int, message: str) -> NoReturn:
-    """Without exit handlers: those belong to the workers."""
+    """Sends `message` to the agent and exits. It skips the exit handlers, which only the workers should run."""
     try:
         os.write(socket, message.encode(errors="replace"))
     finally:

@@ -1,5 +1,8 @@
-"""What an import does to the process, apart from its own module: found in the preloader, undone there, and done again
-in a fork when the program reaches that import."""
+"""Tracks the side effects of an import: on the environment, on lists such as sys.path, and on the output streams.
+
+The preloader records these effects and then undoes them. A forked worker repeats them when its program reaches that
+import.
+"""
 from __future__ import annotations
 
 import os
@@ -11,13 +14,15 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
     from typing import Any
 
-# The kinds of events in a module's log. An import is its name alone.
-READ, NATIVE, QUESTION, USES = range(4)  # what it has read
-PATCH, LIST, ALIAS, CALL = range(4, 8)  # what it has done
+# Each preloaded module has a log of events. An event is a tuple that begins with one of the kinds below, except that
+# the import of another module is logged as just that module's name.
+# The first four kinds record what the module has read. A fork checks that these values are unchanged.
+READ, NATIVE, QUESTION, USES = range(4)
+PATCH, LIST, ALIAS, CALL = range(4, 8)  # These kinds record what the module has done. A fork repeats these actions.
 
 
 class NativeEnvironment:
-    """The C library's variables, which os.environ does not follow."""
+    """Reads the C library's environment. os.environ does not see the changes that compiled code makes to it."""
 
     def __init__(self, ctypes: Any) -> None:
         self.ctypes = ctypes
@@ -25,7 +30,10 @@ class NativeEnvironment:
         self.pointers, self.variables = b"", {b"": b""}
 
     def get(self) -> dict[bytes, bytes]:
-        """The same object as long as nothing changes: setenv() makes a new string for a new value."""
+        """Returns the environment variables. It returns the same dict object for as long as they are unchanged.
+
+        Comparing the pointers in `environ` is enough, since setenv() allocates a new string for a new value.
+        """
         size = self.ctypes.sizeof(self.address)
         start = self.address.value
         if start and self.pointers and self.ctypes.string_at(start, len(self.pointers)) == self.pointers:
@@ -51,7 +59,10 @@ def put_variable(name: bytes, content: bytes | None) -> None:
 
 
 def edit_list(target: list, before: tuple, after: tuple) -> None:
-    """Repeats in `target` what turned `before` into `after`. What was added at the end stays at the end."""
+    """Applies to `target` the edits that turned `before` into `after`.
+
+    Items that were added at the end are appended to `target`. Other new items go to its front.
+    """
     kept = [index for index, item in enumerate(after) if item in before]
     last = kept[-1] if kept else len(after)
     front = [item for item in after[:last] if item not in before]
@@ -74,7 +85,7 @@ def write(number: int, data: bytes) -> None:
 
 
 class Effects:
-    """Compares the process with how it was at the last call."""
+    """Finds the side effects of imports by comparing the process with its state at the previous check."""
 
     def __init__(self, ctypes: Any, warnings: Any) -> None:
         self.warnings = warnings
@@ -82,7 +93,8 @@ class Effects:
         self.native = NativeEnvironment(ctypes)
         self.variables = self.native.get()
         self.start = self.current_lists(), self.variables, dict(inputs.environment)
-        warnings.resetwarnings()  # the program's filters decide which warnings are shown
+        # Let warnings through while preloading. In each fork, the program's own filters decide which are shown.
+        warnings.resetwarnings()
         warnings.simplefilter("ignore", ResourceWarning)
         self.lists = self.current_lists()
         self.names = set(sys.modules)
@@ -101,7 +113,10 @@ class Effects:
         return os.lseek(number, 0, os.SEEK_CUR)
 
     def new_events(self, loaded: Any) -> Iterator[tuple]:
-        """`loaded`: the names of modules that have a log of their own."""
+        """Yields an event for each side effect since the last call.
+
+        `loaded` has the names of the modules with a log of their own. Any other new name in sys.modules is an alias.
+        """
         if (variables := self.native.get()) is not self.variables:
             yield from ((CALL, put_variable, *change) for change in differences(self.variables, variables).items())
             self.variables = variables

@@ -1,4 +1,7 @@
-"""What a process may hold that its forks would lose, or would wrongly share."""
+"""Detects hazards: what an import may do that makes a fork unsafe, such as starting a thread or opening a file.
+
+A fork would either lose such state, or wrongly share it with the other workers.
+"""
 from __future__ import annotations
 
 import _signal  # type: ignore[import-not-found]
@@ -14,7 +17,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
     from typing import Any
 
-# Each is the end of a sentence that begins with a module's name.
+# The descriptions of the hazards. In a message, each follows the name of the module that has caused it.
 PID = "asks for the process id"
 RANDOM_NAME = "draws a random value"
 RANDOM_SEED = "makes a random generator without a seed"
@@ -32,7 +35,8 @@ TORCH_GENERATOR = "uses PyTorch's global generator"
 NUMPY_GENERATOR = "uses NumPy's global generator"
 DIFFERS = "which differs between workers or rounds"
 
-# A module that the user has listed may do these: it is imported before the program's first line by request.
+# These hazards are accepted in a module that the user has listed with --preload, since the user has asked for it to be
+# imported before the program's first line.
 ALLOWED_IN_LISTS = (RANDOM_NAME, CLOCK, WRITES, NETWORK, LIMITS, SIGNALS, LOGGING, TERMINAL_SIZE, TORCH_GENERATOR,
                     NUMPY_GENERATOR)
 
@@ -41,7 +45,8 @@ TRACERS = ("coverage", "debugpy", "pydevd")
 CONTAINERS = (dict, list, tuple)
 NO_CLOCKS = (type(os), type(None), type(os.__spec__), set, frozenset)
 DAY = 86400
-# Libraries build such names of variables from parts, so a search of their files does not find them.
+# Native libraries build the names of variables with these prefixes at run time, so searching their files for a whole
+# name does not find it.
 COMPOSED_NAMES = (b"OMP_", b"KMP_", b"MKL_", b"DNNL_", b"ONEDNN_", b"GLOG_", b"LC_")
 MENTIONS: dict[tuple[str, bytes], bool] = {}
 
@@ -55,7 +60,7 @@ def open_files(names: Any) -> Iterator[str]:
     for name in names:
         try:
             yield os.readlink(f"/proc/self/fd/{name}")
-        except OSError:  # the listing's own
+        except OSError:  # The descriptor has been closed, like the one that listing /proc/self/fd itself has used.
             continue
 
 
@@ -64,7 +69,7 @@ def descriptors() -> set[str]:
 
 
 def read_if_there(path: str) -> bytes:
-    """gVisor's /proc lacks some files."""
+    """Returns the file's content, or b"" if it cannot be read. gVisor's /proc lacks some files."""
     try:
         return read(path)
     except OSError:
@@ -84,21 +89,31 @@ def mentions(file: str, name: bytes) -> bool:
 
 
 def variable_of_native_code(keys: Iterable[Any], package: str, libraries: set[str]) -> bytes | None:
-    """Nobody sees what compiled code reads, so a variable counts if there is a sign of it. The choice of GPUs does
-    not: drivers read it when they are initialised."""
+    """Returns the first environment variable among `keys` that the package's compiled code may read, or None.
+
+    Reads by compiled code cannot be observed. So a variable counts if its name starts with the package's name or a
+    known prefix, or occurs in one of `libraries`. *_VISIBLE_DEVICES never counts: GPU drivers read it only when they
+    are initialised, which happens after the fork.
+    """
     names = sorted(key for key in keys if isinstance(key, bytes) and not key.endswith(b"_VISIBLE_DEVICES"))
     return next((name for name in names if name.startswith((package.upper().encode(), *COMPOSED_NAMES))
                  or any(mentions(file, name) for file in libraries)), None)
 
 
 def replaced_library(here: set[str], in_workers: set[str]) -> str:
-    """One that the program has loaded first, such as its own libgomp or libnccl."""
+    """Returns a shared library that the workers load from another path than the preloader does, or "".
+
+    That happens if the program first loads its own copy, for example of libgomp or libnccl.
+    """
     stems = {file[file.rindex("/"):].partition(".so")[0] for file in here - in_workers}
     return min((file for file in in_workers - here if file[file.rindex("/"):].partition(".so")[0] in stems), default="")
 
 
 def keeps_time(values: Any, began: float, began_monotonic: float) -> bool:
-    """Looks two levels into a module's variables for a reading of a clock, or a deadline made from one."""
+    """Returns whether a module's variables hold a clock reading from its import, or a deadline made from one.
+
+    It also searches the objects and small containers in these `values`, two levels deep.
+    """
     now = time.monotonic()
     for level in range(3):
         deeper = []
@@ -120,7 +135,7 @@ def keeps_time(values: Any, began: float, began_monotonic: float) -> bool:
 
 
 class Driver:
-    """NVIDIA's driver may be loaded before a fork, but not initialised."""
+    """Checks whether CUDA is initialised. NVIDIA's driver may be loaded before a fork, but must not be initialised."""
 
     def __init__(self) -> None:
         self.library: Any = None
@@ -142,7 +157,10 @@ class Driver:
 
 
 def generator_states(package: str) -> dict[str, Any]:
-    """Each is missing until its module has loaded."""
+    """Returns the states of the global random generators, keyed by the hazard that a change of state means.
+
+    A generator is left out if its module has not been loaded yet, or if it belongs to `package` itself.
+    """
     states = {}
     if (shared := namespace(sys.modules.get("random")).get("_inst")) is not None:
         states["uses the generator of the module random"] = shared.getstate()
@@ -162,7 +180,10 @@ def threads() -> set[str]:
 
 
 def lasts(some: set[str], pause: float) -> bool:
-    """jemalloc's thread handles forks. A thread is listed for a moment before it has a name, and after its end."""
+    """Returns whether any of the threads with the ids `some` keeps running. jemalloc's thread is safe and ignored.
+
+    It checks repeatedly, since /proc lists a thread briefly before it has its name, and briefly after it has ended.
+    """
     for _ in range(20):
         names = []
         for thread in some:
@@ -177,7 +198,7 @@ def lasts(some: set[str], pause: float) -> bool:
 
 
 class ThreadPools:
-    """Each copy of OpenBLAS starts threads when it is loaded, and ends them before a fork."""
+    """Tracks OpenBLAS's threads. They are no hazard: each copy starts them when loaded, and ends them before a fork."""
 
     def __init__(self) -> None:
         self.libraries: set[str] = set()
@@ -189,7 +210,7 @@ class ThreadPools:
 
 
 class ProcessState:
-    """What is compared before and after a package loads."""
+    """Records the process's state before a package is imported, so that hazards() can report what has changed."""
 
     def __init__(self, package: str, driver: Driver) -> None:
         self.package, self.driver = package, driver
@@ -228,7 +249,10 @@ class ProcessState:
 
 
 def why_no_fork(varying: list[str], driver: Driver) -> str:
-    """The preloader's last word on all that it has loaded. OpenBLAS ends its threads before a fork."""
+    """Makes a final check of the whole process after imports. Returns why it cannot be forked safely, or "".
+
+    Threads are counted only after a trial fork, since OpenBLAS ends its threads before a fork.
+    """
     maps = os.fsdecode(read("/proc/self/maps"))
     for line in maps.splitlines():
         if line.split(None, 2)[1] in ("rw-s", "-w-s", "rwxs"):
@@ -237,7 +261,8 @@ def why_no_fork(varying: list[str], driver: Driver) -> str:
         if name.endswith("_VISIBLE_DEVICES") and "/libamdhip64" in maps:
             return f"loads AMD's GPU runtime, and {name} differs between workers"
     child = os.fork()
-    if child == 0:  # without a driver, no process can use CUDA
+    # The child fails if PyTorch finds CUDA unusable after the fork. That does not matter if there is no driver.
+    if child == 0:
         os._exit(bool(driver.library) and getattr(sys.modules.get("torch.cuda"), "_is_in_bad_fork", bool)())
     if os.waitpid(child, 0)[1]:
         return "calls CUDA, or breaks forks in another way"

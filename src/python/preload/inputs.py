@@ -1,6 +1,10 @@
-"""What an import can read that may differ between two processes.
+"""Defines the inputs of an import: the things that it can read and that may differ between two processes.
 
-An input is a variable, named in bytes; a path, with whether the names in such a folder count; or a fact below.
+An Input is one of:
+
+- the name of an environment variable, as bytes;
+- a tuple of a path and a flag, which is true if the path is a folder whose list of files was read;
+- one of the strings below, each of which names a property of the process.
 """
 from __future__ import annotations
 
@@ -17,7 +21,7 @@ DIRECTORY = "the working directory"
 ARGUMENTS = "sys.argv"
 DTYPE = "PyTorch's default dtype"
 CPUS = "its cpus"
-PATCH = "a patch"  # see patch()
+PATCH = "a patch"  # This input stands for a function or module that the program has replaced, as patch() finds it.
 STREAMS = ("sys.stdout", "sys.stderr")
 TERMINALS = ("whether stdin is a terminal", "whether stdout is a terminal", "whether stderr is a terminal")
 OFTEN_PATCHED = (*FRAMEWORKS, "torch.cuda", "torch.distributed", "torch.jit", "torch.nn", "torch.nn.functional",
@@ -38,7 +42,7 @@ def directory() -> str:
 
 
 def loaded_torch() -> dict:
-    """Its namespace; empty until it has loaded to its end."""
+    """Returns the namespace of the module torch, or {} if its import has not finished."""
     torch = namespace(sys.modules.get("torch"))
     return {} if getattr(torch.get("__spec__"), "_initializing", True) else torch
 
@@ -60,7 +64,10 @@ def value(key: Input) -> Any:
 
 
 def changes(settings: Settings) -> dict[Input, Any]:
-    """What differs from the start of the process. A terminal counts as a difference."""
+    """Returns the inputs that have changed since the process started. A stream that is a terminal counts as changed.
+
+    A variable maps to its new value or None, and any other input to True.
+    """
     start = settings.environment
     changed: dict[Input, Any] = {key: environment.get(key) for key, _ in environment.items() ^ start.items()}
     usual = {DIRECTORY: settings.directory, ARGUMENTS: settings.arguments, DTYPE: "torch.float32", CPUS: settings.cpus,
@@ -70,7 +77,10 @@ def changes(settings: Settings) -> dict[Input, Any]:
 
 
 def patch(settings: Settings) -> str:
-    """The name of a module that the program has blocked, or of a framework's function that is the program's own."""
+    """Returns the name of something that the program has monkey-patched, or "".
+
+    That is a module that it has blocked with None in sys.modules, or a framework function replaced by its own code.
+    """
     def is_own(file: str) -> bool:
         return not file.startswith("<") and not settings.is_library(file)
 

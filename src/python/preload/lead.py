@@ -1,4 +1,5 @@
-"""Decides whether a round that begins during the preloader's imports should wait for them, or start fresh."""
+"""Decides whether a round that begins during the preloader's imports should wait for them, or start workers normally.
+"""
 from __future__ import annotations
 
 from . import TYPE_CHECKING
@@ -8,11 +9,13 @@ if TYPE_CHECKING:
 
     from .record import Choice
 
-SLOWDOWN = 1.5  # a watched import takes about a fifth longer than a worker's, and the rest is a margin
+# The preloader's imports are assumed to take this many times as long as a worker's. Tracing makes them about 20%
+# slower, and the rest is a safety margin.
+SLOWDOWN = 1.5
 
 
 class Lead:
-    """Compares what the preloader has left to import with what a fresh worker would import, by the recorded times."""
+    """Compares the recorded time of the imports that the preloader has left with that of a normal worker's imports."""
 
     def __init__(self, choice: Choice, loaded: Container[str]) -> None:
         chosen = {one.name: one.seconds for entry, inner in choice.steps() for one in (entry, *inner)}
@@ -23,5 +26,5 @@ class Lead:
         self.missing_seconds -= self.missing.pop(name, 0)
 
     def longest_wait(self) -> int:
-        """In whole seconds. It is 0 if fresh workers would be ready first."""
+        """Returns how many seconds a round should wait for the preloader, or 0 if normal workers would start sooner."""
         return int(self.fresh_seconds) + 1 if SLOWDOWN * self.missing_seconds < self.fresh_seconds else 0

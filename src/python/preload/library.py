@@ -1,8 +1,9 @@
-"""The preloader's imports. Each module gets a log of what it read and did, for replay.py.
+"""Runs the preloader's imports, and logs for each module what it reads and does. replay.py uses these logs in a fork.
 
-A *step* is one import by the program, with all that it imports in turn. A module that forks cannot share is stopped by
-an exception, which excludes its importers too. The process then only goes on to find further such modules: an import
-cannot be undone, so another process has to begin without them.
+A *step* is one import by the program, with all that it imports in turn. If a module does something that forks cannot
+share, its import is aborted with an exception, and both it and its importers are excluded from preloading. An import
+cannot be undone, so this process is then useless for forking. It goes on only to find further modules to exclude, and a
+new preloader has to start without them.
 """
 from __future__ import annotations
 
@@ -24,7 +25,7 @@ if TYPE_CHECKING:
     from .inputs import Input
     from .record import Choice, Entry
 
-# What the preloader needs for itself, and in addition without a list.
+# The standard modules that the preloader itself needs. It needs AUTO_TOOLS only if --preload lists no modules.
 TOOLS = ("atexit", "ctypes", "logging", "random", "warnings", "weakref", "_socket")
 AUTO_TOOLS = ("ast", "binascii", "socket", "zlib")
 
@@ -36,19 +37,24 @@ class Excluded(BaseException):
 class Module:
     def __init__(self, name: str, file: str, position: int) -> None:
         self.name, self.file, self.package, self.standard = name, file, name.partition(".")[0], is_standard(file)
-        self.position = position  # in its step
+        self.position = position  # The module's index in Library.step.
         self.path = sys.path[:]
-        self.names: tuple[str, ...] = ()  # that its own statements use
+        self.names: tuple[str, ...] = ()  # The names that the module's top-level code uses.
         self.imports: set[str] = set()
         self.reads: set[Input] = set()
         self.written: set[str] = set()
-        self.events: list[Any] = []  # see effects.py
-        self.native = False  # it may read any variable
-        self.libraries: set[str] = set()  # that its step has mapped
+        # The log of what the module has read and done. effects.py lists the kinds of events.
+        self.events: list[Any] = []
+        self.native = False  # Whether the module may read any environment variable unobserved, as compiled code can.
+        # The shared libraries that were mapped during the step that imported this module.
+        self.libraries: set[str] = set()
         self.began = time.time(), time.monotonic()
         self.streams = stream_holders()
-        self.state: hazards.ProcessState | None = None  # if its package begins with it
-        self.is_orphan = False  # its package has raised
+        # The process's state before the import. It is set only for the module with which the import of a package
+        # begins.
+        self.state: hazards.ProcessState | None = None
+        # Whether the import of this module's parent package has failed after this module was loaded.
+        self.is_orphan = False
 
 
 def stream_holders() -> list[int]:
@@ -58,13 +64,17 @@ def stream_holders() -> list[int]:
 class Library:
     def __init__(self, settings: Settings, give_up: Callable[[str], NoReturn],
                  on_loaded: Callable[[str], None]) -> None:
-        """`give_up` is told why an import fails while there is no choice, as with a list.
+        """`give_up` gets the reason if an import fails and cannot just be excluded, as for a list from --preload.
 
-        `on_loaded` gets the name of each module whose import has ended, in success or not."""
+        `on_loaded` gets the name of each module whose import has ended, successfully or not.
+        """
         self.settings, self.give_up, self.on_loaded = settings, give_up, on_loaded
         self.varying = {name if name == inputs.ARGUMENTS else name.encode() for name in settings.varying}
-        self.unsteady: set[Input] = set()  # in this step, besides those
-        self.choice: Choice | None = None  # None: as for a list
+        # The inputs besides `varying` for which the preloader cannot give the current step the value that each worker
+        # has.
+        self.unsteady: set[Input] = set()
+        # The automatic choice of modules. It is None for a list from --preload, and until the record is read.
+        self.choice: Choice | None = None
         self.spoilt_by: tuple[str, str] | None = None
         self.watch = Watch(self)
         self.driver = hazards.Driver()
@@ -72,15 +82,18 @@ class Library:
         self.thread_pools = hazards.ThreadPools()
         self.effects: Effects | None = None
         self.tools: dict[str, Any] = {}
-        self.visible: set[str] = set()  # modules that Python has before the program's first line
+        self.visible: set[str] = set()  # The modules that Python has loaded before the program's first line.
         self.stack: list[Module] = []
-        self.step: list[Module] = []  # in the order in which they began
+        self.step: list[Module] = []  # The modules of the current step, in the order in which their imports began.
         self.modules: dict[str, Module] = {}
         self.mapped: set[str] = set()
-        self.changes: dict[Input, Any] = {}  # of the last entry
+        # The changed inputs (Entry.changes) of the entry that load_entry() has imported last.
+        self.changes: dict[Input, Any] = {}
 
     def load_site(self) -> None:
-        """The user's sitecustomize, then our own tools. From here on, auto keeps logs."""
+        """Imports the user's sitecustomize and the preloader's tools. In automatic mode, it then starts logging
+        effects.
+        """
         site = sys.modules["site"]
         self.run_step(site.execsitecustomize)
         if site.ENABLE_USER_SITE:
@@ -89,7 +102,9 @@ class Library:
         self.visible = set(sys.modules)
         names = TOOLS if self.settings.listed else TOOLS + AUTO_TOOLS
         self.run_step(lambda: self.tools.update({name: __import__(name) for name in names}))
-        for name in sys.modules.keys() - self.visible - self.modules.keys():  # such as collections.abc in Python 3.13
+        # Log the names that a package has put into sys.modules without an import, such as collections.abc in Python
+        # 3.13.
+        for name in sys.modules.keys() - self.visible - self.modules.keys():
             if package := self.modules.get(name.rpartition(".")[0]):
                 package.events.insert(0, (ALIAS, name))
         self.watch.unseeded = self.tools["weakref"].WeakSet()
@@ -105,7 +120,10 @@ class Library:
             self.give_up("raises " + reason(error))
 
     def load_entry(self, entry: Entry, inner: list[Entry]) -> None:
-        """With the variables and the sys.path that the program had made by then."""
+        """Imports a recorded module, with the environment and the sys.path that the program had at that import.
+
+        `inner` are the modules that this import has loaded in the observed worker.
+        """
         assert self.choice
         for key in {*self.changes, *entry.changes} - self.varying:
             if isinstance(key, bytes) and self.changes.get(key, 0) != entry.changes.get(key, 0):
@@ -120,10 +138,10 @@ class Library:
         if missing := [one.name for one in inner if not one.failed and one.name not in self.modules]:
             self.exclude([entry.name], entry.name, f"imports {missing[0]} only in a worker")
 
-    # ---- what cannot be preloaded
+    # ---- Excluding the modules that cannot be preloaded
 
     def exclude(self, names: Iterable[str], culprit: str, why: str) -> None:
-        """With their submodules and their importers."""
+        """Excludes these modules from preloading, along with their submodules and the modules that import them."""
         if not self.choice:
             self.give_up(why)
         excluded = self.choice.record.excluded
@@ -138,7 +156,10 @@ class Library:
             self.settings.append("excluded", ascii(("excluded", sorted(new), culprit, why, ())))
 
     def refuse(self, culprit: str, why: str, more: Iterable[Module] = ()) -> NoReturn:
-        """At once: with a made-up rank an import might do harm."""
+        """Excludes the modules that are being imported, and aborts their import by raising Excluded.
+
+        The import must not run on, since it might do harm with the preloader's made-up values, such as its rank.
+        """
         self.exclude([one.name for one in (*self.stack, *more) if not one.standard], culprit, why)
         raise Excluded
 
@@ -152,7 +173,7 @@ class Library:
         if self.choice and name in self.choice.record.excluded:
             self.refuse(*self.choice.record.excluded[name])
 
-    # ---- steps
+    # ---- Running one step of imports
 
     def run_step(self, function: Callable[[], object]) -> None:
         self.step = []
@@ -163,7 +184,9 @@ class Library:
         machinery.update(_load_unlocked=lambda spec: self.load(originals["_load_unlocked"], spec),
                          _find_and_load=self.traced_search(originals["_find_and_load"]))
         if self.effects:
-            list(self.effects.new_events(sys.modules))  # the program's doing
+            # Discard the effects since the last step. They imitate the program's own statements, and belong to no
+            # module.
+            list(self.effects.new_events(sys.modules))
         try:
             function()
         finally:
@@ -177,7 +200,9 @@ class Library:
             self.check_libraries(step_libraries)
         if self.effects and self.step:
             self.namespaces.note_step(self.step)
-        gc.freeze()  # a collection would copy every page into each worker, and takes a tenth of the imports' time
+        # Hide these objects from the garbage collector. A collection would write to their pages and so copy them into
+        # each worker, and collections take a tenth of the imports' time.
+        gc.freeze()
 
     def check_libraries(self, libraries: set[str]) -> None:
         before, self.mapped = self.mapped, hazards.mapped_files()
@@ -191,7 +216,7 @@ class Library:
         if not self.spoilt_by and (why := hazards.why_no_fork(self.settings.varying, self.driver)):
             self.exclude([name], name, why)
 
-    # ---- Python's import machinery
+    # ---- Hooks in Python's import machinery
 
     def load(self, original: Callable, spec: Any) -> Any:
         module, loaded = self.watch.unwatched(self.enter, spec) if self.watch.is_own_thread() else None, False
@@ -217,7 +242,7 @@ class Library:
     def traced_import(self, original: Callable) -> Callable:
         def _call_with_frames_removed(name: str, globals: Any = None, locals: Any = None, fromlist: Any = (),
                                       level: int = 0) -> Any:
-            """`__import__`, under a name that Python trims from tracebacks."""
+            """Replaces __import__. Python removes frames of a function with this name from tracebacks."""
             result = original(name, globals, locals, fromlist, level)
             self.watch.notice(self.on_statement, name, globals, fromlist, level, sys._getframe(1).f_code)
             return result
@@ -240,7 +265,8 @@ class Library:
             module.events.append(name)
 
     def enter(self, spec: Any) -> Module | None:
-        if self.stack and spec.name in self.modules:  # a second time, as when cv2 replaces itself
+        # The module is being loaded a second time, as when cv2 replaces itself with its compiled module.
+        if self.stack and spec.name in self.modules:
             self.check_allowed(spec.name)
             self.watch.on_native()
             return None
@@ -269,12 +295,14 @@ class Library:
                 self.watch.on_read(key)
         if module.standard:
             return
-        if "torch" in module.imports and module.package not in ("torch", "ddlaunch"):  # ours makes no tensors
+        # A module that imports torch may create tensors, and so depends on the default dtype. ddlaunch creates none.
+        if "torch" in module.imports and module.package not in ("torch", "ddlaunch"):
             self.watch.on_read(inputs.DTYPE)
         if hazards.keeps_time(list(namespace(sys.modules.get(module.name)).values()), *module.began):
             self.on_hazard(hazards.CLOCK)
         self.watch.check_files(module)
-        if module.state:  # which of the package's modules has done it is not known
+        # It is not known which of the package's modules has caused a hazard, so all of them are excluded.
+        if module.state:
             own = [one for one in self.step[module.position:] if one.package == module.package]
             for hazard in module.state.hazards(self.thread_pools):
                 self.on_hazard(hazard, own)
@@ -296,10 +324,12 @@ class Library:
                 state.facts = {**hazards.generator_states(state.package), **state.facts}
 
     def on_failure(self, module: Module, outer: Module | None) -> None:
-        """Python forgets a module that has raised. What it did counts for its importer."""
+        """Drops a module whose import has raised, as Python does, and adds its log to that of its importer `outer`."""
         del self.modules[module.name]
         self.step.remove(module)
-        for inner in self.step[module.position:]:  # a later attempt may succeed, and is not theirs
+        # Remove the failed module from the logs of the modules that it has imported. A later import of it may succeed,
+        # and they must not appear to depend on that.
+        for inner in self.step[module.position:]:
             inner.imports.discard(module.name)
             inner.events = [event for event in inner.events if event != module.name]
             inner.is_orphan |= inner.name.startswith(module.name + ".")
@@ -309,7 +339,7 @@ class Library:
             outer.native |= module.native
 
     def undo(self) -> dict[str, Any]:
-        """Makes the process look as if Python had just started. Returns the modules that it has taken away."""
+        """Makes the process look as if Python had just started. Returns the modules removed from sys.modules."""
         assert self.effects
         self.effects.undo()
         namespace(sys.modules["__main__"]).pop("__file__", None)

@@ -1,5 +1,8 @@
-"""What an import's warnings, log records and exit handlers come to depends on what the program has set up by then. So
-the preloader notes them, and a fork acts on them when the program reaches the import."""
+"""Defers the warnings, log records and exit handlers that a preloaded import produces.
+
+Their effect depends on what the program has set up before the import, such as warning filters and log handlers. So the
+preloader only records them, and a forked worker issues them when its program reaches the import.
+"""
 from __future__ import annotations
 
 import os
@@ -23,7 +26,8 @@ def emit(logger: Any, entry: Any) -> None:
 
 
 def warn(explicit: Callable, message: Any, category: type, file: str, line: int, name: str | None) -> None:
-    if name is None:  # it was meant for the program's import statement
+    # The warning was aimed at the code that imports the module, so attribute it to the program's import statement.
+    if name is None:
         frame: Any = sys._getframe()
         while frame.f_back and frame.f_code.co_filename.startswith("<frozen importlib"):
             frame = frame.f_back
@@ -35,7 +39,8 @@ class LogWatch:
     def __init__(self, watch: Watch, tools: dict[str, Any]) -> None:
         self.watch, self.logging, self.warnings = watch, tools["logging"], tools["warnings"]
         logger, set_level, self.register = self.logging.Logger, self.logging.Logger.setLevel, tools["atexit"].register
-        # logging.config disables the loggers that exist, and a new one would not have.
+        # Have the fork enable each logger that the import creates. The program may first call logging.config, which
+        # disables all existing loggers, and without preloading this logger would not have existed yet.
         watch.spy_on_method(logger, "__init__", lambda new, *_, **__: watch.log(CALL, setattr, new, "disabled", False))
         watch.spy_on_method(logger, "setLevel", lambda one, level: watch.log(CALL, set_level, one, level))
         watch.spy_on_method(logger, "isEnabledFor", self.on_level)
@@ -44,7 +49,7 @@ class LogWatch:
         watch.spy(self.warnings, "showwarning", self.on_warning)
 
     def follows_root(self, logger: Any) -> bool:
-        """Whether the root logger decides what is shown, and how."""
+        """Returns whether the logger leaves its level, filters and handlers entirely to the root logger."""
         while logger.parent and logger.propagate and not (logger.level or logger.disabled or logger.filters):
             if any(type(handler) is not self.logging.NullHandler for handler in logger.handlers):
                 return False
@@ -61,7 +66,11 @@ class LogWatch:
         return True
 
     def on_exit_handler(self, function: Callable, /, *arguments: Any, **keywords: Any) -> Callable | None:
-        """One that another package registers once for all its callers cannot wait for this module's import."""
+        """Defers an atexit.register() call until the program imports the current module in a fork.
+
+        A call from another package is not deferred: that package may register its handler only once for all its
+        callers.
+        """
         if self.watch.module.standard or self.watch.asking_module().partition(".")[0] != self.watch.module.package:
             return None
         self.watch.log(CALL, lambda: self.register(function, *arguments, **keywords))

@@ -14,27 +14,33 @@ if TYPE_CHECKING:
     from .library import Module
 
 MISSING = object()
-# These are inputs or lists with checks of their own.
+# These variables are not compared here, because they are tracked separately, in inputs.py, effects.py and logs.py.
 NOT_COMPARED = {"sys": {"argv", "path", "meta_path", "path_hooks", "stdout", "stderr"},
                 "warnings": {"filters", "showwarning"}}
 
 
 class Namespaces:
-    """Copies of modules' variables. Only public names count: a module changes its private ones itself."""
+    """Keeps a copy of each module's variables, to find those that a later import replaces.
+
+    Only public names are tracked, since private ones are normally changed by the module itself.
+    """
 
     def __init__(self) -> None:
         self.copies: dict[str, tuple[dict, dict]] = {}
-        self.objects: dict[str, Any] = {}  # sys.modules after the last step; in a fork, what it is to hold
-        self.former: list[tuple[tuple[dict, ...], str, Any]] = []  # namespaces, a name, and what it was before
+        # A copy of sys.modules after the last step. After undo(), it has the hidden modules that a fork hands out.
+        self.objects: dict[str, Any] = {}
+        # For each replaced variable, this has the dicts that hold it, its name and its earlier value, for undo().
+        self.former: list[tuple[tuple[dict, ...], str, Any]] = []
 
     def remember(self, names: Iterable[str]) -> None:
         for name in names:
             live = namespace(sys.modules.get(name))
-            if live and live.get("__name__") != "__main__":  # its files must be closed when Python ends
+            # Keep no reference to the variables of __main__: the program's files must get closed when Python exits.
+            if live and live.get("__name__") != "__main__":
                 self.copies[name] = live, live.copy()
 
     def note_step(self, step: list[Module]) -> None:
-        """Adds to the logs what these modules use of earlier ones, and what they have set there."""
+        """Logs which variables of earlier modules the modules of `step` use, and which they have replaced."""
         for module in [module for module in step if not module.standard]:
             names = set(module.names)
             reached = {*module.imports, *(f"{name}.{key}" for name in module.imports for key in names)}
@@ -49,7 +55,8 @@ class Namespaces:
                         self.note_change(step, name, key, old, new)
                 copy.clear()
                 copy.update(live)
-        for name, old in self.objects.items():  # transformers executes its package a second time
+        # An import may replace an entry of sys.modules itself, as when transformers executes its package a second time.
+        for name, old in self.objects.items():
             if (new := sys.modules.get(name, old)) is not old:
                 self.note_patch(step[0], (sys.modules, self.objects), name, old, new)
                 self.remember([name])
@@ -57,7 +64,12 @@ class Namespaces:
         self.remember(module.name for module in step)
 
     def note_change(self, step: list[Module], name: str, key: str, old: Any, new: Any) -> None:
-        """A module that sets another's data names it. What a module changes in itself, when called, is left alone."""
+        """Attributes the change of the variable `key` in the module `name` to a module of this step.
+
+        A module that sets another module's data has the variable's name in its code. If none has, the module `name` is
+        assumed to have changed its own data, and that is not logged. Changed functions and tempfile's settings always
+        are.
+        """
         if submodule := next((module for module in step if module.name == f"{name}.{key}"), None):
             self.note_patch(submodule, self.copies[name], key, old, new)
         elif isinstance(key, str) and not key.startswith("_"):

@@ -1,4 +1,4 @@
-"""Writes a worker's imports to the record (record.py). It runs only when Python loads a module."""
+"""Records a worker's imports in the file that record.py reads. Its code runs only while Python loads a module."""
 from __future__ import annotations
 
 import os
@@ -23,22 +23,27 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Container
     from typing import Any
 
-# Besides the imports' own time. Later imports are a small part of a start, and a fork that differs there loses more.
+# Imports are recorded for this long after the start, not counting the time of the imports themselves. Later imports are
+# a small part of the start-up time, and a forked worker that fails its checks that late loses more work.
 OBSERVED_SECONDS = 120
-SECONDS_FOR_A_LIBRARY = 0.01  # a quicker import is not worth a look at the mapped files
-IN_A_FUNCTION = 1 << 30  # stands for a line that only a call can have reached
+SECONDS_FOR_A_LIBRARY = 0.01  # The mapped shared libraries are recorded only after imports that took longer than this.
+# This line number is recorded for an import inside a function. It sorts after every real line of the file.
+IN_A_FUNCTION = 1 << 30
 
 
 class Observer:
     def __init__(self, settings: Settings, rank: int, known: Container[str] = ()) -> None:
-        """`known`: in a fork, the modules that the record has for this rank."""
+        """`known` is given in a forked worker, and names the modules that the record already has for this rank."""
         self.settings, self.rank, self.known = settings, rank, known
         self.owner: object = os.getpid(), get_ident()
         self.deadline = time.monotonic() + OBSERVED_SECONDS
         self.unwritten_seconds = 0.0
         self.threshold = WORTHWHILE_SECONDS / 10 if known else WORTHWHILE_SECONDS
-        self.entries: list[list] = []  # with the fields of record.Entry
-        self.stack: list[list] = []  # position in `entries`, when it began, seconds of its imports
+        # The imports that are not yet written to the record. Each is a list of the arguments of record.Entry.
+        self.entries: list[list] = []
+        # For each import in progress, this has its index in `entries`, its start time, and the seconds spent in nested
+        # imports.
+        self.stack: list[list] = []
         self.view: object = None
         self.patch = ""
         self.program: dict[str, bytes] = {}
@@ -51,7 +56,8 @@ class Observer:
             machinery["_load_unlocked"] = self.original
 
     def attempt(self, function: Callable, argument: object) -> bool:
-        """No error of ours may reach the program."""
+        """Calls `function` if this is the observed thread. An error stops the observer, and never reaches the program.
+        """
         try:
             return self.owner == (os.getpid(), get_ident()) and bool(function(argument))
         except Exception:
@@ -95,7 +101,7 @@ class Observer:
         return is_installed
 
     def callers(self) -> dict[str, int]:
-        """The line that each file of the program has reached."""
+        """Returns the line that each of the program's own files on the call stack has reached, by file name."""
         lines = {"": IN_A_FUNCTION} if self.known or self.stack else {}
         frame: Any = None if lines else sys._getframe()
         while frame:
@@ -111,7 +117,8 @@ class Observer:
         seconds = time.monotonic() - began
         self.entries[position][-2:] = seconds - inner_seconds if loaded else None, len(self.entries) - position - 1
         if self.threshold and not self.known and self.entries[position][0].partition(".")[0] == "ddlaunch":
-            self.threshold += seconds - inner_seconds  # our own package alone is not worth a preloader
+            # Importing ddlaunch does not count toward the threshold, since that alone is not worth a preloader.
+            self.threshold += seconds - inner_seconds
         if self.stack:
             self.stack[-1][2] += seconds
             return

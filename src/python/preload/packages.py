@@ -1,7 +1,8 @@
-"""What is known of particular modules, from their source: why forks may share them although they do something that
-hazards.py reports, and what each worker then has to draw for itself.
+"""Lists exceptions for particular third-party and standard modules, found by reading their source.
 
-docs/reference/preloading.md names what stays visible."""
+These modules can be preloaded although they do something that hazards.py reports. For some, each worker has to renew a
+value, such as a random seed. docs/reference/preloading.md lists the effects that a program can still notice.
+"""
 from __future__ import annotations
 
 import os
@@ -17,23 +18,23 @@ if TYPE_CHECKING:
 WITH_SESSION = ("transformers.utils.hub", "diffusers.utils.hub_utils")
 WITH_AUTHENTICATION = ("multiprocessing.process", "multiprocess.process")
 
-# A name stands for all modules below it, too.
+# For each hazard, these are the modules in which it is harmless. A name covers all its submodules too.
 HARMLESS = {
-    PID: ("tempfile", "logging", "asyncio", "uuid", "psutil", "filelock",  # do not keep it
-          "multiprocessing", "multiprocess", "fsspec"),  # keep it to notice a fork
-    LISTS_VARIABLES: ("tqdm", "networkx", "fsspec",  # pick their own
-                      "platform", "subprocess", "ctypes"),  # pass them to a short-lived program
-    RANDOM_SEED: ("numpy.random",  # renewed
-                  "scipy.stats._new_distributions"),  # for the examples in its docstrings
-    RANDOM_NAME: (*WITH_SESSION, *WITH_AUTHENTICATION,  # renewed
-                  "torch.distributed._composable.contract", "opentelemetry"),  # names of private attributes
-    CLOCK: ("numpy.f2py.rules",),  # for a comment in generated code
-    WRITES: ("matplotlib.font_manager",  # a cache
-             "torch.distributed.nn"),  # older releases generate modules in a temporary directory
+    PID: ("tempfile", "logging", "asyncio", "uuid", "psutil", "filelock",  # These modules do not store the pid.
+          "multiprocessing", "multiprocess", "fsspec"),  # These store the pid only to detect a fork.
+    LISTS_VARIABLES: ("tqdm", "networkx", "fsspec",  # These modules pick out their own variables.
+                      "platform", "subprocess", "ctypes"),  # These pass the variables to a short-lived program.
+    RANDOM_SEED: ("numpy.random",  # Each worker reseeds this generator; see RENEWALS.
+                  "scipy.stats._new_distributions"),  # This generator only serves examples in docstrings.
+    RANDOM_NAME: (*WITH_SESSION, *WITH_AUTHENTICATION,  # Each worker draws new values; see RENEWALS.
+                  "torch.distributed._composable.contract", "opentelemetry"),  # These use it in private names.
+    CLOCK: ("numpy.f2py.rules",),  # The time only goes into a comment in generated code.
+    WRITES: ("matplotlib.font_manager",  # This module writes a cache.
+             "torch.distributed.nn"),  # Older releases generate modules in a temporary directory.
 }
 
-# Questions about the GPUs, after which a process cannot be forked. A child of the preloader gets the answers,
-# and each fork asks again. Each is a module and a function.
+# These functions, given as module and name, query the GPUs. A process that has called one cannot be forked safely. So
+# the preloader calls them in a child process, and each forked worker checks that it gets the same answers.
 GPU_QUESTIONS = (("torch._C", "_cuda_getDeviceCount"), ("torch.cuda", "_device_count_nvml"),
                  ("torch.cuda", "get_device_capability"))
 
@@ -43,7 +44,11 @@ def is_harmless(hazard: str, module: str) -> bool:
 
 
 def ignores_variable(module: str, name: bytes) -> bool:
-    """networkx reads all variables, and uses only its own. DeepSpeed sets another one before it imports networkx."""
+    """Returns whether `module` is known to read the environment variable `name` without using it.
+
+    networkx reads all variables, but uses only its own. That matters because DeepSpeed sets an unrelated variable
+    before it imports networkx.
+    """
     return module == "networkx.utils.backends" and b"NETWORKX_" not in name
 
 
@@ -54,7 +59,10 @@ def renew_numpy(module: Any) -> None:
 
 
 def renew_torch(module: Any) -> None:
-    """PyTorch draws 64 bits. A seed of 32 bits is one that an import has chosen."""
+    """Reseeds PyTorch's default generator, unless an import has seeded it on purpose.
+
+    PyTorch's own random seeds have 64 bits, so a seed that fits into 32 bits is taken to be a chosen one.
+    """
     if (generator := namespace(module).get("default_generator")) and generator.initial_seed() >> 32:
         generator.seed()
 
@@ -74,7 +82,10 @@ RENEWALS: dict[str, Callable[[Any], None]] = {
 
 
 def renew(name: str, module: Any) -> None:
-    """In a worker, when it gets the module. Another release of the package may lack what is to be renewed."""
+    """Gives a forked worker its own values for the module's per-process state, such as a seed.
+
+    Errors are ignored, since another release of the package may lack the attribute that is renewed.
+    """
     try:
         RENEWALS[name](module)
     except (AttributeError, ValueError):

@@ -1,10 +1,11 @@
-"""The record of a job's imports, and the choice of what to preload from it.
+"""Reads the record of the imports that a job's workers have made, and chooses from it what to preload.
 
-The files "record" and "excluded" have a Python tuple on each line. Processes only append to them.
+The files "record" and "excluded" have a Python tuple on each line. Processes only append to them. The tuple's first
+item gives its kind, which decides the other items:
 
-    "loaded"    local rank, entries, digests of the program's files, shared libraries
-    "excluded"  modules, the module at fault, why, the inputs that differed
-    "packed"    such lines, compressed: another node's record, which replaces all lines before it
+    "loaded"    a local rank, its imports (see Entry), the digests of the program's files, its shared libraries
+    "excluded"  modules that cannot be preloaded, the module at fault, the reason, the inputs that differed
+    "packed"    another node's record as compressed lines of the kinds above; it replaces all lines before it
 """
 from __future__ import annotations
 
@@ -23,19 +24,21 @@ NO_LINE = 1 << 31
 
 
 class Entry:
-    """A module as a worker has loaded it."""
+    """One import of a module, as an observed worker has recorded it."""
 
     def __init__(self, name: str, file: str, view: tuple, callers: dict[str, int] | None, seconds: float | None,
                  span: int) -> None:
         self.name, self.file, self.package = name, file, name.partition(".")[0]
-        self.changes, self.path, self.argv, self.main = view  # inputs.changes(), sys.path, sys.argv[:1], __file__
+        # The state at the import: the result of inputs.changes(), sys.path, sys.argv[:1], and __main__.__file__.
+        self.changes, self.path, self.argv, self.main = view
         self.callers = callers or {}
-        self.failed, self.seconds = seconds is None, seconds or 0.0  # without its imports
-        self.span = span  # so many entries behind it are its imports
+        # `seconds` is the time that this module took, not counting the modules that it imported.
+        self.failed, self.seconds = seconds is None, seconds or 0.0
+        self.span = span  # This many entries after this one are the modules that it imported, directly or indirectly.
 
 
 def frames_of(text: bytes) -> Iterator[tuple]:
-    """The last line may still be on its way."""
+    """Yields the tuples in a record file. An unterminated last line is skipped, since it is still being written."""
     import ast
     import binascii
     import zlib
@@ -50,12 +53,14 @@ def frames_of(text: bytes) -> Iterator[tuple]:
 class Record:
     def __init__(self, frames: Iterable[tuple]) -> None:
         frames = list(frames)
-        self.origin = [frame for frame in frames if frame[0] == "packed"]  # empty: it was made on this node
+        # The "packed" tuples that this record came from. The list is empty if the record was made on this node.
+        self.origin = [frame for frame in frames if frame[0] == "packed"]
         self.frames = [frame for frame in frames if frame[0] != "packed"]
-        self.ranks: dict[int, list[Entry]] = {}  # in the order in which the imports began
+        self.ranks: dict[int, list[Entry]] = {}  # The imports of each local rank, in the order in which they began.
         self.program: dict[str, bytes] = {}
         self.libraries: set[str] = set()
-        self.excluded: dict[str, tuple[str, str]] = {}  # the module at fault, and why
+        # For each excluded module, this has the module at fault and the reason.
+        self.excluded: dict[str, tuple[str, str]] = {}
         self.differing: set[Input] = set()
         views: dict[int, tuple] = {}
         for kind, *rest in self.frames:
@@ -80,7 +85,7 @@ class Record:
             raise Refusal("the record of the imports cannot be read") from error
 
     def continues(self, earlier: Record, loaded: Iterable[str]) -> bool:
-        """Whether the modules that were loaded by the earlier record would be loaded in the same way by this one."""
+        """Returns whether the modules `loaded` according to the record `earlier` are still valid under this record."""
         def inputs_of(entries: list[Entry]) -> list[tuple]:
             return [(one.name, one.file, one.changes, one.path, one.argv, one.main, one.failed) for one in entries]
 
@@ -91,7 +96,11 @@ class Record:
         return is_same_program and (self.excluded.keys() - earlier.excluded.keys()).isdisjoint(loaded)
 
     def packed(self, matters: Callable[[bytes], bool]) -> str:
-        """For other nodes. It has only the variables that matter to an import: others may be the program's secrets."""
+        """Returns the record as one compressed line, to be sent to other nodes.
+
+        It keeps only the environment variables for which `matters` is true, since others may hold the program's
+        secrets.
+        """
         import binascii
         import zlib
         changes = [entry[2][0] for frame in self.frames if frame[0] == "loaded" for entry in frame[2] if entry[2]]
@@ -103,7 +112,10 @@ class Record:
 
 
 def first_acting_line(source: bytes) -> int:
-    """That of the first statement that does more than import, define a function or name a value."""
+    """Returns the line number of the first statement that may have side effects, or NO_LINE if there is none.
+
+    Imports, plain function definitions, and assignments of constants or names count as having none.
+    """
     import ast
     harmless = (ast.Module, ast.Import, ast.ImportFrom, ast.alias, ast.Try, ast.ExceptHandler, ast.Pass, ast.Expr,
                 ast.Assign, ast.Name, ast.Constant, ast.Tuple, ast.List, ast.expr_context, ast.arguments, ast.arg)
@@ -124,10 +136,11 @@ def first_acting_line(source: bytes) -> int:
 
 
 def may_follow_statements(package: str) -> bool:
-    """Whether it is preloaded even behind other statements of the program.
+    """Returns whether the package is preloaded even if the program runs other statements before it imports it.
 
-    ddlaunch notes what the program reads from its import on, and must not begin that earlier in a fork. So it counts
-    only if --snapshots or an opening import has begun it already."""
+    Once ddlaunch is imported, it records which files the program reads, and that must not start earlier in a fork than
+    in a normal worker. So ddlaunch qualifies only if --snapshots or an opening import has already started it.
+    """
     return package in FRAMEWORKS or (package == "ddlaunch" and "ddlaunch._program_files" in sys.modules)
 
 
@@ -141,14 +154,18 @@ class Choice:
         self.acting_lines: dict[str, int] = {}
 
     def is_quiet(self, file: str, line: int) -> bool:
-        """Whether that file of the program has only imported up to this line."""
+        """Returns whether this file of the program has no statement with side effects up to `line`."""
         if file not in self.acting_lines:
             is_file = file.endswith(".py") and os.path.isfile(file)
             self.acting_lines[file] = first_acting_line(read(file)) if is_file else NO_LINE * os.path.isdir(file)
         return line < self.acting_lines[file]
 
     def steps(self) -> Iterator[tuple[Entry, list[Entry]]]:
-        """The imports to repeat, each with those that it led to. For one that the caller excludes, these follow."""
+        """Yields each import to preload, together with the nested imports that it made.
+
+        If the caller excludes a yielded import before it asks for the next, the nested imports are considered one by
+        one.
+        """
         is_opening, position = True, 0
         own: set[str] = set()
         while position < len(self.entries):
@@ -177,13 +194,14 @@ class Choice:
         return "" if is_everywhere else f"{entry.name} was not seen to load in all workers"
 
     def unsteady(self, entry: Entry) -> set[Input]:
-        """The inputs that the preloader cannot give to this import as every worker would."""
+        """Returns the inputs for which the preloader cannot give this import the value that every worker has."""
         one, other = entry.changes, self.others[entry.name].changes
         return self.record.differing | {key for key in {*one, *other} if one.get(key, 0) != other.get(key, 0) or (
             isinstance(key, str) and key not in inputs.TERMINALS)}
 
     def outcome(self, loaded: Iterable[str]) -> tuple[float, str, str]:
-        """The seconds that these modules save, a summary, and the main reason why the others are not preloaded."""
+        """Returns the seconds that preloading `loaded` saves, a summary, and the main reason why the rest was left out.
+        """
         saved: dict[str, float] = {}
         lost: dict[str, float] = {}
         names = set(loaded)

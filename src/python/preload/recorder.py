@@ -1,7 +1,8 @@
-"""With --hang-timeout: a thread that dumps PyTorch's flight recorder when the agent asks (recorder_dump.cpp).
+"""Runs a thread in a worker that dumps PyTorch's flight recorder when the agent asks (see recorder_dump.cpp).
 
-PyTorch dumps only when a collective fails, and in 2.16 nothing outside the process can make it. The thread starts when
-the program imports torch, takes no signal, and is unknown to the module `threading`.
+It is used with --hang-timeout. PyTorch itself dumps only when a collective fails, and in 2.16 no other process can
+trigger a dump. The thread starts when the program imports torch. It blocks all signals, and the module `threading` does
+not know of it.
 """
 from __future__ import annotations
 
@@ -22,16 +23,18 @@ def setting(*names: str) -> str:
 
 
 def prefix() -> str:
-    """As DebugInfoWriter in PyTorch's FlightRecorder.cpp chooses it."""
+    """Returns the path of a dump without the rank, chosen as DebugInfoWriter in PyTorch's FlightRecorder.cpp does."""
     cache = setting("XDG_CACHE_HOME") or (setting("HOME") or "/tmp") + "/.cache"
     named = setting("TORCH_FR_DUMP_TEMP_FILE", "TORCH_NCCL_DEBUG_INFO_TEMP_FILE")
     return os.path.abspath(named or cache + "/torch/comm_lib_trace_rank_")
 
 
 def nccl_trace() -> bytes:
-    """Empty if nothing is recorded. Each backend has its own recorder.
+    """Returns the first flight recorder trace of an NCCL backend that has entries, or b"" if none has.
 
-    Stack traces take seconds, since PyTorch imports its compiler for them, so they need asking for."""
+    Stack traces are included only with TORCH_INCLUDE_STACK_TRACE=1. They take seconds, since PyTorch imports its
+    compiler to make them.
+    """
     stacks = setting("TORCH_INCLUDE_STACK_TRACE") == "1"
     c10d = namespace(sys.modules.get("torch._C._distributed_c10d"))
     traces = []
@@ -43,7 +46,10 @@ def nccl_trace() -> bytes:
 
 
 def dump(versions: dict[str, object]) -> str:
-    """A file that PyTorch has written since the start is left alone: it is from the moment of the failure."""
+    """Writes this rank's dump, and returns the prefix of its path, or "" if there is nothing to dump.
+
+    A dump that PyTorch itself has written since the start is not overwritten, since it shows the moment of failure.
+    """
     is_off = setting("TORCH_FR_DUMP_ON_TIMEOUT", "TORCH_NCCL_DUMP_ON_TIMEOUT").lower() in ("0", "n", "no", "f", "false")
     trace = b"" if is_off else nccl_trace()
     path = prefix() + setting("RANK")
@@ -65,7 +71,7 @@ def serve(sockets: Any, listener: Any) -> None:
             if int.from_bytes(user, sys.byteorder) in (0, os.getuid()):
                 connection.send(b"+")
                 connection.send(os.fsencode(dump(versions)))
-        except Exception:  # the report then names no dump
+        except Exception:  # If the dump fails, the agent's hang report simply names no dump.
             continue
         finally:
             connection.close()
@@ -74,7 +80,7 @@ def serve(sockets: Any, listener: Any) -> None:
 def serve_quietly(*arguments: Any) -> None:
     try:
         serve(*arguments)
-    except OSError:  # the program has closed our descriptor
+    except OSError:  # The program has closed the listening socket's descriptor.
         return
 
 

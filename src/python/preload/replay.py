@@ -1,8 +1,11 @@
-"""In a fork: hands out a preloaded module when the program imports it.
+"""Runs in a forked worker, and hands out a preloaded module when the program imports it.
 
-Until then the module is not in sys.modules, and what it did to the process is undone. Its log is followed in order:
-what it read is compared with what it would read now, what it did is done again, and what it imported is handed out too.
-After a difference the worker ends: many modules cannot be loaded twice, and the program must not run a line twice.
+Until then the module is not in sys.modules, and its side effects are undone. At the import, the module's log is
+replayed in order: what it read is compared with the present values, its side effects are repeated, and the modules that
+it imported are handed out too.
+
+If a value differs, the worker exits. It cannot fall back to a real import, since many modules cannot be loaded twice,
+and it cannot start over, since the program must not run a line twice.
 """
 from __future__ import annotations
 
@@ -46,7 +49,7 @@ class Replay:
         return self.original(name, import_)
 
     def offer(self, name: str) -> None:
-        """Does nothing if Python would find another module of that name."""
+        """Puts the preloaded module `name` into sys.modules, unless a normal import would find a different module."""
         package = name.rpartition(".")[0]
         if package and package not in sys.modules:
             self.offer(package)
@@ -72,10 +75,11 @@ class Replay:
                 self.need(event)
         if name in packages.RENEWALS:
             packages.renew(name, self.objects[name])
-        sys.modules[name] = sys.modules.pop(name)  # Python's order is that of the ends
+        # Move the module to the end, since Python orders sys.modules by the time at which each import finishes.
+        sys.modules[name] = sys.modules.pop(name)
 
     def need(self, name: str) -> None:
-        if name not in self.objects:  # Python had it from the start
+        if name not in self.objects:  # The module was loaded at Python's start, and so was never hidden.
             return
         if name not in sys.modules:
             (self.reveal if name in self.pending and self.pending[name].is_orphan else self.offer)(name)
@@ -89,14 +93,17 @@ class Replay:
             sys.modules.setdefault(name, self.objects[name])
 
     def differ(self, why: str, *differing: Input) -> NoReturn:
-        """This may be a child of the worker, whose end the worker need not notice."""
+        """Excludes the current module from preloading, tells the agent why, and ends the worker.
+
+        If this process is a child of the worker, it kills the worker too, which might not notice its child's exit.
+        """
         name, settings = self.current.name, self.library.settings
         settings.append("excluded", ascii(("excluded", [name], name, why, differing)))
         settings.append("news", f"!{name} {why}"[:1000])
         try:
             if os.getpid() != self.pid and os.getsid(self.pid) == os.getsid(0):
                 os.kill(self.pid, 9)
-        finally:  # the worker may be gone
+        finally:  # Exit even if getsid() or kill() has raised because the worker is already gone.
             os._exit(1)
 
     def check_input(self, key: Input, value: object) -> None:

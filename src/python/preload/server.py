@@ -1,22 +1,28 @@
-"""Runs the imports, then forks workers for the agent (preloader.cpp).
+"""The preloader's main loop. It runs the imports, and then forks workers for the agent (see preloader.cpp).
 
-    socket    from the agent                          to the agent: a word, a newline and a text
-    control   (its start)                             "importing" if there is something to load, with the seconds that
-                                                      a round should wait for it, and again when they change;
-                                                      then "ready", with what is loaded
-              "update": the record has grown          likewise
-              "round"                                 likewise, if there is more to load
-              "fork", with the socket of one worker
-                                                      or, before it exits, with the reason:
-                                                      "nothing": there is nothing to gain
-                                                      "early": nor is there yet, but an observer may be slow
-                                                      "stale": something has changed, so workers must be observed again
-                                                      "again N": a new preloader can do without the module at fault;
-                                                      of a list, the first N went well
-    worker's  arguments, environment, cpus,
-              memory policy, "leader" or "member"
-              of its session, cgroup, three streams   its pid, or why it cannot be the worker
-              its local rank: it may run
+On the control socket, the agent sends:
+
+    "update"      the record of imports has grown
+    "round"       a round begins, so the server checks that its imports are still valid
+    "fork"        the agent wants a worker, and passes a socket for that worker
+
+The server's messages consist of a word, a newline and a text. At its start it sends "importing" if there is something
+to import, and then "ready". After "update" or "round" it sends both only if there is more to import:
+
+    "importing"   the text has the seconds that a round should wait; it is sent again when they change
+    "ready"       the text says what is loaded
+
+Before it exits, the server sends one of these words, with the reason as the text:
+
+    "nothing"     preloading is impossible or gains nothing
+    "early"       there is nothing to gain yet, but an observed worker may just be slow
+    "stale"       something has changed, so the workers must be observed again
+    "again N"     a new preloader can succeed without the module at fault; N is given only for a list from --preload,
+                  and says how many of its modules were imported successfully
+
+On a worker's socket, the agent sends the worker's arguments, environment, CPUs and memory policy, whether it is the
+"leader" or a "member" of its session, its cgroup and its three standard streams. The fork answers with its pid, or with
+the reason why it cannot be that worker. The agent then sends the local rank, which lets the worker run.
 """
 from __future__ import annotations
 
@@ -52,7 +58,9 @@ if TYPE_CHECKING:
     from typing import Any, NoReturn
 
 FORK, ROUND = b"fork", b"round"
-FORKS_AT_ONCE = 16  # they answer together, and the agent does not wait long
+# At most this many workers are forked in one batch. None answers until the batch is complete, and the agent does not
+# wait long for an answer.
+FORKS_AT_ONCE = 16
 SLOW_STAT_SECONDS = 0.0001
 STAT_THREADS = 32
 
@@ -62,7 +70,11 @@ class Stale(Refusal):
 
 
 def versions_of(files: list[str]) -> dict[str, Any]:
-    """A file server is asked for many at once. On a local disk, threads would only wait for each other."""
+    """Returns the inode, size and modification time of each file.
+
+    If stat() proves slow, as on a file server, it uses many threads. On a local disk, threads would only add
+    contention.
+    """
     versions: dict[str, Any] = {}
     waiting = iter(files)
 
@@ -87,7 +99,10 @@ def versions_of(files: list[str]) -> dict[str, Any]:
 
 
 def keep_temporary_directories(weakref: Any) -> list[str]:
-    """The first worker to exit would remove them for all. Returns those that exist."""
+    """Keeps the imports' TemporaryDirectory objects from being removed at exit, and returns their existing paths.
+
+    All forks share these directories, so the first worker to exit would otherwise remove them for the others.
+    """
     kept = []
     for finalizer, info in list(vars(weakref.finalize)["_registry"].items()):
         if type(directory := info.weakref()).__name__ == "TemporaryDirectory":
@@ -97,8 +112,12 @@ def keep_temporary_directories(weakref: Any) -> list[str]:
 
 
 def unfreeze_for_exit() -> None:
-    """The last collections have to see all objects, to close the program's files. The one before the modules are
-    removed need not, so it is done here; Python skips its own if the collector is off. That shortens each restart."""
+    """An exit handler that makes the frozen, preloaded objects visible to the garbage collector again.
+
+    Python's last collections must see all objects, so that the program's files get closed. Its earlier collection,
+    before the modules are removed, need not. So that one is run here while the objects are still frozen, and disabling
+    the collector makes Python skip its own. That shortens each restart.
+    """
     if namespace(sys.modules.get("ddlaunch._uncaught")).get("shortens_exit"):
         return
     if gc.isenabled():
@@ -108,20 +127,24 @@ def unfreeze_for_exit() -> None:
 
 
 def program_folder(settings: Settings) -> str:
-    """What Python puts first in sys.path."""
+    """Returns the folder that Python puts first in sys.path for this program."""
     return os.getcwd() if settings.is_module else os.path.dirname(os.path.realpath(settings.target))
 
 
 class Server:
     def __init__(self, settings: Settings, control: int, most: str) -> None:
-        """`most`: so many of a list's imports went well before one was refused."""
+        """`most` limits how many modules of a list from --preload are imported. If it is empty, all are.
+
+        The agent sets it after an earlier preloader has had to refuse the next module of the list.
+        """
         self.settings, self.descriptor, self.most = settings, control, most
         self.library = Library(settings, self.refuse, self.on_loaded)
         self.lead: Lead | None = None
-        self.told_wait: int | None = None  # during an update: the number in its last "importing"
+        # The seconds that the last "importing" message of the current update has told the agent, or None before it.
+        self.told_wait: int | None = None
         self.origin = Origin(self.library)
         self.folder = program_folder(settings)
-        self.done: list[str] = []  # of a list
+        self.done: list[str] = []  # The modules of the list from --preload that have been imported so far.
         self.record = record.Record([])
         self.record_size = -1
         self.versions: dict[str, Any] = {}
@@ -130,7 +153,10 @@ class Server:
         self.summary = ""
 
     def refuse(self, why: str) -> NoReturn:
-        """An import cannot be undone, but a new preloader can end the list before it."""
+        """Tells the agent why a listed module cannot be preloaded, and exits.
+
+        An import cannot be undone, but the agent can start a new preloader that stops before that module.
+        """
         if not self.library.tools:
             leave(self.descriptor, f"nothing\nthe start of Python {why}")
         word = f"again {len(self.done)}" if self.done else "nothing"
@@ -158,12 +184,12 @@ class Server:
             if sys.path[0] != self.folder:
                 self.refuse("changes the front of sys.path")
             self.done.append(name)
-        del sys.path[0]  # Python adds it after sitecustomize
+        del sys.path[0]  # Python adds the program's folder itself once sitecustomize has returned.
         self.summary = ", ".join(self.done)
         self.note_versions([])
 
     def update(self) -> bool:
-        """Whether it has told the agent that it imports."""
+        """Imports what has been added to the record. Returns whether it has sent "importing" to the agent."""
         size = (version_of(f"{self.settings.folder}/record") or (0, 0))[1]
         if size <= self.record_size:
             return False
@@ -204,7 +230,10 @@ class Server:
             self.control.send(f"importing\n{seconds}")
 
     def check_replacement(self, earlier: record.Record) -> None:
-        """A spare's record does not just grow: the job sends a whole new one."""
+        """Exits with "again" if the modules loaded under the record `earlier` do not fit the record that replaces it.
+
+        This happens on a spare node, whose record does not just grow: the job sends it a whole new one.
+        """
         try:
             self.check_unchanged()
         except Stale as error:
@@ -227,7 +256,7 @@ class Server:
         gc.freeze()
 
     def check_program(self) -> None:
-        """A file that is gone was made for one round."""
+        """Raises Stale if a file of the program has changed. A missing file is taken to be a round's temporary file."""
         for file, digest in self.record.program.items():
             if digest_of(file) not in (digest, b""):
                 raise Stale(f"{file} has changed")
@@ -238,7 +267,8 @@ class Server:
             if inputs.value(key) != value:
                 raise Stale(f"{inputs.text(key)} has changed")
         for directory in [os.readlink("/proc/self/cwd"), *self.temporary_directories]:
-            if not os.path.isdir(directory):  # the kernel adds " (deleted)" to the name of a removed one
+            # This also detects a removed working directory, to whose name the kernel appends " (deleted)".
+            if not os.path.isdir(directory):
                 raise Stale(f"the directory {directory} no longer exists")
         for file, version in versions_of(list(self.versions)).items():
             if version != self.versions[file]:
@@ -247,7 +277,8 @@ class Server:
             raise Stale(f"{self.settings.target} is in another folder now")
 
     def serve(self) -> None:
-        """Returns only in a fork, when workers are asked for."""
+        """Serves the agent's messages. It returns only in a child process, which it forks when workers are requested.
+        """
         while True:
             if not self.control.comes_next(FORK):
                 if self.control.receive()[0] == ROUND:
@@ -261,7 +292,10 @@ class Server:
                 return
 
     def fork_orphans(self) -> int:
-        """Returns in each worker, with its socket. This process exits, so that the agent, a subreaper, adopts them."""
+        """Forks a batch of workers. It returns only in each worker, with the descriptor of that worker's socket.
+
+        The calling process exits, so that the agent, which is a subreaper, becomes the workers' parent.
+        """
         self.replay = None if self.settings.listed else Replay(self.library, self.library.undo())
         self.library.tools["atexit"].register(unfreeze_for_exit)
         for _ in range(FORKS_AT_ONCE):
@@ -294,7 +328,7 @@ class Server:
 
 
 def main(folder: str, role: str) -> None:
-    """Returns only in a worker."""
+    """Runs the server. It returns only in a forked worker, in which Python then runs the program."""
     _, control, most = role.split(" ")
     try:
         os.set_inheritable(int(control), False)
@@ -302,7 +336,8 @@ def main(folder: str, role: str) -> None:
         settings = Settings(folder)
         for name in settings.varying:
             if name != inputs.ARGUMENTS:
-                os.environ.setdefault(name, "0")  # so that a copy of the environment reads it
+                # Define the variable, so that an import that copies the whole environment is seen to read it.
+                os.environ.setdefault(name, "0")
         settings.note_start()
         server = Server(settings, int(control), most)
         server.begin()

@@ -1,6 +1,7 @@
-"""Where Python enters the package: as sitecustomize of an observer or the server, or as the script that starts one.
+"""The package's entry point. Python runs it as sitecustomize in workers and in the server, or as the server's starter.
 
-The syntax is that of any Python 3, which must get as far as hiding our traces.
+This file must parse in any Python 3, so that even an unsupported version removes our entries from the environment and
+from sys.path.
 """
 import os
 import sys
@@ -12,13 +13,14 @@ SUPPORTED = sys.hexversion >= 0x03080000 and sys.implementation.name == "cpython
 HIDDEN = "<frozen importlib._bootstrap>"
 SERVER = ("__init__", "inputs", "observer", "record", "hazards", "packages", "effects", "namespaces", "logs", "watch",
           "lead", "library", "replay", "worker", "server")
-# What the package imports beyond what every Python has loaded.
+# The standard modules that this package imports and that Python may not have loaded at its start. load() removes them
+# from sys.modules again.
 BORROWED = ("__future__", "_operator", "gc")
 STANDARD = os.path.dirname(os.__file__) + "/"
 
 
 def load(*names: str) -> dict:
-    """The namespace of the last of these modules. Nothing of them stays in sys.modules."""
+    """Executes these modules of our package, and returns the last one's namespace. It leaves sys.modules as it was."""
     borrowed = [name for name in BORROWED if name not in sys.modules]
     path, modules = sys.path[:], []
     try:
@@ -40,7 +42,10 @@ def load(*names: str) -> dict:
 
 
 def hide_variables() -> None:
-    """The agent has put our two variables last, with the folder in front of the user's PYTHONPATH."""
+    """Removes our folder from sys.path and PYTHONPATH, and our variables from /proc/self/environ.
+
+    The agent has put DDLAUNCH_PRELOAD_ROLE and PYTHONPATH last in the environment, and our folder first in PYTHONPATH.
+    """
     sys.path.remove(FOLDER)
     sys.path_importer_cache.pop(FOLDER, None)
     _, was_set, own = os.environ.pop("PYTHONPATH").partition(":")
@@ -53,7 +58,9 @@ def hide_variables() -> None:
         with open("/proc/self/mem", "r+b", 0) as memory:
             memory.seek(end - length)
             memory.write((os.fsencode("PYTHONPATH=" + own) if was_set else b"").ljust(length, b"\0"))
-        if was_set and not own:  # an empty variable names no folder, but an empty entry does
+        # The user's PYTHONPATH was empty, so the agent's value ended with a colon. Python has taken that empty entry
+        # for the working directory, which must be removed again.
+        if was_set and not own:
             sys.path.remove(os.getcwd())
     except (OSError, ValueError):
         pass
@@ -63,17 +70,19 @@ def observe() -> None:
     try:
         observer = load(*SERVER[:3])
         observer["Observer"](observer["Settings"](FOLDER), int(ROLE))
-    except Exception:  # the program runs without an observer
+    except Exception:  # If the observer cannot start, the program runs without it.
         return
 
 
 def load_recorder() -> dict:
-    """Empty without --hang-timeout. This must come before the server's `main`, and not in a fork.
+    """Loads recorder.py and returns its namespace, or returns {} if the job has no --hang-timeout.
 
-    `load` borrows modules and drops them again. In a fork it would drop the preloaded ones, which others import."""
+    Call this before the server's main(), and never in a fork. load() removes the standard modules that it has imported
+    from sys.modules. In a fork these would be preloaded modules, which other modules import.
+    """
     try:
         return load("__init__", "recorder") if SUPPORTED and os.path.exists(FOLDER + "/dumps") else {}
-    except Exception:  # a hang then ends without a dump
+    except Exception:  # Without the recorder, a hang is reported without a dump.
         return {}
 
 
@@ -81,7 +90,7 @@ def serve_recorder(recorder: dict) -> None:
     try:
         if recorder:
             recorder["install"]()
-    except Exception:  # a hang then ends without a dump
+    except Exception:  # Without the recorder, a hang is reported without a dump.
         return
 
 
@@ -102,7 +111,7 @@ else:
             serve_recorder(load_recorder())
     else:
         recorder = load_recorder()
-        try:  # Python would report an exception and go on to run the program
+        try:  # Exit on any exception. Python would only print it, and then run the program in the server's process.
             load(*SERVER)["main"](FOLDER, ROLE)
         except BaseException:
             os._exit(1)

@@ -1,4 +1,5 @@
-"""Makes sure that the workers' command line will stop in our sitecustomize, then executes it."""
+"""Starts the server: checks that the workers' command line will import our sitecustomize, and then executes that line.
+"""
 from __future__ import annotations
 
 import os
@@ -10,7 +11,8 @@ PADDING_BYTES = 16384
 
 
 def is_archive(file: str) -> bool:
-    return b"PK\x05\x06" in read(file)[-65557:]  # the end of a zip file's directory, before the longest comment
+    # Look for the signature of a zip file's end record, which with its comment takes at most 65,557 bytes.
+    return b"PK\x05\x06" in read(file)[-65557:]
 
 
 def check_interpreter(settings: Settings, python_path: str) -> None:
@@ -38,7 +40,8 @@ def main(folder: str) -> None:
             name = f"{folder}/output.{os.getpid()}"
             os.dup2(os.open(name, os.O_RDWR | os.O_CREAT | os.O_EXCL, 0o600), stream)
             os.unlink(name)
-        os.pwrite(0, b"\n", 0)  # so that the position shows whether an import reads it
+        # Give stdin one byte of content, so that its file position shows whether an import has read from it.
+        os.pwrite(0, b"\n", 0)
         del environment[ROLE]
         ours = {PADDING: " " * PADDING_BYTES, ROLE: f"server {control} {sys.argv[1]}",
                 "PYTHONPATH": folder if python_path is None else f"{folder}:{python_path}"}

@@ -1,4 +1,7 @@
-"""Sees what an import asks of the process. The hooks are in place only while the preloader runs a step."""
+"""Hooks standard functions to observe what an import does, such as reading environment variables or files.
+
+The hooks are installed only while the preloader runs an import.
+"""
 from __future__ import annotations
 
 import _io
@@ -27,7 +30,10 @@ FORWARDERS = ("os", "collections.abc", "_collections_abc", "posixpath")
 
 
 class Spy:
-    """Stands for a built-in function. Modules may keep it, so it compares, pickles and binds as that one does."""
+    """Wraps a built-in function, and calls `notice` before it. If `notice` returns a value, that replaces the call.
+
+    A module may keep a reference to the wrapper, so it compares, pickles and binds like the original function.
+    """
 
     def __init__(self, original: Callable, notice: Callable, watch: Watch) -> None:
         vars(self).update(__wrapped__=original, _notice=notice, _watch=watch)
@@ -57,7 +63,7 @@ class Spy:
 
 
 class Arguments(list):
-    """sys.argv while it is watched."""
+    """Replaces sys.argv during an import, and reports each read of the arguments."""
 
     notice: Any = bool
 
@@ -67,7 +73,8 @@ class Arguments(list):
 
 def reading(method: Callable) -> Callable:
     def noticed(self: Arguments, *arguments: Any) -> Any:
-        if arguments != (0,):  # the program's name is the same everywhere
+        # Reading sys.argv[0] is not reported, since the program's name is the same in all workers.
+        if arguments != (0,):
             Arguments.notice()
         return method(self, *arguments)
     return noticed
@@ -79,7 +86,10 @@ for method_name in ("__getitem__", "__iter__", "__contains__", "__len__", "__add
 
 
 def restore(variables: dict, originals: dict[int, Any]) -> None:
-    """After `from os import getpid` or `def main(argv=sys.argv)`."""
+    """Replaces our hooks in a module's variables and default arguments with the original objects.
+
+    A module keeps a hook through code such as `from os import getpid` or `def main(argv=sys.argv)`.
+    """
     for key, value in list(variables.items()):
         if id(value) in originals:
             variables[key] = originals[id(value)]
@@ -88,7 +98,7 @@ def restore(variables: dict, originals: dict[int, Any]) -> None:
 
 
 def answer_of_child(function: Callable, arguments: tuple) -> Any:
-    """None if it raises."""
+    """Calls `function` in a forked child process and returns its result, or None if it raises."""
     reading, writing = os.pipe()
     if not (child := os.fork()):
         try:
@@ -108,10 +118,14 @@ class Watch:
         self.thread = get_ident()
         self.active = False
         self.patched: list[tuple[Any, str, Any, Any]] = []
-        self.terminals: dict[Input, bool] = {}  # what imports were told
-        self.answers: dict[tuple[str, tuple], Any] = {}  # likewise, about the GPUs
-        self.files: dict[Input, Any] = {}  # all that they have looked at, with inputs.value()
-        self.unseeded: Any = set()  # generators of the module random
+        # The answers that imports were given when they asked whether a standard stream is a terminal.
+        self.terminals: dict[Input, bool] = {}
+        # The answers that imports were given about the GPUs, by function name and arguments.
+        self.answers: dict[tuple[str, tuple], Any] = {}
+        # Each file and folder that the imports have looked at, with its inputs.value() at that time.
+        self.files: dict[Input, Any] = {}
+        # The random.Random objects that imports have created without a seed. Each worker reseeds them.
+        self.unseeded: Any = set()
 
     @property
     def module(self) -> Module:
@@ -121,7 +135,10 @@ class Watch:
         return get_ident() == self.thread
 
     def unwatched(self, function: Callable, /, *arguments: Any, **keywords: Any) -> Any:
-        """An error of ours must not pass for the module's, which might catch it."""
+        """Calls one of the preloader's own functions with the hooks disabled.
+
+        If it raises, the import is refused. Our exception must not reach the module, which might catch it as its own.
+        """
         self.active = False
         try:
             return function(*arguments, **keywords)
@@ -190,7 +207,7 @@ class Watch:
             self.spy(os, name, lambda src, dst, *_, kind=kind, **__: self.on_move(src, kind, dst))
 
     def spy_on_gpus(self) -> None:
-        """As soon as PyTorch has loaded."""
+        """Hooks PyTorch's functions that query the GPUs. It does nothing until PyTorch has been imported."""
         for module, name in GPU_QUESTIONS if self.library.effects and inputs.loaded_torch() else ():
             function = namespace(sys.modules.get(module)).get(name)
             if function is not None and type(function) is not Spy:
@@ -198,8 +215,11 @@ class Watch:
                          self.on_question(name, function, (*arguments, *keywords.values())))
 
     def end(self, modules: list[Module]) -> set[str]:
-        """Takes the hooks out of these modules, too. Returns the names of those that a module has wrapped in turn.
-        They stay, and pass calls on."""
+        """Removes the hooks, including the references to them that `modules` have kept.
+
+        Returns the names of the hooks that a module has replaced with a wrapper of its own. These hooks cannot be
+        removed, and from now on only forward their calls.
+        """
         wrapped, originals, hooks = set(), {}, self.patched[::-1]
         self.patched, Arguments.notice = [], bool
         for owner, name, original, replacement in hooks:
@@ -214,7 +234,7 @@ class Watch:
             restore(namespace(sys.modules.get(module.name)), originals)
         return wrapped
 
-    # ---- what the loading module does
+    # ---- Handlers for what the module that is being imported does
 
     @staticmethod
     def asking_module() -> str:
@@ -236,7 +256,8 @@ class Watch:
 
     def hazard(self, hazard: str) -> None:
         asker = self.asking_module()
-        if asker == "psutil" or not is_harmless(hazard, asker):  # a psutil.Process() keeps the pid for its caller
+        # psutil's exemption does not apply here, since a psutil.Process() stores the pid on behalf of its caller.
+        if asker == "psutil" or not is_harmless(hazard, asker):
             self.library.on_hazard(hazard)
 
     def on_read(self, key: Input) -> None:
@@ -265,20 +286,23 @@ class Watch:
             self.log(effects.CALL, inputs.set_variable, key, None if content is None else os.fsencode(content))
 
     def on_native(self, *_arguments: Any, **_keywords: Any) -> None:
-        """It runs compiled code, or goes through the names of all variables."""
+        """Marks the module as one that may read any variable: it loads compiled code, or iterates over os.environ."""
         if self.library.effects and not self.module.standard and not self.module.native:
             self.module.native = True
             self.log(effects.NATIVE, self.library.effects.native.get())
 
     def on_random(self, _size: int) -> None:
-        """NumPy seeds a generator through SystemRandom."""
+        """Reports a call of urandom(). One from the module `random` counts as a seed, since NumPy seeds that way."""
         self.library.on_hazard(hazards.RANDOM_SEED if self.asking_module() == "random" else hazards.RANDOM_NAME)
 
     def on_seed(self, generator: Any, a: object = None, version: int = 2) -> None:
         (self.unseeded.add if a is None else self.unseeded.discard)(generator)
 
     def on_clock(self, pattern: str, moment: Any = None) -> None:
-        """The year alone is for a copyright line, and the time of a log record is not kept."""
+        """Reports a call of strftime() for the present date as a hazard.
+
+        The year alone is allowed, since it usually serves a copyright line. So is the time of a log record.
+        """
         is_now = moment is None or moment[:3] in (time.localtime()[:3], time.gmtime()[:3])
         if is_now and pattern != "%Y" and self.asking_module() != "logging":
             self.library.on_hazard(hazards.CLOCK)
@@ -315,17 +339,22 @@ class Watch:
         if not path.startswith("/"):
             self.on_read(inputs.DIRECTORY)
         path, module = os.path.abspath(path), self.module
-        if path.startswith(tuple(module.written)) or (kind == "write" and os.path.isdir(path)):  # as for O_TMPFILE
+        # Ignore what the module has created itself. Opening a directory for writing is O_TMPFILE, which leaves no file.
+        if path.startswith(tuple(module.written)) or (kind == "write" and os.path.isdir(path)):
             return
         if kind in ("write", "remove") and os.path.lexists(path):
             self.library.on_hazard(hazards.WRITES)
         elif kind == "write" or (kind == "mkdir" and self.asking_module() == "tempfile"):
-            module.written.add(path)  # it may be gone by the module's end
+            # A new file is a hazard only if it still exists at the end of the import, which check_files() tests.
+            module.written.add(path)
         elif kind == "read" or not self.library.settings.is_library(path):
             module.reads.add((path, kind == "list" and path not in sys.path))
 
     def check_files(self, module: Module) -> None:
-        """At the module's end, when it has made its folders."""
+        """Reports the files that the module has left behind, and logs the state of the paths that it has read.
+
+        Call this at the end of the module's import, so that any folders that it creates already exist.
+        """
         if any(map(os.path.lexists, module.written)):
             self.library.on_hazard(hazards.WRITES)
         for key in [key for key in module.reads if isinstance(key, tuple)]:

@@ -1,4 +1,4 @@
-"""Turns a fork of the preloader into what os::spawn() and a fresh interpreter would have made."""
+"""Turns a fork of the preloader into a worker, as if the agent had started a new Python with os::spawn()."""
 from __future__ import annotations
 
 import _io
@@ -30,7 +30,7 @@ class Channel:
         self.socket.setblocking(True)
 
     def receive(self) -> tuple[bytes, int | None]:
-        """A message, and the descriptor that came with it."""
+        """Returns the next message, and the file descriptor that was passed with it or None."""
         message, passed, flags, _ = self.socket.recvmsg(LONGEST_MESSAGE, self.sockets.CMSG_LEN(4))
         if not message or flags & (self.sockets.MSG_TRUNC | self.sockets.MSG_CTRUNC):
             raise Refusal("a message of the agent is incomplete")
@@ -48,7 +48,10 @@ class Channel:
 
 
 def replace_stream(number: int, source: int) -> None:
-    """The object stays, as log handlers hold it. What it knew of the former file goes."""
+    """Points the standard stream `number` at the descriptor `source`.
+
+    The stream object is initialised again in place rather than replaced, since log handlers hold references to it.
+    """
     os.dup2(source, number)
     os.close(source)
     stream: Any = (sys.__stdin__, sys.__stdout__, sys.__stderr__)[number]
@@ -59,7 +62,7 @@ def replace_stream(number: int, source: int) -> None:
 
 
 class Origin:
-    """The process as it was executed, before any import."""
+    """Remembers the preloader's name, arguments and environment at its start, and replaces them with a worker's."""
 
     def __init__(self, library: Library) -> None:
         self.library, self.settings = library, library.settings
@@ -75,7 +78,10 @@ class Origin:
         return self.library.tools["ctypes"]
 
     def find_areas(self) -> None:
-        """gVisor's /proc does not tell. The C library knows the first argument, and the variables follow the last."""
+        """Finds the memory that holds the process's arguments and environment, if /proc does not say, as in gVisor.
+
+        The C library has a pointer to the first argument, and the environment follows the last argument.
+        """
         arguments, environment = read("/proc/self/cmdline"), read("/proc/self/environ")
         start = self.ctypes.c_void_p.in_dll(self.ctypes.CDLL(None), "program_invocation_name").value
         if self.ctypes.string_at(start, len(arguments + environment)) == arguments + environment:
@@ -118,7 +124,10 @@ class Origin:
             sys.orig_argv[:] = words
 
     def take_environment(self, block: bytes) -> None:
-        """Common variables keep their addresses, and the values that listed imports gave them."""
+        """Sets the worker's environment variables, both in os.environ and in /proc/self/environ.
+
+        The variables that all workers share keep their addresses, and any values that imports from --preload gave them.
+        """
         wanted = variables(block)
         replaced = {*self.settings.varying, "PYTHONPATH", PADDING, ROLE}
         common = {name: value for name, value in self.environment.items() if name not in replaced}
@@ -133,7 +142,11 @@ class Origin:
         self.overwrite(*self.environment_area, os.fsencode(shown))
 
     def become_worker(self, channel: Channel, parent: int) -> int:
-        """Returns the local rank when the agent has taken this process as its worker. `parent` is about to exit."""
+        """Sets this process up as the agent instructs, and returns its local rank once the agent has accepted it.
+
+        `parent` is the pid of the process that has forked this one. It is about to exit, so that the agent adopts this
+        one.
+        """
         arguments, environment, cpus, memory, role = (channel.receive()[0] for _ in range(5))
         cgroup, *streams = (channel.receive()[1] for _ in range(4))
         os.setsid()
@@ -147,12 +160,14 @@ class Origin:
         for key, answer in self.library.watch.terminals.items():
             if inputs.value(key) != answer:
                 raise Refusal(f"an import has asked {inputs.text(key)}, and the answer differs in the worker")
-        for generator in self.library.watch.unseeded:  # Python reseeds the functions of `random` on its own
+        # After a fork, Python reseeds only the global generator of `random`, so reseed the other unseeded ones.
+        for generator in self.library.watch.unseeded:
             generator.seed()
-        for name in packages.RENEWALS.keys() & sys.modules.keys():  # the others when the program imports them
+        # Renew the modules that are visible now. replay.py renews the others when the program imports them.
+        for name in packages.RENEWALS.keys() & sys.modules.keys():
             packages.renew(name, sys.modules[name])
         for folder in [folder for folder, finder in sys.path_importer_cache.items() if finder is None]:
-            del sys.path_importer_cache[folder]  # it may exist by now
+            del sys.path_importer_cache[folder]  # Forget that this folder was missing, since it may exist by now.
         self.take_arguments(arguments)
         self.take_environment(environment)
         self.settings.note_start()
@@ -161,6 +176,7 @@ class Origin:
         kill = self.ctypes.c_ulong(_signal.SIGKILL)
         if self.ctypes.CDLL(None).prctl(PR_SET_PDEATHSIG, kill) or os.getppid() != self.agent:
             raise Refusal("the agent did not become the worker's parent")
-        self.ctypes.CDLL(None).prctl(PR_SET_PTRACER, self.ctypes.c_ulong(self.agent))  # fails without Yama
+        # Allow the agent to trace this process. The call fails harmlessly on a kernel without the Yama security module.
+        self.ctypes.CDLL(None).prctl(PR_SET_PTRACER, self.ctypes.c_ulong(self.agent))
         channel.send(str(os.getpid()))
         return int(channel.receive()[0])
