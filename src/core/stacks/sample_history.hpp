@@ -1,4 +1,5 @@
-// Keeps the latest samples of one rank's main thread, and sums them up as a profile.
+// Keeps the latest stack samples of one rank, and sums them up as a profile. Each sample shows the thread that the
+// sampler chose as the best sign of what the rank is doing, which need not be the main thread.
 //
 // stacks::StackSampler takes the samples and owns this history. The class does no I/O, and keeps at most kMaxSamples.
 #pragma once
