@@ -11,22 +11,26 @@
 namespace ddl::state {
 namespace {
 
-// `--rank` is also a setting of LoRA, so it is compared. Only rank 0's arguments are, where a process's rank is always
-// 0.
+// These flags only say where a process runs, so they are ignored when two commands are compared. `--rank` is not
+// listed, because it is also a setting of LoRA. Where it does mean the process's rank, it is always 0, since only the
+// arguments of rank 0 are compared.
 constexpr std::array<std::string_view, 5> kPlacementFlags{"local-rank", "node-rank", "master-addr", "master-port",
                                                           "dist-url"};
-// These may be settings of a model too, so their value must be the job's size.
+// These flags usually give the size of the job, but they may also be settings of a model. So such a flag is ignored in
+// a comparison only if its value equals the job's number of ranks or nodes.
 constexpr std::array<std::string_view, 3> kSizeFlags{"world-size", "nnodes", "num-nodes"};
 constexpr std::array<std::string_view, 5> kSecretFlagEndings{"token", "password", "secret", "api-key", "access-key"};
 constexpr std::array<std::string_view, 14> kLabelWords{"name",   "id",  "tag",     "time",       "timestamp",
                                                        "stamp",  "run", "exp",     "experiment", "out",
                                                        "output", "log", "logging", "logdir"};
-// Any other word makes the flag a setting, as in --subject_id and --out_dim.
+// A flag that only names a run (a label) has a word of kLabelWords, and may also have these words. Any other word makes
+// the flag a setting of the training, as in --subject_id and --out_dim.
 constexpr std::array<std::string_view, 9> kWordsBesideLabels{"dir",   "path",  "folder",  "file",  "job",
                                                              "wandb", "hydra", "trainer", "logger"};
 
-// "#" stands for a digit, and "~" for an optional separator. Longer forms come first. "1%…" is the Unix time
-// from 2023 to 2033: "%" is 7, 8 or 9, which spares sizes and seeds such as 1073741824 and 1234567890.
+// The patterns by which a timestamp is recognised, with the longer ones first. "#" stands for a digit, "~" for an
+// optional separator, and "%" for 7, 8 or 9. The patterns that begin with "1%" match Unix times from 2023 to 2033, but
+// not sizes and seeds such as 1073741824 and 1234567890.
 constexpr std::array<std::string_view, 9> kTimestampForms{"20##~##~##~##~##~##~#########",
                                                           "20##~##~##~##~##~##~######",
                                                           "20##~##~##~##~##~##",
@@ -40,7 +44,8 @@ constexpr std::string_view kDateRangeForm = "20##-##-##~20##-##-##";
 constexpr std::array<std::string_view, 4> kTimeFormsInLabels{"##~##~##~##~##~##", "##~##~##~##~##", "##~##~##~##",
                                                              "##~##~##"};
 
-// "--Master_Port=1" gives "master-port". Empty: the argument is neither a flag nor an assignment.
+// Returns the normalised name of a flag: "--Master_Port=1" gives "master-port". Returns "" if the argument is neither a
+// flag nor an assignment.
 std::string flag_name_of(std::string_view argument) {
     if (!argument.starts_with('-') && argument.find('=') == std::string_view::npos) {
         return "";
@@ -52,7 +57,8 @@ std::string flag_name_of(std::string_view argument) {
     return name;
 }
 
-// The digest is too short to give a secret away, and long enough to notice another --pad-token.
+// Returns the text that is recorded in place of a secret: "***" and five digits of its digest. That is too little to
+// reveal the secret, but enough to notice that a value such as that of --pad-token has changed.
 std::string hidden_value(std::string_view value) {
     constexpr std::size_t kDigits = 5;
     const std::string whole = digest(value);
@@ -67,7 +73,8 @@ bool fits_form(char found, char wanted) {
     return wanted == '#' || wanted == '%' ? found >= (wanted == '#' ? '0' : '7') && found <= '9' : found == wanted;
 }
 
-// Returns how many characters at the start of `text` have that form and end a number; 0: none do.
+// Returns how many characters at the start of `text` match the timestamp pattern `form`. Returns 0 if the pattern does
+// not match, if another digit follows the match, or if the match is a plain number that ends in five zeros.
 std::size_t length_of_form(std::string_view text, std::string_view form) {
     constexpr std::string_view kSeparators = "-_:./T ";
     std::size_t at = 0;
@@ -90,7 +97,8 @@ std::string without_forms(std::string text, std::span<const std::string_view> fo
             continue;
         }
         const std::string_view rest = std::string_view(text).substr(start);
-        if (rest.starts_with("0.") || length_of_form(rest, kDateRangeForm) > 0) {  // a fraction is no time either
+        // Skip decimal fractions and date ranges, whose digits could be mistaken for a timestamp.
+        if (rest.starts_with("0.") || length_of_form(rest, kDateRangeForm) > 0) {
             start += rest.starts_with("0.") ? 2 : kDateRangeForm.size() - 1;
             continue;
         }
@@ -127,7 +135,8 @@ bool is_label(const std::vector<std::string>& arguments, std::size_t at) {
     return std::ranges::find_first_of(words, kLabelWords) != words.end() && std::ranges::all_of(words, is_known);
 }
 
-// The places at which two commands of equal length differ in more than the time or the job's id.
+// Returns the indexes of the arguments in which two commands differ, ignoring timestamps and the scheduler's job id.
+// Both commands must have the same number of arguments.
 std::vector<std::size_t> lasting_differences(const Description& one, const Description& other) {
     const auto lasting_text = [](const Description& launch, std::size_t at) {
         const std::string text = without_job(without_timestamps(launch.arguments[at]), launch.job);

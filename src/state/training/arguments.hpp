@@ -1,6 +1,8 @@
-// Compares the commands of two launches, apart from what changes between launches of one training.
+// Compares the commands of two launches. The comparison ignores what may change between launches of the same training,
+// such as timestamps, job ids and the master's address.
 //
-// Pure. A *label* is the value of a flag such as --run_name or --output_dir, which names a run and sets nothing.
+// These functions do no I/O. A *label* is the value of a flag such as --run_name or --output_dir, which names a run but
+// does not affect its results.
 #pragma once
 
 #include <set>
@@ -11,21 +13,24 @@
 
 namespace ddl::state {
 
-// Leaves out the flags that say where a rank runs, and replaces secrets by digests. `job_sizes`: its
-// numbers of ranks and of nodes.
+// Returns the arguments without the flags that say where a rank runs, and with digests in place of secrets. `job_sizes`
+// holds the job's number of ranks and its number of nodes. A flag such as --world-size is removed only if it has one of
+// those values.
 [[nodiscard]] std::vector<std::string> comparable_arguments(const std::vector<std::string>& arguments,
                                                             const std::set<std::string>& job_sizes);
 
-// Leaves out the program's own request to go on from its newest state, such as `--resume` or `--resume=auto`. A request
-// that names a checkpoint or a step stays.
+// Returns the arguments without the program's own flag for resuming from its newest state, such as `--resume` or
+// `--resume=auto`. The flag is kept if it names a particular checkpoint or step.
 [[nodiscard]] std::vector<std::string> without_resume_switch(std::vector<std::string> arguments);
 
-// For a child of Python's multiprocessing, release 0.4.0 recorded the child's own command in place of the script.
+// Whether `recorded` is the command of a child of Python's multiprocessing that has the same arguments as `now`.
+// Release 0.4.0 recorded such a child's own command (`-c ...`) in place of the script's name.
 [[nodiscard]] bool is_child_command_of(const std::vector<std::string>& recorded, const std::vector<std::string>& now);
 
 // Replaces each digit of a timestamp by "?". A date without a time of day stays, since it may select the data.
 [[nodiscard]] std::string without_timestamps(std::string text);
-// In a label, any six or more digits in pairs count as a time too.
+// Whether the two launches have the same arguments, apart from timestamps and the scheduler's job id. In the value of a
+// flag such as --run_name, three to six pairs of digits also count as a timestamp.
 [[nodiscard]] bool differ_only_in_time_or_job(const Description& one, const Description& other);
 [[nodiscard]] bool differ_only_in_labels(const Description& one, const Description& other);
 

@@ -21,7 +21,8 @@ std::string shown_command(const std::vector<std::string>& arguments) {
     return concat({"`", text.substr(0, kMaxShownCommand), text.size() > kMaxShownCommand ? "..." : "", "`"});
 }
 
-// A long command is shown from the flag before its first difference.
+// Returns a sentence that shows the earlier and the present command. If the earlier command is long, "..." replaces the
+// equal arguments between the program and the flag that precedes the first difference.
 std::string argument_difference(std::vector<std::string> earlier, std::vector<std::string> now) {
     const auto equal = std::ranges::mismatch(earlier, now).in1 - earlier.begin();
     if (command_text(earlier).size() > kMaxShownCommand && equal > 2) {
@@ -44,8 +45,9 @@ std::uint64_t furthest_step(const StoredTraining* training) {
     return training == nullptr || training->steps.empty() ? 0 : *training->steps.rbegin();
 }
 
-// A module is found by its name, since the program may now import it from another place. A new module is no
-// difference, since an import may depend on what there is to resume.
+// Describes the first source or settings file that has changed since the `earlier` launch, or returns "" if none has.
+// Modules are matched by name, since the program may now import them from another path. A newly imported module does
+// not count as a change, since a program may import some modules only when it resumes.
 std::string file_difference(const Description& earlier, const ChoiceRequest& request) {
     const std::vector<SourceFile>& present = request.description.files;
     for (const SourceFile& file : earlier.files) {
@@ -66,7 +68,8 @@ std::string file_difference(const Description& earlier, const ChoiceRequest& req
     return "";
 }
 
-// Tells a path that may be a checkpoint from one of data or of a scratch folder. `text` includes the flag before it.
+// Whether a path on the command line looks like a checkpoint, rather than like data or a scratch folder. `text` holds
+// the path and the flag before it.
 bool speaks_of_checkpoint(std::string_view text) {
     constexpr std::array<std::string_view, 7> kSigns{"resume", "restore", "load",        "checkpoint",
                                                      "ckpt",   ".pt",     ".safetensors"};
@@ -130,7 +133,9 @@ private:
         return earlier == now_.arguments || is_child_command_of(earlier, now_.arguments) ||
                (!one.is_finished && earlier == without_resume_switch(now_.arguments));
     }
-    // A requeue and a chain run one script again, which may pass the time or the job's id.
+    // Whether this launch has the same arguments as the stored training. After a requeue, or with an explicit --resume
+    // as in a chain of jobs, timestamps and job ids are ignored, because the same batch script passes new ones each
+    // time.
     [[nodiscard]] bool has_same_arguments(const StoredTraining& one) const {
         const bool is_same_script = is_of_earlier_attempt(one) || (request_.mode.is_explicit() && !one.is_running);
         return has_equal_arguments(one) || (is_same_script && differ_only_in_time_or_job(one.record.description, now_));
@@ -161,7 +166,8 @@ private:
         return one.record.origin.fresh_state == request_.origin.fresh_state;
     }
 
-    // The stored profile as this launch sees it. The training lies in this call's directory, even if that was moved.
+    // Returns the stored training's profile, adjusted for a comparison with this call. Its directory trait is replaced
+    // by this call's, because the training was found in this call's directory, even if that directory has been moved.
     [[nodiscard]] Profile profile_of(const StoredTraining& one) const {
         Profile profile = one.record.profile;
         if (profile.traits.size() < kTraitCount) {
@@ -178,12 +184,15 @@ private:
         if (has_same_arguments(one)) {
             take_from_call(Trait::kArguments);
         }
-        // A stop is final only if another training has followed. Otherwise it may have been due to a time limit.
+        // A training that the program has left unfinished counts as over only if the program went on to another
+        // training. Otherwise the program may just have stopped at a time limit.
         profile.was_left = profile.was_left && one.record.history.has_successor;
         return profile;
     }
 
-    // A record may not know of its siblings: it is a node's copy, or only a later start of the program has shown them.
+    // Adds to `profile` how it differs from its siblings (the program's other trainings) that are stored in the
+    // directory. The record itself may lack this information, if it is a node's copy or if the siblings ran only in a
+    // later launch.
     void add_stored_siblings(Profile& profile, const TrainingRecord& record) const {
         for (const StoredTraining& other : stored_) {
             const Profile& sibling = other.record.profile;
@@ -200,8 +209,10 @@ private:
         }
     }
 
-    // A finished training says that the whole program has finished. It has no state to mix up, unless the user asks for
-    // its preserved snapshot.
+    // Whether this call's traits (data, settings, shapes and so on) are compared with those of the stored training.
+    // They are not compared with a finished training: its record means that the whole program has finished, and it has
+    // no state that could be loaded by mistake. The exception is a preserved snapshot that the user asks for with
+    // --resume=STEP.
     [[nodiscard]] bool are_traits_compared(const StoredTraining& one) const {
         const bool is_asked_for =
             request_.mode.kind == ResumeMode::Kind::kStep && one.steps.contains(request_.mode.step);
@@ -209,7 +220,9 @@ private:
     }
 
     [[nodiscard]] bool may_be_this_call(const StoredTraining& one) const {
-        if (!has_same_name(one) && one.record.history.has_successor) {  // an earlier fold, which a program may skip
+        // A training that has another name and was followed by a further training is an earlier stage of the program,
+        // such as an earlier fold of a cross-validation. The program may skip that stage now.
+        if (!has_same_name(one) && one.record.history.has_successor) {
             return false;
         }
         if (one.record.profile.traits.empty()) {
@@ -218,7 +231,8 @@ private:
         return !are_traits_compared(one) || is_singled_out(profile_of(one), request_.call);
     }
 
-    // The checkpoint that this launch names and the stored training did not; empty: there is none.
+    // Returns the checkpoint that this launch is told to start from and the earlier launch was not, or "" if there is
+    // none.
     [[nodiscard]] std::string newly_named_checkpoint(const Description& earlier) const {
         if (!now_.checkpoint.empty()) {
             return now_.checkpoint == earlier.checkpoint ? "" : now_.checkpoint;
@@ -235,7 +249,7 @@ private:
         return "";
     }
 
-    // Why this launch does not continue that training unasked; empty: it may.
+    // Returns the reason why this launch must not continue the stored training automatically, or "" if it may do so.
     [[nodiscard]] std::string difference(const StoredTraining& one) const {
         if (std::string reason = difference_of_launches(one); !reason.empty() || !are_traits_compared(one)) {
             return reason;
@@ -280,7 +294,8 @@ private:
         return found;
     }
 
-    // Several trainings fit equally well, and something that we cannot see may tell them apart.
+    // Whether several stored trainings match this call equally well. They may then differ in something that ddlaunch
+    // cannot see, so none of them can be chosen safely.
     [[nodiscard]] bool is_ambiguous() const {
         const StoredTraining& best = *matches_.front();
         if (is_requeued(best) || best.record.history.launch == request_.launch) {
@@ -298,8 +313,9 @@ private:
 
     // ---- choosing
 
-    // A requeued job does not go back or start anew a second time. If a program runs several trainings, a step applies
-    // only to the one that was interrupted.
+    // Returns the --resume mode that applies to this call. --resume=never and --resume=STEP act only once, so a
+    // requeued job does not start anew or go back a second time. If a program runs several trainings, --resume=STEP
+    // applies only to the training that was interrupted.
     [[nodiscard]] ResumeMode::Kind effective_mode() const {
         const StoredTraining* const match = matches_.empty() ? nullptr : matches_.front();
         if (match != nullptr && match->record.history.launch == request_.launch) {
@@ -333,7 +349,8 @@ private:
         return is_meant ? ResumeMode::Kind::kStep : ResumeMode::Kind::kAuto;
     }
 
-    // Returns an unfinished training that this job may or may not have meant before its requeue; null: there is none.
+    // Returns an unfinished training that this job ran before it was requeued, if it is unclear whether this call is
+    // the same training, for example because the run's name has changed. Returns null if there is no such doubt.
     [[nodiscard]] const StoredTraining* doubt_after_requeue() const {
         const bool is_exact = !matches_.empty() && has_equal_arguments(*matches_.front());
         if (is_exact || now_.named_by != NamedBy::kCommand) {
@@ -361,13 +378,16 @@ private:
                 continue;
             }
             choice_.predecessor = choice_.predecessor != 0 ? choice_.predecessor : match->record.history.key;
-            if (match->steps.empty()) {  // a preserved snapshot needs its training's record
+            // Keep the record of a finished training that still has a preserved snapshot, since the snapshot needs it.
+            if (match->steps.empty()) {
                 choice_.superseded.push_back(match->record.history.key);
             }
         }
     }
 
-    // A new trial of a search is no sole training, although it is this launch's first.
+    // Lets a new training note the traits in which it differs from stored trainings of the same command. For example, a
+    // new trial of a hyperparameter search has earlier trials as siblings, even if it is the first training of this
+    // launch.
     void inherit_distinctions() {
         for (const StoredTraining& one : stored_) {
             const bool may_be_sibling =
@@ -413,7 +433,9 @@ private:
         }
     }
 
-    // Only the most similar training is tried. At another world size nothing can be compared, and the user must choose.
+    // Handles stored trainings that match except for environment variables. The most similar one is continued on
+    // probation, which means that two steps are repeated and must give the same results as before. At another world
+    // size the results cannot be compared, so the launch is refused and the user must choose.
     void choose_on_probation() {
         if (with_other_variables_.empty()) {
             return;
@@ -444,7 +466,9 @@ private:
         }
     }
 
-    // The flag excuses an edit. If nothing was edited, other traits mean that this is another call of the program.
+    // Whether --resume=latest may continue the stored training although the command or the program's files have
+    // changed. If nothing has changed and the training still does not match, its traits differ, so it is another of the
+    // program's trainings and must not be continued.
     [[nodiscard]] bool may_be_latest(const StoredTraining& one) const {
         const bool is_of_this_command = has_same_arguments(one) && (one.is_finished || !one.steps.empty());
         const bool has_state = is_own_task(one) && !one.is_finished && !one.is_running && !one.steps.empty();
@@ -471,7 +495,8 @@ private:
         }
         const StoredTraining& best = *allowed.front();
         if (!is_own_task(best) && (best.is_running || (!matches_.empty() && is_ambiguous()))) {
-            choose_unasked();  // the tasks of this array run side by side
+            // The tasks of this job array run side by side, so this task must not take over another task's training.
+            choose_unasked();
         } else if (!best.is_finished) {
             continue_with(best);
         } else if (!request_.has_program_begun) {
@@ -486,7 +511,7 @@ private:
         const auto has_step = [step](const StoredTraining* one) {
             return one->steps.contains(step);
         };
-        Trainings allowed = matches_;  // the matches are tried first
+        Trainings allowed = matches_;  // Trainings that match this launch are searched for the step first.
         std::ranges::copy(candidates_where([this](const StoredTraining& one) { return fits_this_job(one); }),
                           std::back_inserter(allowed));
         if (const auto found = std::ranges::find_if(allowed, has_step); found != allowed.end()) {
@@ -547,8 +572,9 @@ private:
 
     // ---- lines
 
-    // Warns of the most advanced snapshot that this launch skips. It ignores the program's other trainings and, when it
-    // continues one, other array tasks.
+    // Tells the user about the most advanced snapshot in the directory that this launch does not use. Snapshots of the
+    // program's other trainings are not mentioned. If the launch continues a training, those of other array tasks are
+    // not mentioned either.
     void name_what_is_passed_over() {
         const StoredTraining* const continued = choice_.continued;
         Trainings passed = candidates_where([this, continued](const StoredTraining& one) {
@@ -610,13 +636,18 @@ private:
     const std::vector<StoredTraining>& stored_;
     const ChoiceRequest& request_;
     const Description& now_;
-    Trainings candidates_;  // those that this call may be, the most likely one first
+    // The stored trainings that could be this call's training, with the most likely one first.
+    Trainings candidates_;
     Trainings of_other_calls_;
-    Trainings matches_;               // the candidates that this launch may continue unasked
-    Trainings with_other_variables_;  // those that would be matches if no variable had changed
+    // The candidates that this launch may continue without an explicit --resume.
+    Trainings matches_;
+    // The candidates that would be in `matches_` if no environment variable had changed.
+    Trainings with_other_variables_;
     TrainingChoice choice_;
-    std::string reason_;          // why a match is not continued
-    bool has_explained_ = false;  // a line has said why a new training starts
+    // Tells the user why a matching training is not continued.
+    std::string reason_;
+    // Whether a message has already told the user why a new training starts.
+    bool has_explained_ = false;
 };
 
 }  // namespace

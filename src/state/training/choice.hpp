@@ -1,7 +1,8 @@
-// Which training in a directory a new launch continues, if any, and what it tells the user about the others.
+// Decides which of the trainings stored in a directory a new launch continues, if any, and what the user is told about
+// the others.
 //
-// Pure. In doubt the launch starts a new training, and a line says what differs and how to go on from the old one.
-// TrainingTracker asks only if the call is none of the trainings that its own launch has opened.
+// This code does no I/O. In doubt, the launch starts a new training, and a message says what differs and how to
+// continue the old one. The choice is not needed after a restart, when the call reopens a training of its own launch.
 #pragma once
 
 #include <cstdint>
@@ -35,7 +36,9 @@ struct StoredTraining {
     TrainingRecord record{};
     bool is_finished = false;
     std::set<std::uint64_t> steps{};  // the steps of the snapshots that have a part in the directory
-    bool is_running = false;          // another job owns it; the caller learns that only when it tries to own it
+    // Whether another running job owns the training. The caller finds this out only when it tries to claim the
+    // training.
+    bool is_running = false;
 };
 
 struct ChoiceRequest {
@@ -43,20 +46,28 @@ struct ChoiceRequest {
     std::string directory{};  // the directory as messages name it
     ResumeMode mode{};
     wire::LaunchId launch{};
-    bool is_first_of_launch = true;    // this launch has opened no other training
-    bool ignores_other_tasks = false;  // the user has said that the tasks of this array are no chain
-    // This round has opened another training of the same command, so what an older run has finished ends nothing.
+    bool is_first_of_launch = true;  // Whether this launch has not opened any other training yet.
+    // Whether the user has declared the tasks of this job array independent, so that none continues another's training.
+    bool ignores_other_tasks = false;
+    // Whether this round has already opened another training of the same command. If so, --resume=latest does not end
+    // the job when it finds a training that an earlier launch has finished.
     bool has_program_begun = false;
     OpeningCall call{};
-    // The class Snapshots has no traits, and a program may open its training again in the same round.
+    // Whether the program uses the low-level class Snapshots. That class reports no traits, and the program may open
+    // the same training more than once in a round.
     bool is_byte_interface = false;
-    std::uint64_t call_number_of_0_4 = 0;  // compared with Description::call in records without a profile
-    // The present digest of a file that a record lists and the description does not; empty: it cannot be read.
+    // The number of similar trainings that this round has opened before this call. Records of release 0.4.0 have no
+    // profile, so they are matched by comparing this number with their Description::call.
+    std::uint64_t call_number_of_0_4 = 0;
+    // Returns the present digest of a file, or "" if the file cannot be read. It is called for files that a stored
+    // record lists but `description` does not.
     std::function<std::string(const std::string& path)> digest_of{};
     std::function<bool(const std::string& argument)> names_a_path{};
-    Origin origin{};  // as it would be if this call started a training
+    // The environment variables and initial state that would be recorded if this call started a new training.
+    Origin origin{};
     VariableLookup digest_of_variable{};
-    // The step of a training's newest snapshot after which a resume could compare steps; nullopt: it has none.
+    // Returns the step of a training's newest snapshot whose following steps were sampled, so that a resume can repeat
+    // and compare them. Returns nullopt if the training has no such snapshot.
     std::function<std::optional<std::uint64_t>(wire::TrainingKey)> comparable_step{};
 };
 
@@ -67,13 +78,13 @@ struct UserLine {
     UserMessage message{};
 };
 
-// A launch whose variables have changed continues a training on probation: it changes nothing until the repeated steps
-// have agreed with those of the run before it.
+// A launch whose environment variables have changed continues a training on probation. It changes none of the
+// training's files until the steps that it repeats have given the same results as in the earlier run.
 struct Probation {
-    std::uint64_t step = 0;                // of the snapshot to start from
-    std::vector<std::string> variables{};  // those that have changed
-    std::string change{};                  // says which they are, and which training they concern
-    std::string remedy{};                  // what the user can do if the probation fails
+    std::uint64_t step = 0;                // The step of the snapshot to start from.
+    std::vector<std::string> variables{};  // The names of the environment variables that have changed.
+    std::string change{};                  // A clause for the user that names those variables and the training.
+    std::string remedy{};                  // What the user can do if the probation fails.
 
     // Returns the error for a failed probation. `reason` continues the sentence about the change.
     [[nodiscard]] UserMessage refusal(std::string_view reason) const;
@@ -83,23 +94,31 @@ struct TrainingChoice {
     enum class Kind : std::uint8_t { kNew, kContinue, kFinished, kRefused };
 
     Kind kind = Kind::kNew;
-    const StoredTraining* continued = nullptr;  // with kContinue: points into the caller's list
-    // With kContinue, that training's profile as it was compared. With kNew, only the distinctions that it inherits.
+    // With kContinue, the training to continue. It points into the list that was passed to choose_training().
+    const StoredTraining* continued = nullptr;
+    // With kContinue, this is the continued training's profile as it was used in the comparison. With kNew, only its
+    // `distinctions` are set, which say how the new training differs from stored trainings of the same program.
     Profile profile{};
-    bool goes_back = false;                       // the launch goes back to the step that --resume names
-    bool has_twin = false;                        // with kNew: see TrainingHistory
-    std::vector<wire::TrainingKey> superseded{};  // the keys of finished trainings whose place the new one takes
-    // With kNew, the latest finished training that this call would otherwise have continued; 0: there is none.
+    // Whether the launch goes back to the step that --resume=STEP names.
+    bool goes_back = false;
+    // With kNew, whether another unfinished training in the directory has the same description.
+    bool has_twin = false;
+    // The keys of the finished trainings that the chosen training replaces.
+    std::vector<wire::TrainingKey> superseded{};
+    // With kNew, the key of the latest training that matches this call but has finished, or 0 if there is none.
     wire::TrainingKey predecessor{};
-    std::vector<UserLine> lines{};         // the messages; with kRefused, only the error
-    std::optional<Probation> probation{};  // with kRefused: it has failed already
+    // The messages for the user. With kRefused, the only message is the error.
+    std::vector<UserLine> lines{};
+    // Set if the training is continued on probation. With kRefused, it describes a probation that could not even begin.
+    std::optional<Probation> probation{};
 };
 
 [[nodiscard]] TrainingChoice choose_training(const std::vector<StoredTraining>& stored, const ChoiceRequest& request);
-// Whether this job had this call's training among `stored` before its requeue.
+// Whether `stored` contains a training that matches this call and that the same scheduler job ran before its requeue.
 [[nodiscard]] bool has_requeued_training(const std::vector<StoredTraining>& stored, const ChoiceRequest& request);
 
-// Whether a file of this launch is one that the earlier training has written, and none of its settings.
+// Whether `file`, which this launch reads, was written by the earlier training, and so is not one of its settings
+// files.
 [[nodiscard]] bool is_output_of(const Description& earlier, const SourceFile& file);
 
 }  // namespace ddl::state

@@ -30,7 +30,9 @@ void add_training_file(TrainingsByKey& trainings, const std::string& name) {
             trainings[*key].owners.push_back(name);
         } else if (suffix == wire::kRecordSuffix || suffix == wire::kFinishedSuffix) {
             TrainingFiles& files = trainings[*key];
-            if (files.record.empty() || files.is_finished) {  // with both files, the training has started anew
+            // If both a .record and a .finished file exist, the training has been started again, so the .record file
+            // wins.
+            if (files.record.empty() || files.is_finished) {
                 files.record = name;
                 files.is_finished = suffix == wire::kFinishedSuffix;
             }
@@ -50,7 +52,8 @@ std::set<std::uint64_t> TrainingFiles::steps() const {
 
 Result<TrainingsByKey> list_trainings(const std::string& directory, std::string_view prefix) {
     TrainingsByKey trainings;
-    // A program with many trainings lists thousands of names for each, so this avoids std::filesystem's paths.
+    // This uses readdir() because std::filesystem is slower. A program with many trainings lists thousands of file
+    // names each time that it opens a training.
     const std::unique_ptr<DIR, int (*)(DIR*)> listing(::opendir(directory.c_str()), ::closedir);
     while (listing) {
         errno = 0;
@@ -106,7 +109,8 @@ Result<TrainingRecord> read_training_record(const std::string& path) {
 }
 
 bool write_training_record(const std::string& directory, const TrainingRecord& record) {
-    std::error_code ignored;  // opening the file tells more
+    // An error here is ignored, because writing the file then fails too and reports a more useful error.
+    std::error_code ignored;
     std::filesystem::create_directories(directory, ignored);
     const std::string path = record_path(directory, record.history.key);
     const std::string text = encode_training_record(record);

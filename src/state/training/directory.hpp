@@ -1,6 +1,7 @@
 // Reads and writes the records in a directory of snapshots, and lists the files of each training there.
 //
-// For rank 0 at the start of a round, and for `ddlaunch snapshots`. The calls block on the disk, and open no part.
+// Rank 0 uses these functions at the start of a round, and so does `ddlaunch snapshots`. They block on the disk. They
+// never open the files that hold a snapshot's data.
 #pragma once
 
 #include <cstdint>
@@ -17,29 +18,36 @@
 namespace ddl::state {
 
 struct TrainingFiles {
-    std::string record{};  // the file's name; empty: it has none, like the trainings of 0.3.0
+    // The name of the record file. It is empty if the training has no record, as is the case for those of release
+    // 0.3.0.
+    std::string record{};
     bool is_finished = false;
     std::vector<std::string> owners{};
     std::vector<wire::PartName> parts{};
-    std::vector<std::string> others{};  // unfinished parts, and the small files beside snapshots
+    // The names of partly written snapshot files, and of the small auxiliary files that belong to snapshots.
+    std::vector<std::string> others{};
 
-    [[nodiscard]] std::set<std::uint64_t> steps() const;  // of the snapshots that have a part
+    // Returns the steps of all snapshots that have at least one part in the directory.
+    [[nodiscard]] std::set<std::uint64_t> steps() const;
 };
 using TrainingsByKey = std::map<wire::TrainingKey, TrainingFiles>;
 
-// A directory that does not exist is empty. Files that are no training's, or lack the prefix, are left out.
+// Lists the files in `directory` whose names begin with `prefix`, grouped by training. Files that belong to no training
+// are left out. A directory that does not exist counts as empty.
 [[nodiscard]] Result<TrainingsByKey> list_trainings(const std::string& directory, std::string_view prefix = {});
-// For ranks, which go on without a directory that they cannot read.
+// Does the same as list_trainings(), but warns and returns an empty list if the directory cannot be read. Ranks use it,
+// because they keep training in that case.
 [[nodiscard]] TrainingsByKey list_or_warn(const std::string& directory, std::string_view prefix = {});
 
-// The step of the newest snapshot after which rank 0 has noted a whole step, or else an optimiser's update.
+// Returns the step of the newest snapshot that a resume can be checked against, because rank 0 sampled the state after
+// the next step. Failing that, a sample after the next optimiser update is enough. Returns nullopt if there is neither.
 [[nodiscard]] std::optional<std::uint64_t> comparable_step(const std::string& directory, wire::TrainingKey key);
 
 [[nodiscard]] std::string record_path(const std::string& directory, wire::TrainingKey key,
                                       std::string_view suffix = wire::kRecordSuffix);
-// The error names the file and what is wrong with it.
+// Reads and decodes a record file. An error names the file and says what is wrong with it.
 [[nodiscard]] Result<TrainingRecord> read_training_record(const std::string& path);
-// Creates the directory, and replaces the record as a whole. Warns and returns false if that fails.
+// Creates the directory if necessary, and replaces the record file atomically. Warns and returns false if that fails.
 bool write_training_record(const std::string& directory, const TrainingRecord& record);
 
 }  // namespace ddl::state

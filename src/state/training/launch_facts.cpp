@@ -31,8 +31,10 @@ constexpr std::size_t kMaxSettingsBytes = std::size_t{1} << 20U;
 struct SchedulerVariables {
     const char* job;
     const char* array_task;
-    const char* requeues;     // null: the scheduler does not count them
-    std::int64_t first_task;  // a lower index, or a word, means that the job is in no array
+    // The name of the variable that counts the job's requeues, or null if the scheduler has no such variable.
+    const char* requeues;
+    // The lowest index of an array task. If the task variable is lower or is not a number, the job is not in an array.
+    std::int64_t first_task;
 };
 constexpr std::array<SchedulerVariables, 6> kSchedulerVariables{{
     {"SLURM_JOB_ID", "SLURM_ARRAY_TASK_ID", "SLURM_RESTART_COUNT", 0},
@@ -60,7 +62,8 @@ void add_scheduler_facts(Description& description) {
     }
 }
 
-// The path in "config.yaml", "--config=config.yaml" or "@config.yaml".
+// Returns the path that an argument names, such as config.yaml in "config.yaml", "--config=config.yaml" or
+// "@config.yaml".
 std::string path_in_argument(const std::string& argument) {
     if (::access(argument.c_str(), F_OK) == 0) {
         return argument;
@@ -72,13 +75,15 @@ std::string path_in_argument(const std::string& argument) {
 std::vector<std::string> arguments_of_process() {
     const std::string text = read_start_of_file("/proc/self/cmdline", kMaxSettingsBytes).value_or("");
     const std::vector<std::string_view> arguments = split(text, '\0');
-    return {arguments.begin(), arguments.end() - 1};  // each one ends with a null byte
+    // Each argument ends with a null byte, so the last piece of the split is empty and is dropped.
+    return {arguments.begin(), arguments.end() - 1};
 }
 
-// A small text file. Checkpoints and large data are not settings.
+// Whether the path names a text file of at most 1 MiB. Checkpoints and large data files do not count as settings.
 bool is_settings_file(const std::string& path) {
     std::error_code ignored;
-    if (!std::filesystem::is_regular_file(path, ignored)) {  // reading a pipe would take the program's input
+    // Only regular files are read, because reading from a pipe would consume the program's input.
+    if (!std::filesystem::is_regular_file(path, ignored)) {
         return false;
     }
     const Result<std::string> text = read_start_of_file(path, kMaxSettingsBytes + 1);
@@ -96,7 +101,8 @@ FileTime read_clock(clockid_t clock) {
     return file_time_of(time);
 }
 
-// Field 22 of /proc/self/stat has the start in clock ticks since boot. If that is unknown, the answer is "now".
+// Returns the time at which this process started, or the present time if that is unknown. Field 22 of /proc/self/stat
+// holds the start time in clock ticks since boot.
 FileTime start_of_process() {
     constexpr std::size_t kStartAfterName = 19;
     const std::string status = read_start_of_file("/proc/self/stat", kMaxSettingsBytes).value_or("");
@@ -107,7 +113,8 @@ FileTime start_of_process() {
     return read_clock(CLOCK_REALTIME) - age;
 }
 
-// The process may have read a file before it was saved again, so the present content says nothing about this training.
+// Whether the file was modified after `start`. The process may have read such a file before the modification, so its
+// present content may not be what the training uses.
 bool is_saved_since(const std::string& path, FileTime start) {
     struct stat facts {};
     return ::stat(path.c_str(), &facts) == 0 && file_time_of(facts.st_mtim) > start &&
@@ -187,7 +194,8 @@ Origin origin_of_call(const ProgramFacts& program) {
     return origin;
 }
 
-// A program may remove or change a variable after reading it, so the value with which the process began counts.
+// Programs may remove or change an environment variable after reading it, so this prefers the value that the variable
+// had when the process started. The digests are cached, because computing one is slow.
 std::uint64_t digest_of_variable(const std::string& name) {
     static const std::string initial = '\0' + read_start_of_file("/proc/self/environ", kMaxSettingsBytes).value_or("");
     static std::map<std::string, std::uint64_t> digests;
@@ -205,7 +213,7 @@ std::uint64_t digest_of_variable(const std::string& name) {
     return known;
 }
 
-// The launcher has checked the value.
+// The value needs no validation here, because the launcher has checked it.
 std::string resume_flag_of_launch() {
     const std::string value = worker::text_of("DDLAUNCH_RESUME");
     return value.empty() ? "auto" : value;

@@ -1,6 +1,6 @@
-// Collects the Description of this process's training: from the program, its files and the scheduler's variables.
+// Collects the Description of this process's training from the program, its files and the scheduler's variables.
 //
-// For rank 0 at the start of a round. The calls read files, and so block.
+// Rank 0 calls these functions at the start of a round. They read files, so they may block.
 #pragma once
 
 #include <map>
@@ -14,31 +14,41 @@ namespace ddl::state {
 
 // What only the program knows about itself. Python's adapters fill it in; a plain Snapshots object leaves it empty.
 struct ProgramFacts {
-    bool is_named_by_command = false;      // the command names the training, unless there is an identity
-    std::vector<std::string> arguments{};  // empty: those of the process
-    std::vector<SourceFile> files{};       // its modules and the settings that it has read, without digests
-    std::set<std::string> outputs{};       // files that it has written, which are no settings
-    std::string model{};                   // these two as in Description
+    // Whether the training is identified by the program's command and files when the program gives no identity.
+    bool is_named_by_command = false;
+    // The program and its arguments. If this is empty, the command line of the process is used.
+    std::vector<std::string> arguments{};
+    // The program's modules and the settings files that it has read. Their digests are not filled in.
+    std::vector<SourceFile> files{};
+    // The files that the program has written. They do not count as settings files.
+    std::set<std::string> outputs{};
+    // `model` is a digest of the state's names and shapes, and `checkpoint` is what the program was told to start from.
+    std::string model{};
     std::string checkpoint{};
     bool has_loaded_checkpoint = false;
     std::string legacy_identity{};  // the identity that release 0.3.0 would have used
     std::map<Trait, std::string> traits{};
-    std::set<std::string> variables{};  // the names of those that its own code has read
-    std::string fresh_state{};          // describes all that a resume overwrites, of which the traits see only a part
+    // The names of the environment variables that the program's own code has read.
+    std::set<std::string> variables{};
+    // A text that describes all state that a resume would overwrite. The traits cover only a part of that state.
+    std::string fresh_state{};
 };
 
 [[nodiscard]] Description describe_launch(const ProgramFacts& program, const std::string& identity);
 [[nodiscard]] Profile profile_of_call(const ProgramFacts& program, const Description& description,
                                       const std::string& directory, int world_size);
 [[nodiscard]] Origin origin_of_call(const ProgramFacts& program);
-[[nodiscard]] std::uint64_t digest_of_variable(const std::string& name);  // see Variable
+// Returns a digest of an environment variable's value, or 0 if the variable is unset.
+[[nodiscard]] std::uint64_t digest_of_variable(const std::string& name);
 [[nodiscard]] std::string resume_flag_of_launch();
 [[nodiscard]] ResumeMode parse_resume_mode(std::string_view value);
 [[nodiscard]] bool are_array_tasks_separate();
 [[nodiscard]] bool is_launch_strict();
 
-[[nodiscard]] std::string path_in_record(const std::string& path);  // see SourceFile
-[[nodiscard]] std::string digest_of_file(const std::string& path);  // empty: it cannot be read
+// Returns the path as records store it: relative to the working directory if it lies below it, and otherwise absolute.
+[[nodiscard]] std::string path_in_record(const std::string& path);
+// Returns a digest of the file's content, or "" if the file cannot be read.
+[[nodiscard]] std::string digest_of_file(const std::string& path);
 [[nodiscard]] bool is_newer_than_process(const std::string& path);
 // Whether the argument, or its value after "=", is the path of a file or a folder.
 [[nodiscard]] bool names_a_path(const std::string& argument);

@@ -22,8 +22,9 @@ constexpr std::size_t kRemarkBytesInNote = 3500;
 std::mutex notes_of_process_mutex;
 std::map<wire::SeriesId, TrainingNote> notes_of_process;
 
-// Only one socket can have a name, and an abstract name ends with its process. The wait is limited, since a forked
-// child may have inherited the socket.
+// Takes a lock that all processes of this launch on this node share, by binding an abstract Unix socket. Only one
+// socket can be bound to a name, and the kernel frees the name when the process dies. The wait ends after 20 s without
+// the lock, because a forked child of the holder may have inherited the socket.
 os::Fd lock_launch(const std::string& agent_socket) {
     const std::string name = os::abstract_name("ddlaunch-trainings-" + digest(agent_socket));
     for (const worker::Deadline deadline(std::chrono::seconds(20)); !deadline.passed();) {
@@ -89,7 +90,7 @@ void put_launch_note(const LaunchNotes& notes, std::uint64_t generation, const T
     }
 }
 
-// The text is split over notes whose keys sort in their order.
+// A note has a limited size, so the remarks are split over several notes. Their keys sort in the order of the pieces.
 void note_remarks(std::uint64_t generation, wire::SeriesId series, const std::string& remarks) {
     constexpr std::size_t kFirstNumber = 100000;
     for (std::size_t index = 0; index * kRemarkBytesInNote <= remarks.size(); ++index) {
@@ -98,7 +99,8 @@ void note_remarks(std::uint64_t generation, wire::SeriesId series, const std::st
     }
 }
 
-// Each note begins with the digest of the whole text, since a fault may have come between two notes.
+// Joins the pieces of the remarks. A worker may have failed between writing two pieces, so each piece begins with the
+// digest of the whole text, and the text is returned only if it matches that digest.
 std::optional<std::string> noted_remarks(wire::SeriesId series) {
     const std::size_t digest_size = digest("").size();
     std::string remarks;

@@ -1,7 +1,8 @@
 // Reads and writes the notes in which a launch remembers its trainings (wire/job_note.hpp).
 //
-// For NodeStorage. While a LaunchNotes lives, no other thread or process of this node has one, so that trainings which
-// open at the same moment learn of each other. An agent of 0.3.0 keeps no notes, and the process then keeps them.
+// NodeStorage uses these functions. A LaunchNotes object holds a lock that excludes the node's other threads and
+// processes, so that trainings which open at the same moment learn of each other. An agent of release 0.3.0 cannot keep
+// notes, so with such an agent they are kept in this process.
 #pragma once
 
 #include <cstdint>
@@ -17,17 +18,21 @@ namespace ddl::state {
 struct LaunchNotes {
     os::Fd lock{};
     bool are_kept_by_agent = false;
-    std::vector<TrainingNote> all{};  // as they were when the lock was taken
+    // The notes of all trainings of the launch, as they were when the lock was taken.
+    std::vector<TrainingNote> all{};
 };
 
-[[nodiscard]] LaunchNotes lock_launch_notes(const std::string& agent_socket);  // waits for its turn
+// Blocks until it has the lock, and then reads the notes.
+[[nodiscard]] LaunchNotes lock_launch_notes(const std::string& agent_socket);
 void put_launch_note(const LaunchNotes& notes, std::uint64_t generation, const TrainingNote& note);
 
-// A record's remarks, for a restart that comes before the record is written.
+// Leaves a record's remarks (free text from a framework's adapter) with the agents, so that they survive a restart that
+// comes before the record is written to disk.
 void note_remarks(std::uint64_t generation, wire::SeriesId series, const std::string& remarks);
 [[nodiscard]] std::optional<std::string> noted_remarks(wire::SeriesId series);
 
-// Any rank calls it when the program leaves a training. The note is put if the process then exits, and is not killed.
+// Arranges that a note is left with the agent when this process exits normally, but not if it is killed. Any rank calls
+// this function when the program leaves a training unfinished.
 void note_exit_later(std::uint64_t generation, wire::SeriesId series);
 [[nodiscard]] bool has_noted_exit(wire::SeriesId series);
 

@@ -16,7 +16,8 @@
 namespace ddl::state {
 namespace {
 
-// Describes a training whose key shows that it is this call's.
+// Makes up a StoredTraining for a training that has no record file. Its key shows that it belongs to this call, so it
+// gets this call's description.
 StoredTraining without_record(const ChoiceRequest& request, wire::TrainingKey key) {
     StoredTraining training{{request.description, {.key = key}}};
     training.record.description.call = request.call_number_of_0_4;
@@ -68,7 +69,8 @@ TrainingDecision TrainingLead::decide(const std::optional<std::vector<StoredTrai
             .is_on_probation = tracker().probation().has_value()};
 }
 
-// The record may be missing: the launch has taken no snapshot yet, or rank 0 is now on a node with a disk of its own.
+// Continues the training that this launch had opened before the restart. Its record may be missing, either because the
+// launch has taken no snapshot yet or because rank 0 now runs on a node with another local disk.
 void TrainingLead::restart() {
     const TrainingNote& note = tracker().note();
     const Result<TrainingRecord> record = storage_.read_record(record_path(note.directory, note.history.key));
@@ -85,8 +87,9 @@ void TrainingLead::restart() {
     tracker().continue_restarted(earlier, read_stored(note.directory).value_or(std::vector<StoredTraining>()));
 }
 
-// A batch script may name its output folder by the time. Returns the folder in which this job has this call's
-// training, or "" if that is no other one.
+// A batch script may put the time into the name of its output folder, so the folder changes when the job is requeued.
+// Returns the earlier folder that holds this call's training. Returns "" unless there is exactly one such folder and
+// the present folder holds no training.
 std::string TrainingLead::directory_before_requeue() const {
     if (request_.description.requeues == 0 || request_.description.named_by == NamedBy::kDirectory) {
         return "";
@@ -102,7 +105,8 @@ std::string TrainingLead::directory_before_requeue() const {
     return found.size() == 1 && here && here->empty() ? found.front() : "";
 }
 
-// Snapshots without a record are listed too if the rule of release 0.3.0 makes them this training's.
+// Returns the trainings in the directory, except those that this launch has opened. Snapshots without a record are
+// included if their key is the one that release 0.3.0 would have given to this call.
 Result<std::vector<StoredTraining>> TrainingLead::read_stored(const std::string& directory) const {
     Result<TrainingsByKey> listing = storage_.list(directory);
     if (!listing) {
@@ -116,7 +120,8 @@ Result<std::vector<StoredTraining>> TrainingLead::read_stored(const std::string&
         legacy_key = wire::TrainingKey{checksum_of(legacy_identity_)};
     }
     if (legacy_key && request_.description.named_by == NamedBy::kCommand) {
-        trainings.try_emplace(*legacy_key);  // it may have nothing but the program's own checkpoints
+        // List this training even if it has no snapshots, since it may have only the program's own checkpoints.
+        trainings.try_emplace(*legacy_key);
     }
     std::vector<StoredTraining> stored;
     for (const auto& [key, files] : trainings) {
@@ -144,7 +149,8 @@ Result<std::vector<StoredTraining>> TrainingLead::read_stored(const std::string&
     return stored;
 }
 
-// On NFS a read fails while another job replaces the file, so it is tried twice.
+// Reads a record, and tries a second time if that fails, because on NFS a read fails while another job replaces the
+// file. A record that this user may not read gives a placeholder that matches no training.
 Result<TrainingRecord> TrainingLead::read_listed_record(const std::string& path) const {
     if (Result<TrainingRecord> record = storage_.read_record(path)) {
         return record;
@@ -155,7 +161,8 @@ Result<TrainingRecord> TrainingLead::read_listed_record(const std::string& path)
     return storage_.read_record(path);
 }
 
-// Whether a training has a living owner shows only when it is claimed. The choice is then made again.
+// Chooses a training and claims it for this launch. Only the claim reveals whether another running job owns the
+// training. In that case the training is marked as running, and the choice is made again.
 TrainingDecision TrainingLead::choose_and_claim(std::vector<StoredTraining> stored, bool has_owners) {
     for (;;) {
         const TrainingChoice choice = choose_training(stored, tracker().request());
@@ -175,7 +182,8 @@ TrainingDecision TrainingLead::choose_and_claim(std::vector<StoredTraining> stor
             tracker().accept(choice, stored, key);
             return {};
         }
-        // An owner without a record has not taken its first snapshot yet.
+        // If the other job has not taken its first snapshot yet, its training has no record and is missing from
+        // `stored`.
         const auto owned = std::ranges::find(stored, key, [](const auto& one) { return one.record.history.key; });
         StoredTraining& running =
             owned != stored.end() ? *owned : stored.emplace_back(without_record(tracker().request(), key));
@@ -194,7 +202,8 @@ void TrainingLead::on_output(const std::string& path) {
     save();
 }
 
-// A file that is newer than this process may have been generated for it.
+// Adds a newly imported module to the record. A file that is newer than this process is left out, because the program
+// may have generated it for this run.
 void TrainingLead::on_module(SourceFile module) {
     const std::vector<SourceFile>& files = tracker().record().description.files;
     module.path = path_in_record(module.path);
@@ -215,7 +224,8 @@ void TrainingLead::set_remarks(std::string remarks) {
 }
 
 void TrainingLead::save_failed_probation(const Probation& probation) {
-    for (const std::string& name : probation.variables) {  // a trainer may not have read it yet
+    // Record all changed variables, since a framework's trainer may not have read some of them yet.
+    for (const std::string& name : probation.variables) {
         tracker().on_variable(name);
     }
     storage_.write_record(request_.directory,
@@ -228,7 +238,8 @@ void TrainingLead::save() {
     }
 }
 
-// The notes come last, since they say that the records are written.
+// Prints the tracker's messages, and writes its records and notes. The notes are written last, because they state that
+// the records have been written.
 void TrainingLead::apply_effects(const LaunchNotes& notes) {
     const TrainingTracker::Effects effects = tracker().take_effects(notes.all);
     for (const UserLine& line : effects.lines) {
@@ -253,8 +264,9 @@ void TrainingLead::apply_effects(const LaunchNotes& notes) {
     }
 }
 
-// The disk may recover, and a new launch finds snapshots only through their record. A disk that takes long to fail must
-// not stall each snapshot.
+// Tries again to write the record if the last attempt failed, because a new launch finds snapshots only through their
+// record. If an attempt takes more than a second, the next one waits five minutes, so that a slow disk does not stall
+// every snapshot.
 void TrainingLead::retry_record() {
     if (is_record_unwritten_ && (next_retry_.passed() || worker::is_stop_near())) {
         const worker::Deadline slow(std::chrono::seconds(1));

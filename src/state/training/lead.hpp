@@ -1,4 +1,5 @@
-// Rank 0's input and output for its Lifecycle: it reads notes and records, claims the training, and writes both.
+// Does the I/O for the Lifecycle of rank 0: it reads notes and records, claims the training for this launch, and writes
+// the notes and records back.
 //
 // Owned by TrainingStart on rank 0, and called from the training thread. It reaches the disk and the agent through a
 // TrainingStorage, on which its calls block. The simulation of trainings runs this class too.
@@ -14,50 +15,61 @@
 
 namespace ddl::state {
 
-// What all ranks learn about their training.
+// The decision about the training that rank 0 sends to all ranks.
 struct TrainingDecision {
     wire::TrainingKey key{};
     wire::LaunchId launch{};
     wire::SeriesId series{};
-    std::string first_directory{};  // as an absolute path; empty unless the program has named another one since
-    bool is_finished = false;       // under --resume=latest: the job ends at once
-    bool needs_records = false;     // rank 0 decides only when it has the other nodes' records
-    std::uint64_t listing = 0;      // with that: a node whose records have this digest has nothing to add
-    std::string resume_flag{};      // the value of --resume on rank 0's node
-    std::string error{};            // if not empty, nothing else counts
+    // The absolute path of the directory that the training used first. It is empty unless the program now names
+    // another.
+    std::string first_directory{};
+    // Whether --resume=latest has found the training finished, in which case the job ends at once.
+    bool is_finished = false;
+    // Whether rank 0 needs the records on the other nodes' disks before it can decide.
+    bool needs_records = false;
+    // With `needs_records`, a digest of the record files that rank 0 sees. A node with the same digest sends no
+    // records.
+    std::uint64_t listing = 0;
+    std::string resume_flag{};  // The value of --resume on rank 0's node.
+    std::string error{};        // If this is not empty, the choice has failed and the other members are meaningless.
     bool is_on_probation = false;
-    std::string owner_file{};  // at a restart: a node that sees this file shares rank 0's directory
+    // At a restart, the name of one of the launch's owner files. A node that sees this file shares rank 0's directory.
+    std::string owner_file{};
 };
 
 class TrainingLead {
 public:
     struct Call {
-        ChoiceRequest request{};  // The lead fills in `launch` and `comparable_step`.
+        ChoiceRequest request{};  // TrainingLead fills in its members `launch` and `comparable_step`.
         std::uint64_t generation = 0;
-        std::string legacy_identity{};  // as in ProgramFacts
+        std::string legacy_identity{};  // The identity that release 0.3.0 would have given to this training.
     };
 
     TrainingLead(Lifecycle& lifecycle, TrainingStorage& storage, Call call);
 
-    // Claims the training, and tells the user about it. `of_other_nodes` has the records of the other ranks' nodes
-    // and of the spares, and is nullopt until they have been asked.
+    // Chooses and claims the training, and tells the user about it. `of_other_nodes` holds the records from the other
+    // ranks' nodes and from the spare nodes. The caller first passes nullopt, and calls again with the records if the
+    // decision has `needs_records` set.
     [[nodiscard]] TrainingDecision decide(const std::optional<std::vector<StoredTraining>>& of_other_nodes);
-    [[nodiscard]] OwnerClaim take_claim() {  // without a name if decide() had no need to make one
+    // Hands over the owner file that decide() has created. The claim's name is empty if decide() did not create one.
+    [[nodiscard]] OwnerClaim take_claim() {
         return std::move(claim_);
     }
     [[nodiscard]] TrainingTracker& tracker() const {
         return *lifecycle_.tracker();
     }
 
-    // These report to the tracker, and save.
+    // Each of the next four functions reports a fact to the tracker, and then saves the resulting changes.
     void on_resumed(const ResumeTask& task);
     void on_output(const std::string& path);
     void on_module(SourceFile module);
     void set_remarks(std::string remarks);
 
     void save_failed_probation(const Probation& probation);
-    void save();          // carries out the tracker's effects, if it has any
-    void retry_record();  // with each snapshot
+    // Writes the records and notes that the tracker has changed, if any, and prints its messages.
+    void save();
+    // Tries again to write a record that could not be written earlier. It is called at each snapshot.
+    void retry_record();
 
 private:
     [[nodiscard]] Result<std::vector<StoredTraining>> read_stored(const std::string& directory) const;

@@ -1,8 +1,9 @@
-// Decides the course of one call: which training it continues, what it starts from, and how it stops and finishes.
+// Decides what happens when a program opens a training: which stored training it continues, which state it starts from,
+// and how it stops and finishes.
 //
-// Pure. Each rank's OpenTraining owns one. C++, C, Python's loops and the trainers report facts and obey the answers,
-// and have no such rules of their own. docs/reference/trainings.md states the rules for users. Only rank 0 chooses the
-// training, so only its Lifecycle has a TrainingTracker.
+// This class does no I/O. Each rank's OpenTraining owns one Lifecycle. The interfaces for C++, C, Python's loops and
+// the trainers only report facts to it and follow its answers. docs/reference/trainings.md states the rules for users.
+// Only rank 0 chooses the training, so only its Lifecycle has a TrainingTracker.
 #pragma once
 
 #include <cstdint>
@@ -22,56 +23,72 @@ public:
     // How well the program's own checkpoint restores a training.
     enum class CheckpointKind : std::uint8_t {
         kExact,
-        kInexact,  // it lacks each rank's buffers or the loader's random state, as a trainer's checkpoint does
-        kPartial,  // it lacks more, such as the optimiser, so any snapshot is better
+        // The checkpoint lacks each rank's buffers or the data loader's random state, as a trainer's checkpoint does.
+        kInexact,
+        // The checkpoint lacks essential state, such as the optimiser's, so any snapshot is preferred to it.
+        kPartial,
     };
-    // What the library knows after the resume.
+    // The outcome of the search for a snapshot, and the conditions under which the training resumes.
     struct Resume {
         bool has_snapshot = false;
-        bool is_explicit = false;    // the user has passed --resume=latest or a step
-        bool is_in_process = false;  // under run_elastic, the program's objects may outlive a round
+        bool is_explicit = false;  // the user has passed --resume=latest or a step
+        // Whether the program runs under run_elastic, where its objects may survive from one round to the next.
+        bool is_in_process = false;
         bool is_on_probation = false;
     };
-    // What only the caller can read from the snapshot.
+    // Facts about the loaded snapshot that the caller passes to start(), since only the caller can read its content.
     struct SnapshotFacts {
-        bool is_last = false;              // the training's end has taken it
-        std::int64_t checkpoint_lead = 0;  // how far the program's own checkpoint is ahead of it, in any unit
+        // Whether the snapshot was taken at the end of the training.
+        bool is_last = false;
+        // How far the program's own checkpoint is ahead of the snapshot, in any unit. Only the sign matters.
+        std::int64_t checkpoint_lead = 0;
     };
     struct Start {
         bool loads = false;
-        bool is_finished = false;       // the call makes no step
-        bool is_checked = false;        // the next steps are compared with those before the resume
-        bool takes_snapshot = false;    // the caller takes one before the first step, and waits for it
-        bool allows_new_state = false;  // named state that the snapshot lacks keeps its initial value
+        // Whether the training has already finished, so that the caller runs no step.
+        bool is_finished = false;
+        // Whether the next steps are compared with the same steps of the run before the resume.
+        bool is_checked = false;
+        // Whether the caller must take a snapshot before the first step, and wait until it is complete.
+        bool takes_snapshot = false;
+        // Whether the program may have named state that the snapshot lacks. Such state keeps its initial value.
+        bool allows_new_state = false;
     };
 
-    // On rank 0. A further call discards the first one's choice.
+    // Creates the tracker, which only rank 0 does. Calling it again discards the earlier tracker and its choice.
     TrainingTracker& open(ChoiceRequest request, std::uint64_t generation, std::vector<TrainingNote> launch);
     [[nodiscard]] TrainingTracker* tracker() {
         return tracker_ ? &*tracker_ : nullptr;
     }
 
-    // The step that a snapshot must have to win over the program's own checkpoint.
+    // Returns the lowest step that a snapshot must have to be preferred to the program's own checkpoint.
     [[nodiscard]] static std::uint64_t oldest_step(std::uint64_t checkpoint_step, CheckpointKind kind);
-    void on_resumed(const Resume& resume);  // without an agent this is never called
+    // Reports the outcome of the resume. It is never called in a process that runs without a ddlaunch agent.
+    void on_resumed(const Resume& resume);
     void on_read_only_start(bool has_snapshot) {
         is_resumed_ = has_snapshot;
     }
     [[nodiscard]] Start start(const SnapshotFacts& snapshot);
     void on_step();
 
-    // On probation (choice.hpp), the caller changes none of the training's files. A probation also fails if the call
-    // loads nothing, or begins a snapshot, finishes or leaves before the verdict. The caller then ends the job.
-    void on_late_state(std::uint64_t digest);  // on rank 0; see Origin
+    // A training whose environment variables have changed is continued on probation (choice.hpp), during which the
+    // caller changes none of its files. The probation fails if the repeated steps differ, if no snapshot is loaded, or
+    // if the program begins a snapshot, finishes or leaves before the verdict. The caller then ends the job.
+    //
+    // On rank 0, reports a digest of the state that a trainer builds only after the training has been chosen. The
+    // probation fails if the digest differs from that of the training's first start.
+    void on_late_state(std::uint64_t digest);
     void on_verdict(StepAgreement steps);
     [[nodiscard]] bool is_on_probation() const {
         return resume_ && resume_->is_on_probation;
     }
-    [[nodiscard]] const std::string& refusal() const {  // empty unless the probation has failed
+    // Returns the error message of a failed probation, or "" if no probation has failed.
+    [[nodiscard]] const std::string& refusal() const {
         return refusal_;
     }
 
-    // A planned stop comes right after its snapshot, unless the caller first wants to observe the next step.
+    // Postpones a planned stop of the job, so that the caller can sample the next step first. Normally the job stops
+    // right after the snapshot that was taken for the stop.
     void delay_stop() {
         delays_stop_ = true;
     }
@@ -81,12 +98,14 @@ public:
         return std::exchange(is_stop_pending_, false);
     }
 
-    // The last snapshot spares all steps if the program fails later, for example while it saves its model.
+    // Whether the caller should take a snapshot at the end of the training. With that snapshot, no step has to be
+    // repeated if the program fails later, for example while it saves its model.
     [[nodiscard]] bool wants_last_snapshot() const {
         return resume_ && !is_finished_;
     }
     void on_finish();
-    void on_leave();  // the program runs on without finishing the training, and neither an error nor a stop is why
+    // Reports that the program has left the training unfinished and runs on, without an error or a planned stop.
+    void on_leave();
 
     [[nodiscard]] bool is_resumed() const {
         return is_resumed_;

@@ -12,8 +12,9 @@
 
 namespace ddl::state {
 
-// The first round draws the id. It travels as a checkpoint mark, which agents of every release pass on. Older agents
-// forget their oldest marks, so each opening renews it.
+// Returns the launch's id, which the first round chooses at random. The id is stored with the agents as a checkpoint
+// mark, because agents of every release pass marks on to later rounds. Older agents drop their oldest marks, so each
+// call stores the mark again.
 wire::LaunchId NodeStorage::launch_id() {
     const AgentMemory marks("/ddlaunch/launch", generation_);
     const std::uint64_t known = marks.get_mark({}).training;

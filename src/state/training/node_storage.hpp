@@ -1,6 +1,7 @@
-// The real disk and agent of this process's node, behind the interface of storage.hpp.
+// Implements TrainingStorage (storage.hpp) with the real disk and the real agent of this process's node.
 //
-// Owned by TrainingStart on every rank. It has no state that changes, so the copier's thread may use it too.
+// TrainingStart owns one on every rank. The object has no mutable state, so the background thread that copies snapshots
+// may use it too.
 #pragma once
 
 #include "state/training/storage.hpp"

@@ -99,7 +99,8 @@ Lifecycle::Start OpenTraining::start(const Lifecycle::SnapshotFacts& snapshot) {
 }
 
 void OpenTraining::on_step() {
-    if (lifecycle_.is_finished()) {  // no other step is news, and this call must cost only nanoseconds
+    // The Lifecycle only needs to hear of a step if the training had finished. Other steps must cost only nanoseconds.
+    if (lifecycle_.is_finished()) {
         lifecycle_.on_step();
         apply_effects();
     }
@@ -131,7 +132,8 @@ void OpenTraining::conclude_check() {
     }
 }
 
-// The other ranks may be gone, so only a job on one node can preserve its snapshot.
+// Reports this rank's own verdict when the training is closed before the resume check has ended. The other ranks may
+// have exited, so a snapshot whose resume has differed is preserved only if the job has a single node.
 void OpenTraining::abandon_check() try {
     const ddlaunch::World& world = engine_.session().world;
     Verdict verdict = check_.verdict_of_this_rank();
@@ -198,7 +200,8 @@ void OpenTraining::leave() {
     }
 }
 
-// Only rank 0 knows the whole reason, and leaves a record. The other ranks wait until it has ended the job.
+// Ends the job after a failed probation. Only rank 0 knows the full reason, so it writes a record of the attempt and
+// reports the error. The other ranks wait up to 30 s for it to end the job before they throw.
 void OpenTraining::refuse() {
     constexpr int kLongestWaitMs = 30'000;
     const std::string error = "snapshots: " + lifecycle_.refusal();
@@ -218,7 +221,8 @@ void OpenTraining::apply_effects() {
         refuse();
     }
     if (AgentParts& agent = engine_.session().agent; agent.is_on_probation() && !lifecycle_.is_on_probation()) {
-        engine_.mark_loaded();  // the agent has not heard of this load, so it must not hear of its end
+        // The agent was not told that this load began, so mark the load as done while requests are still withheld.
+        engine_.mark_loaded();
         agent.set_probation(false);
     }
     if (TrainingLead* const lead = chosen() != nullptr ? chosen()->lead() : nullptr) {

@@ -1,7 +1,9 @@
-// One rank's handle on a training in one round: it joins the Lifecycle, which decides, to the engine, which acts.
+// One rank's handle on a training in one round. It connects the Lifecycle, which makes the decisions, to the
+// SnapshotEngine, which saves and loads the snapshots.
 //
-// Training, Snapshots and the C interface each own one, and call it from the training thread. Whatever the Lifecycle
-// must know of goes through this class, and the rest straight to engine(). Calls throw as those of Snapshots do.
+// Training, Snapshots and the C interface each own an OpenTraining, and call it from the training thread. Operations
+// that the Lifecycle must know about go through this class, and all others go directly to engine(). The methods throw
+// the same exceptions as those of Snapshots.
 #pragma once
 
 #include <memory>
@@ -16,7 +18,8 @@ namespace ddl::state {
 
 class OpenTraining {
 public:
-    // Leaks the object in a forked child, which has none of the threads that the destructor would wait for.
+    // Deletes an OpenTraining, except in a forked child. There the object is leaked, because its destructor would wait
+    // for threads that do not exist in the child.
     struct Closer {
         void operator()(OpenTraining* training) const;
     };
@@ -36,18 +39,25 @@ public:
     [[nodiscard]] ResumeCheck& check() {
         return check_;
     }
-    [[nodiscard]] ProgramFacts& program() {  // the caller fills it in before choose()
+    // Returns the facts about the program, which the caller must fill in before choose().
+    [[nodiscard]] ProgramFacts& program() {
         return program_;
     }
 
-    void describe_fresh_state(const std::string& text);  // see DDL_FACT_FRESH_STATE
-    // Agrees on the training unless that is done. Null: there is no agent that holds snapshots.
+    // Sets the text that describes all state that a resume would overwrite. After choose(), the text describes the
+    // state that has been built since, and the call throws if that shows a changed environment variable to have had an
+    // effect.
+    void describe_fresh_state(const std::string& text);
+    // Lets all ranks agree on which training they run, unless they have done so already. Returns null if there is no
+    // agent that holds snapshots.
     TrainingStart* choose(ddlaunch::Store::Timeout timeout);
-    [[nodiscard]] TrainingStart* chosen();  // null before choose()
+    // Returns the result of choose(), or null if choose() has not been called or this process is a forked child.
+    [[nodiscard]] TrainingStart* chosen();
     [[nodiscard]] std::unique_ptr<LoadedSnapshot> resume(std::uint64_t at_least, ddlaunch::Store::Timeout timeout);
     [[nodiscard]] Lifecycle::Start start(const Lifecycle::SnapshotFacts& snapshot);
     void on_step();
-    // These two give the verdict on a resume when it is due. Under --strict, a difference throws CheckpointError.
+    // reach() passes the state to the resume check, and calls conclude_check() once enough steps have been repeated.
+    // conclude_check() reports the verdict. Under --strict, it throws CheckpointError if the steps have differed.
     void reach(SamplePoint point, std::span<const CheckedTensor> state);
     void conclude_check();
     void begin(std::uint64_t step);
@@ -65,11 +75,13 @@ private:
     void abandon_check();
     void report(const Verdict& verdict);
 
-    const bool is_in_process_;  // under run_elastic
+    const bool is_in_process_;  // Whether the program runs under run_elastic, which restarts it within the process.
     bool has_refused_ = false;
     Lifecycle lifecycle_;
     ProgramFacts program_;
-    std::optional<TrainingStart> start_;  // destroyed after the engine, whose copier calls it
+    // This is declared before `engine_` so that it is destroyed later, because the engine's copying thread calls into
+    // it.
+    std::optional<TrainingStart> start_;
     std::optional<ddlaunch::Store> resume_store_;
     SnapshotEngine engine_;
     ResumeCheck check_{engine_};

@@ -21,14 +21,17 @@
 namespace ddl::state {
 namespace {
 
-constexpr auto kOwnerSilence = 8 * wire::kOwnerHeartbeat;  // after which an owner on another host counts as dead
+// An owner on another host counts as dead if it has not touched its owner file for this long.
+constexpr auto kOwnerSilence = 8 * wire::kOwnerHeartbeat;
 constexpr std::chrono::milliseconds kLookAtOwners(100);
-constexpr std::chrono::minutes kLongestEnding(4);  // less than the other ranks wait for rank 0
+// How long a claim waits for an owner that is being stopped. It is shorter than the other ranks' wait for rank 0.
+constexpr std::chrono::minutes kLongestEnding(4);
 constexpr int kClaimAttempts = 4;
 constexpr std::size_t kMaxOwnerTextBytes = 512;
 
-// The host's name and the id of its boot. Only on the same kernel does a free lock prove that its holder is dead: some
-// file systems lock on each host separately, and NFS keeps the locks of a host that has died.
+// Returns the host's name and boot id, which identify the running kernel. The lock on an owner file tells whether its
+// owner is alive only on the same kernel, because some file systems lock on each host separately, and NFS keeps the
+// locks of a host that has died.
 std::string this_kernel() {
     std::array<char, 256> host{};
     ::gethostname(host.data(), host.size() - 1);
@@ -47,7 +50,8 @@ std::vector<std::string> foreign_owners(const std::string& directory, wire::Trai
 
 enum class OwnerSign : std::uint8_t { kDead, kAlive, kUnknown };
 
-// An owner that has been killed a moment ago may still hold its lock, so a held lock is tried for a while.
+// Finds out from the lock on an owner file whether the owner is alive. The answer is kUnknown for an owner on another
+// kernel. An owner that was killed a moment ago may still hold its lock, so a held lock is retried for a short while.
 OwnerSign ask_owner_lock(const std::string& path) {
     const Result<std::string> kernel = read_start_of_file(path, kMaxOwnerTextBytes);
     if (!kernel || !kernel->starts_with(this_kernel())) {
@@ -64,7 +68,8 @@ OwnerSign ask_owner_lock(const std::string& path) {
     return OwnerSign::kDead;
 }
 
-// Opening the file makes NFS ask its server. nullopt: the file is gone, or cannot be read.
+// Returns the file's modification time, or nullopt if the file is gone or cannot be examined. The file is opened first,
+// because that makes an NFS client ask its server instead of using a cached time.
 std::optional<std::pair<time_t, long>> touched_at(const std::string& path) {
     const os::Fd file(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
     struct stat facts {};
@@ -74,13 +79,15 @@ std::optional<std::pair<time_t, long>> touched_at(const std::string& path) {
     return std::pair(facts.st_mtim.tv_sec, facts.st_mtim.tv_nsec);
 }
 
-// False: the owner is gone, or is being stopped and worth waiting for.
+// Whether the owner of this owner file will keep running. Returns false if the file is gone, or if it says that the
+// owner is being stopped, in which case the caller waits for the owner to end.
 bool is_staying(const std::string& path) {
     const Result<std::string> text = read_start_of_file(path, kMaxOwnerTextBytes);
     return text ? !text->ends_with(wire::kOwnerIsEnding) : !text.error().is_missing;
 }
 
-// Only a change of the time counts, so the hosts' clocks need not agree. A file that cannot be read stays watched.
+// Watches the owner files for up to kOwnerSilence, and returns true as soon as the modification time of one changes.
+// Only a change counts, so the hosts' clocks need not agree. A file is watched until it is known to be gone.
 bool is_any_touched(std::vector<std::string> paths) {
     std::map<std::string, std::pair<time_t, long>> first_times;
     for (const worker::Deadline deadline(kOwnerSilence); !paths.empty() && !deadline.passed();) {
@@ -96,7 +103,8 @@ bool is_any_touched(std::vector<std::string> paths) {
     return false;
 }
 
-// A directory that this job may not write needs no protection from it.
+// Warns that an operation on an owner file has failed. There is no warning if the directory is missing or read-only,
+// because this job then cannot damage another job's training in it.
 void warn_of_owner_file(int error, std::string_view action, const std::string& directory) {
     if (error != 0 && error != EROFS && error != EACCES && error != ENOENT && error != ENOTDIR) {
         warn_once_per_process(
@@ -115,15 +123,16 @@ OwnerClaim add_owner(const std::string& directory, wire::TrainingKey key, wire::
         warn_of_owner_file(errno, "claim the training against other jobs", directory);
         return {};
     }
-    // The text follows the lock, so nobody finds this kernel's name in a living owner's file that is not locked.
-    // Without the text, other jobs go by the file's time.
+    // Write the kernel's name only after taking the lock. Otherwise another job on this host could find the name in an
+    // unlocked file, and conclude that the owner is dead. If the name is missing, other jobs watch the file's time.
     if (::flock(claim.lock.get(), LOCK_EX | LOCK_NB) == 0) {
         static_cast<void>(os::write_all(claim.lock.get(), this_kernel()));
     }
     return claim;
 }
 
-// Of two launches that claim at once, at least one sees the other's file after it has made its own, and steps back.
+// Each launch creates its owner file first and then looks for others. So if two launches claim a training at the same
+// time, at least one sees the other's file. That launch removes its own file, and tries again after a random delay.
 std::optional<OwnerClaim> claim_training(const std::string& directory, wire::TrainingKey key, wire::LaunchId launch) {
     for (int attempt = 0; attempt < kClaimAttempts; ++attempt) {
         const std::vector<std::string> earlier = foreign_owners(directory, key, launch);
@@ -145,7 +154,8 @@ std::optional<OwnerClaim> claim_training(const std::string& directory, wire::Tra
         if (claim.name.empty() || std::ranges::all_of(foreign_owners(directory, key, launch), is_dead)) {
             return claim;
         }
-        claim.lock.reset();  // Mountpoint for S3 removes no file that is being written
+        // Close the file before removing it, because Mountpoint for S3 cannot remove a file that is open for writing.
+        claim.lock.reset();
         warn_of_owner_file(os::remove_file(concat({directory, "/", claim.name})), "remove an owner file", directory);
         std::this_thread::sleep_for(std::chrono::milliseconds(random_word() % 200));
     }

@@ -1,4 +1,5 @@
-// Keeps two living jobs from using one training, also from different hosts (README.md in this folder).
+// Prevents two running jobs from using the same training, even if they run on different hosts (README.md in this
+// folder).
 //
 // A rank creates and locks an owner file, and hands it to its agent, which touches it every second until it ends. These
 // calls block: for up to 8 s if an owner on another host was killed, and for minutes while an owner is being stopped.
@@ -15,21 +16,24 @@
 namespace ddl::state {
 
 struct OwnerClaim {
-    std::string name{};  // of the file; empty: the directory cannot be written, so there is nothing to protect
+    // The name of the owner file. It is empty if no file was created, for example because the directory is read-only.
+    std::string name{};
     os::Fd lock{};
 };
 
 // Adds an owner file for a launch that owns the training already.
 [[nodiscard]] OwnerClaim add_owner(const std::string& directory, wire::TrainingKey key, wire::LaunchId launch);
 
-// Removes the files of dead owners, and adds one for `launch`. nullopt: another launch owns the training, and lives.
+// Claims the training for `launch`: it removes the owner files of dead launches, and creates a new one. Returns nullopt
+// if another launch that is still running owns the training.
 [[nodiscard]] std::optional<OwnerClaim> claim_training(const std::string& directory, wire::TrainingKey key,
                                                        wire::LaunchId launch);
 
-// Returns the name of one of the launch's owner files, or "". It is random, so no other directory has it.
+// Returns the name of one of the launch's owner files, or "" if there is none. The name has a random part, so a node
+// that sees a file of that name is looking at the same directory.
 [[nodiscard]] std::string find_owner_file(const std::string& directory, wire::TrainingKey key, wire::LaunchId launch);
 
-// `owners`: the names of owner files in the directory.
+// Whether any of the owner files in `directory` that are named in `owners` belongs to a job that is still running.
 [[nodiscard]] bool is_any_owner_alive(const std::string& directory, const std::vector<std::string>& owners);
 
 }  // namespace ddl::state

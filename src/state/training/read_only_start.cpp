@@ -20,7 +20,8 @@ namespace {
     throw std::invalid_argument(error);
 }
 
-// Without a record, as when only the parts were copied, the identity is unknown.
+// Whether the training's record has another identity than the program gives. Returns false if there is no record, for
+// example because the user has copied only the snapshot's files.
 bool is_of_other_identity(const SnapshotSession& session, const std::string& directory, wire::TrainingKey key) {
     const Result<TrainingRecord> record = read_training_record(record_path(directory, key));
     return record && record->description.identity != session.options.identity;

@@ -11,7 +11,7 @@
 
 namespace ddl::state {
 
-// Returns null if the training starts at its beginning.
+// Returns the snapshot that DDLAUNCH_DEBUG_SNAPSHOT names, or null if the training starts from the beginning.
 [[nodiscard]] std::unique_ptr<LoadedSnapshot> start_read_only(SnapshotEngine& engine);
 
 }  // namespace ddl::state

@@ -13,7 +13,8 @@ namespace {
 constexpr std::array<std::string_view, kTraitCount> kTraitNames{"tensors", "values",   "arguments", "directory",
                                                                 "data",    "settings", "shapes"};
 
-// A training that was sole so far must also be told from those that this round has opened.
+// Returns, for each sibling of the stored training, the set of traits in which the two differ. If the training knows of
+// no siblings yet, the trainings that this round has already opened are taken as its siblings.
 std::vector<TraitSet> distinctions_for(Profile training, const OpeningCall& call) {
     if (training.distinctions.empty()) {
         for (const Profile& sibling : call.siblings) {
@@ -23,9 +24,10 @@ std::vector<TraitSet> distinctions_for(Profile training, const OpeningCall& call
     return training.distinctions;
 }
 
-// The program may have skipped this training, so the inputs must be equal. Fresh state must be equal too if a sibling
-// had the same, which shows that it is seeded, if this round has already trained, or if a sole training has equal
-// tensors.
+// Returns the traits that a call must share with a training that has ended or was left. The program may skip such a
+// training after a restart, so the inputs (data, settings and shapes) must always be equal. The initial state must be
+// equal too in three cases: a sibling had the same initial state, which shows that the program seeds it; this round has
+// already run steps; or the training has no siblings and its initial tensors equal the call's.
 TraitSet traits_required_when_over(const std::vector<TraitSet>& distinctions, TraitSet differing,
                                    const OpeningCall& call) {
     const bool is_sole_and_seeded = distinctions.empty() && (differing & trait_set(Trait::kTensors)) == 0;
@@ -41,7 +43,8 @@ TraitSet required_traits(const Profile& training, bool has_ended, const OpeningC
         return has_ended ? trait_set(Trait::kDirectory) : 0;
     }
     const TraitSet place = has_ended ? kPlaceTraits : 0;
-    if (training.world_size != call.profile.world_size) {  // a program may derive all other traits from that size
+    // At another world size, compare at most the arguments and the directory. All other traits may depend on that size.
+    if (training.world_size != call.profile.world_size) {
         return place;
     }
     const std::vector<TraitSet> distinctions = distinctions_for(training, call);
@@ -73,8 +76,9 @@ bool is_known_only_by_fresh_state(const Profile& profile) {
     return std::ranges::any_of(profile.distinctions, [](TraitSet one) { return (one & ~kFreshStateTraits) == 0; });
 }
 
-// Fresh state counts only where the inputs are equal: in a program that seeds once, it depends on the order of calls.
-// Likewise, tensors count only where the values are equal.
+// For each sibling, the call must agree with the training in some trait in which that sibling differs. The initial
+// state is used only for a sibling with equal inputs, because in a program that seeds once, the initial state depends
+// on the order of the calls. Within the initial state, kTensors is used only if the sibling's kValues are equal.
 bool is_singled_out(const Profile& training, const OpeningCall& call) {
     const TraitSet equal = ~differing_traits(training, call.profile);
     return std::ranges::all_of(distinctions_for(training, call), [equal](TraitSet distinction) {

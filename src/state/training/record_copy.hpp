@@ -1,6 +1,7 @@
-// The copies of records on nodes that have a disk of their own, so that a later launch finds a training on any of them.
+// Copies a training's record to the nodes that do not share rank 0's directory, so that a later launch can find the
+// training on any of them.
 //
-// The first rank of each node but rank 0's owns a RecordCopy, through TrainingStart. The calls block on the disk.
+// On every node except that of rank 0, the first rank's TrainingStart owns a RecordCopy. The calls block on the disk.
 #pragma once
 
 #include <string>
@@ -13,19 +14,22 @@ namespace ddl::state {
 
 class RecordCopy {
 public:
-    // `record` is the one that rank 0 had after the resume. Pass `has_own_disk` only if that is certain.
+    // `record` is the record that rank 0 had after the resume. Pass true for `has_own_disk` only if it is certain that
+    // this node does not share rank 0's directory.
     RecordCopy(TrainingStorage& storage, std::string directory, TrainingRecord record, bool has_own_disk)
         : storage_(storage), directory_(std::move(directory)), record_(std::move(record)), has_own_disk_(has_own_disk) {
     }
 
-    void on_commit();  // The copier's thread calls this when a snapshot counts.
+    // The thread that copies snapshots calls this whenever a snapshot has been committed.
+    void on_commit();
     void on_finish();
 
 private:
     TrainingStorage& storage_;
     const std::string directory_;
     TrainingRecord record_;
-    // This also becomes true when the node has had to copy the record, since it has not seen the one of rank 0.
+    // Whether this node's directory is separate from rank 0's. It also becomes true when the node has written a copy
+    // because it did not find rank 0's record.
     bool has_own_disk_;
     bool has_looked_ = false;
 };

@@ -38,7 +38,8 @@ std::vector<OfferedRecord> records_to_offer(const std::string& directory, std::u
     if (listing_of(directory) == listing_of_lead) {
         return records;
     }
-    NodeStorage disk("", 0);  // the agent is not needed
+    // Only the disk is read here, so the storage needs no agent socket.
+    NodeStorage disk("", 0);
     for (const StoredTraining& one : trainings_to_offer(disk, directory)) {
         records.push_back({encode_training_record(one.record), one.is_finished, {one.steps.begin(), one.steps.end()}});
     }

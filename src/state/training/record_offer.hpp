@@ -1,7 +1,8 @@
-// How rank 0 learns of the records on other nodes' disks before it chooses a training.
+// Sends the training records on other nodes' disks to rank 0, which needs them before it chooses a training.
 //
-// The first ranks of the other nodes make their offers through the store, and a spare answers in its process
-// `ddl-spare`. A node that has the same listing as rank 0 shares its directory, and offers nothing. The calls block.
+// The first rank of each other node sends its records through the store, and a spare node sends them from its process
+// `ddl-spare`. A node that sees the same record files as rank 0 shares its directory, and sends nothing. The calls
+// block on the disk.
 #pragma once
 
 #include <cstdint>
@@ -19,12 +20,14 @@ struct OfferedRecord {
 };
 DDL_FIELDS(OfferedRecord, text, is_finished, steps)
 
-// Returns a digest of the records' names and times. Nodes that share a directory get the same.
+// Returns a digest of the names and modification times of the record files. Nodes that share a directory get the same
+// digest.
 [[nodiscard]] std::uint64_t listing_of(const std::string& directory);
 [[nodiscard]] std::vector<OfferedRecord> records_to_offer(const std::string& directory, std::uint64_t listing_of_lead);
 void add_offered_records(std::vector<StoredTraining>& trainings, const std::vector<OfferedRecord>& records);
 
-// Rank 0 makes the request, a spare answers it, and rank 0 reads the answer.
+// These three functions fetch the records of a spare node. Rank 0 calls request_for_records(), the spare replies with
+// answer_for_records(), and rank 0 decodes the reply with records_in_answer().
 [[nodiscard]] std::string request_for_records(const std::string& directory);
 [[nodiscard]] std::string answer_for_records(const std::string& request);
 [[nodiscard]] std::vector<OfferedRecord> records_in_answer(const std::string& answer);

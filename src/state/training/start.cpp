@@ -23,7 +23,8 @@ DDL_FIELDS(TrainingDecision, key, launch, series, first_directory, is_finished, 
            error, is_on_probation, owner_file)
 
 struct TrainingOffer {
-    static constexpr std::uint64_t kProtocol = 0x346C6F636F746F72;  // no offer of an earlier release has this word
+    // This magic number identifies the protocol. Offers from ranks with an earlier release of the library lack it.
+    static constexpr std::uint64_t kProtocol = 0x346C6F636F746F72;
 
     std::uint64_t nonce = 0;
     std::uint64_t protocol = kProtocol;
@@ -33,13 +34,17 @@ DDL_FIELDS(TrainingOffer, nonce, protocol, records)
 
 namespace {
 
-constexpr int kOwnerNodes = 2;      // so that the training still has an owner while one node is being replaced
-constexpr int kOfferingNodes = 32;  // in a large job, further copies of the records would only cost time
+// This many nodes keep an owner file, so that the training still has an owner while one node is being replaced.
+constexpr int kOwnerNodes = 2;
+// Only this many nodes send their records to rank 0. In a large job, further copies would only cost time.
+constexpr int kOfferingNodes = 32;
 constexpr char kRecordInStore[] = "ddlaunch/training-record";
 constexpr std::size_t kMaxCheckLineBytes = 800;
-constexpr char kProtocolInStore[] = "ddlaunch/snapshot-protocol2";  // set by rank 0, unless it has release 0.3.0
+// Rank 0 sets this key in the store. If the key is missing, rank 0 runs release 0.3.0 of the library.
+constexpr char kProtocolInStore[] = "ddlaunch/snapshot-protocol2";
 
-// The older rank is left waiting, so it changes nothing before its launcher stops it.
+// Ends the job because `rank` uses another release of the library. That rank gets no answer and keeps waiting, so it
+// changes no files before its launcher stops it.
 [[noreturn]] void refuse_other_library(std::size_t rank) {
     const std::string error = concat({"snapshots: rank ", std::to_string(rank),
                                       " has another release of ddlaunch's library: install the same one on all nodes"});
@@ -121,7 +126,8 @@ TrainingStart::TrainingStart(Lifecycle& lifecycle, SnapshotSession& session, con
     }
 }
 
-// Each rank sends a nonce, and rank 0 echoes it, so that stale answers in the store are ignored.
+// Runs one exchange in which all ranks send an offer to rank 0 and receive its decision. Each offer has a nonce that
+// rank 0 echoes, so that stale answers in the store are ignored.
 void TrainingStart::agree(const std::optional<ddlaunch::Store>& store, const WaitLimit& limit) {
     const bool has_records = decision_.needs_records;
     TrainingOffer offer{random_word()};
@@ -142,8 +148,9 @@ void TrainingStart::agree(const std::optional<ddlaunch::Store>& store, const Wai
         } else if (decision.needs_records) {
             decision.listing = has_other_nodes ? listing_of(directory_of(decision, session_)) : 0;
         } else if (!decision.is_finished) {
-            // An agent keeps the first directory that it is given, and the ranks of this node may name different ones.
-            // It must keep rank 0's, which gets the record and the owner file.
+            // Tell the agent rank 0's directory before the other ranks learn the decision. The agent keeps the first
+            // directory that it is given, and other ranks of this node may name different ones. It must keep that of
+            // rank 0, because the record and the owner file are written there.
             static_cast<void>(open_series(session_, decision));
             if (lead_->tracker().is_restart() && has_other_nodes) {
                 decision.owner_file = find_owner_file(session_.agent.directory(), decision.key, decision.launch);
@@ -173,7 +180,8 @@ void TrainingStart::agree(const std::optional<ddlaunch::Store>& store, const Wai
                     .value_or(TrainingDecision{.error = "rank 0 uses another release of ddlaunch's library"});
 }
 
-// The agent knows where this node has kept the training in earlier rounds.
+// Registers the chosen training with this node's agent, which answers with the directory that the node used for the
+// training in earlier rounds. The first nodes also hand an owner file to their agent.
 void TrainingStart::join_series() {
     const std::optional<AgentParts::Answer> answer = open_series(session_, decision_);
     if (!answer) {

@@ -1,7 +1,8 @@
-// What all ranks do together around a resume: they learn their training from rank 0, and later store its record.
+// The steps that all ranks take together before and after a resume. First they learn from rank 0 which training they
+// run, and later they store that training's record.
 //
-// Owned by OpenTraining, and called from the training thread in the order of the declarations. The calls block, and
-// throw as Snapshots::resume() does.
+// OpenTraining owns a TrainingStart, and calls its methods from the training thread in the order in which they are
+// declared. The calls block, and throw the same exceptions as Snapshots::resume().
 #pragma once
 
 #include <optional>
@@ -19,14 +20,17 @@ namespace ddl::state {
 
 class TrainingStart {
 public:
-    // Points the session at the training's directory and key. A world of one needs no store.
+    // Agrees with the other ranks on the training, and sets the session's directory and key to those of that training.
+    // `store` may be nullopt if the world has only one rank.
     TrainingStart(Lifecycle& lifecycle, SnapshotSession& session, const ProgramFacts& program,
                   const std::optional<ddlaunch::Store>& store, const WaitLimit& limit);
 
-    [[nodiscard]] bool is_finished() const {  // the job is to end at once, without a resume
+    // Whether --resume=latest has found the training finished, so that the job must end at once without a resume.
+    [[nodiscard]] bool is_finished() const {
         return decision_.is_finished;
     }
-    [[nodiscard]] TrainingLead* lead() {  // null except on rank 0
+    // Returns the object that chooses and records the training. It is null on every rank but rank 0.
+    [[nodiscard]] TrainingLead* lead() {
         return lead_ ? &*lead_ : nullptr;
     }
     [[nodiscard]] wire::SeriesId series() const {
@@ -39,9 +43,10 @@ public:
         return parse_resume_mode(decision_.resume_flag).is_explicit();
     }
 
-    // Call it after the resume. A node with a directory of its own then copies the record at the next snapshot.
+    // Records the outcome of the resume, and sends rank 0's record to the other nodes. All ranks call it after the
+    // resume. A node with a directory of its own then writes a copy of the record at the next snapshot.
     void commit(const ResumeTask& task, std::optional<ddlaunch::Store> store);
-    // On any rank: tells the user and the job's report how the resume has compared with the run before it.
+    // Reports the verdict of the resume check to the user and to the job's final report. Any rank may call it.
     void report_check(wire::ResumeCheck check, LogLevel level, const UserMessage& verdict);
     void on_finish();
 

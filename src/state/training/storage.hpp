@@ -1,7 +1,8 @@
-// The disk and the agent, as the code that chooses and records a training sees them.
+// The interface through which the code that chooses and records a training reaches the disk and the node's agent.
 //
-// TrainingStart owns a NodeStorage (node_storage.hpp), and the simulation of trainings has one in memory. An
-// implementation decides nothing. Its calls may block, and the copier's thread also reads and writes records.
+// NodeStorage (node_storage.hpp) is the real implementation, and the simulation of trainings has one that works in
+// memory. An implementation makes no decisions. Its calls may block. The thread that copies snapshots also reads and
+// writes records through it.
 #pragma once
 
 #include <cstdint>
@@ -19,7 +20,7 @@ class TrainingStorage {
 public:
     virtual ~TrainingStorage() = default;
 
-    // The agent. launch_notes.hpp explains the notes.
+    // The following methods talk to the node's agent. launch_notes.hpp explains the notes that the agent keeps.
     [[nodiscard]] virtual wire::LaunchId launch_id() = 0;
     [[nodiscard]] virtual LaunchNotes lock_notes() = 0;
     virtual void put_note(const LaunchNotes& notes, const TrainingNote& note) = 0;
@@ -28,7 +29,7 @@ public:
     [[nodiscard]] virtual bool has_exited(wire::SeriesId series) = 0;
     virtual void tell(const UserLine& line) = 0;
 
-    // This node's disk. directory.hpp and ownership.hpp have the contracts.
+    // The following methods use this node's disk. They behave like the functions in directory.hpp and ownership.hpp.
     [[nodiscard]] virtual Result<TrainingsByKey> list(const std::string& directory) = 0;
     // Returns the other existing paths that differ from `directory` only in a timestamp.
     [[nodiscard]] virtual std::vector<std::string> directories_at_other_times(const std::string& directory) = 0;

@@ -10,7 +10,8 @@
 namespace ddl::state {
 namespace {
 
-// Under --snapshots the program calls none of our functions, so a folder is the first advice wherever it is enough.
+// Advice on how to keep trainings apart. Separate folders are suggested first wherever they are enough, because a
+// program that runs under --snapshots calls no ddlaunch function to which it could pass an identity.
 constexpr char kFolderAdvice[] =
     "give each training its own output folder, or a name (`identity=` in ddlaunch.train, fit or Training)";
 constexpr char kNameAdvice[] = "give each training a name (`identity=` in ddlaunch.train, fit or Training)";
@@ -23,8 +24,9 @@ bool is_same_command(const Profile& one, const Profile& other) {
     return (differing_traits(one, other) & trait_set(Trait::kArguments)) == 0;
 }
 
-// A node that was replaced has missed the end of its training, but its copy may have a later time than a finished one,
-// because copies are written only once in a launch. A finished training goes on only in a later launch.
+// Whether `one` is more up to date than `other`, where both are copies of the same training's record. Times alone do
+// not tell, because a replaced node misses the end of the training, yet its copy may have a later time than the
+// finished record. So a finished copy wins, unless a later launch has continued the training and not ended it.
 bool is_later_copy(const StoredTraining& one, const StoredTraining& other) {
     if (one.is_finished != other.is_finished) {
         const TrainingHistory& finished = (one.is_finished ? one : other).record.history;
@@ -47,7 +49,7 @@ TrainingTracker::TrainingTracker(ChoiceRequest request, std::uint64_t generation
             .name = checksum_of(concat({request_.is_byte_interface ? "-" : "+", request_.description.identity})),
             .model = checksum_of(request_.description.model)},
       record_{.description = request_.description, .profile = request_.call.profile, .origin = request_.origin} {
-    // A round that has ended during a resume, or on probation, has decided nothing.
+    // Drop the notes of trainings whose round ended during the resume or on probation. Their choice is made again.
     std::erase_if(launch_,
                   [generation](const TrainingNote& note) { return !note.has_started && note.generation < generation; });
     request_.is_first_of_launch = launch_.empty();
@@ -78,7 +80,8 @@ TrainingTracker::TrainingTracker(ChoiceRequest request, std::uint64_t generation
     }
 }
 
-// Trait is ordered from the least to the most reliable, so the numerically smallest set of differences wins.
+// Returns the note of the training from an earlier round that this call reopens, or null if there is none. Higher bits
+// of a TraitSet stand for more reliable traits, so the match with the numerically smallest set of differences wins.
 const TrainingNote* TrainingTracker::find_restarted() const {
     const TrainingNote* best = nullptr;
     TraitSet least_differing = ~TraitSet{0};
@@ -98,7 +101,8 @@ const TrainingNote* TrainingTracker::find_restarted() const {
     return best;
 }
 
-// One directory may have several paths.
+// Whether the other training uses this call's directory. One directory may have several paths, so an equal directory
+// trait counts too.
 bool TrainingTracker::is_in_same_directory(const TrainingNote& other) const {
     return other.directory == note_.directory ||
            (differing_traits(other.profile, request_.call.profile) & trait_set(Trait::kDirectory)) == 0;
@@ -108,7 +112,8 @@ bool TrainingTracker::is_of_this_launch(wire::TrainingKey key) const {
     return !request_.is_byte_interface && keys_in_directory_.contains(key);
 }
 
-// The disk may be busy with the last round's snapshot, so a restart writes its record only if that has changed.
+// After a restart, the record is written again only if it has changed, because the disk may still be busy with the last
+// round's snapshot.
 void TrainingTracker::continue_restarted(const TrainingRecord& earlier, const std::vector<StoredTraining>& stored) {
     continue_description(earlier);
     continue_origin(earlier);
@@ -131,7 +136,9 @@ void TrainingTracker::add_records_of_other_nodes(std::vector<StoredTraining>& st
             std::set<std::uint64_t> steps = known->steps;
             const bool are_alike = known->is_finished == copy.is_finished;
             *known = is_later_copy(copy, *known) ? copy : *known;
-            if (are_alike) {  // a node that has missed the end still has snapshots that the job has removed
+            // Merge the steps only if both copies agree on whether the training has finished. A node that missed the
+            // end still has snapshots that the rest of the job has removed.
+            if (are_alike) {
                 known->steps.merge(steps);
                 known->steps.insert(copy.steps.begin(), copy.steps.end());
             }
@@ -141,9 +148,10 @@ void TrainingTracker::add_records_of_other_nodes(std::vector<StoredTraining>& st
     }
 }
 
-// Where it is free, a new key follows from the description. So jobs that start at the same moment notice each other,
-// and a launch finds the parts on a node that joins it later. Siblings may have one description, so theirs are random.
-// The run after a finished training gets another key, because a node that has missed the end still has the old parts.
+// Returns the key for the chosen training. A new training's key is derived from its description, so that jobs which
+// start at the same moment notice each other, and a launch finds the snapshot parts on a node that joins later. The key
+// is `random` if the derived key is taken, under --resume=never, and for siblings, which may share a description. The
+// run after a finished training gets another key, because a node that missed the end still has the old parts.
 wire::TrainingKey TrainingTracker::key_for(const TrainingChoice& choice, const std::vector<StoredTraining>& stored,
                                            wire::TrainingKey random) const {
     if (choice.continued != nullptr) {
@@ -175,7 +183,8 @@ void TrainingTracker::accept(const TrainingChoice& choice, const std::vector<Sto
     lines_ = choice.lines;
     goes_back_ = choice.goes_back;
     probation_ = choice.probation;
-    // On separate disks, only a finished record shows that the copy on a replaced node is out of date.
+    // If the nodes have separate disks, a new training keeps the finished records. They are the only evidence that an
+    // unfinished copy on a replaced node is out of date.
     if (!has_separate_disks_ || choice.continued != nullptr) {
         superseded_ = choice.superseded;
     }
@@ -201,13 +210,15 @@ void TrainingTracker::accept(const TrainingChoice& choice, const std::vector<Sto
     has_effects_ = true;
 }
 
-// A resumed program may read its own output, which must not count as settings.
+// Carries the earlier record's files, outputs, checkpoint and remarks over to this call's record. A resumed program may
+// read files that it wrote earlier, and those are removed from the list of settings files.
 void TrainingTracker::continue_description(const TrainingRecord& earlier) {
     Description& description = record_.description;
     description.outputs = earlier.description.outputs;
     std::erase_if(description.files,
                   [&earlier](const SourceFile& file) { return is_output_of(earlier.description, file); });
-    for (const SourceFile& file : earlier.description.files) {  // modules that this process has not imported yet
+    // Keep the unchanged modules of the earlier record that this process has not imported yet.
+    for (const SourceFile& file : earlier.description.files) {
         const bool is_known = std::ranges::count(description.files, file.path, &SourceFile::path) > 0 ||
                               std::ranges::count(description.files, file.module, &SourceFile::module) > 0;
         if (!file.module.empty() && !is_known && !file.digest.empty() && request_.digest_of(file.path) == file.digest) {
@@ -220,7 +231,8 @@ void TrainingTracker::continue_description(const TrainingRecord& earlier) {
     record_.remarks = earlier.remarks;
 }
 
-// The training takes on the variables of each launch that continues it, but keeps the state of its first start.
+// Updates the record with the environment variables of the launch that continues the training. The digests of the
+// initial state stay those of the training's first start.
 void TrainingTracker::continue_origin(const TrainingRecord& earlier) {
     if (earlier.origin == Origin() || request_.origin == Origin()) {
         return;
@@ -234,13 +246,16 @@ void TrainingTracker::continue_origin(const TrainingRecord& earlier) {
     }
 }
 
-// The training takes on the call's traits. A warning says where the call may have been another training after all.
+// Replaces the stored training's traits by those of this call. It warns the user if the match was a guess, so that the
+// call might in fact be another training.
 void TrainingTracker::continue_profile(const Profile& earlier) {
     const OpeningCall& call = request_.call;
     Profile& profile = record_.profile;
     profile = earlier;
     profile.traits = call.profile.traits;
-    if (call.has_outlived_round && earlier.traits.size() == kTraitCount) {  // a new process will build that state again
+    // This process has survived a round, so its state is not the initial one. Keep the stored traits of the initial
+    // state, which a new process would build again.
+    if (call.has_outlived_round && earlier.traits.size() == kTraitCount) {
         for (const Trait trait : {Trait::kTensors, Trait::kValues}) {
             profile.traits[static_cast<std::size_t>(trait)] = earlier.traits[static_cast<std::size_t>(trait)];
         }
@@ -255,7 +270,8 @@ void TrainingTracker::continue_profile(const Profile& earlier) {
     if (call.has_loaded_checkpoint || call.has_outlived_round) {
         differing &= ~(kFreshStateTraits | trait_set(Trait::kArguments));
     }
-    // An earlier launch may have abandoned the training before its program opened a second one.
+    // The record may list no siblings although the program has some, because the earlier launch may have ended before
+    // the program opened its second training.
     const bool has_unknown_siblings = !is_restart_ && profile.distinctions.empty() &&
                                       std::ranges::count(launch_, note_.name, &TrainingNote::name) > 0;
     const bool is_sole = profile.distinctions.empty() && call.siblings.empty() && !has_unknown_siblings;
@@ -271,7 +287,7 @@ void TrainingTracker::continue_profile(const Profile& earlier) {
              has_new_folder ? "its results are now split between the old folder and the new one" : ""},
             kNameAdvice);
     } else if (!call.siblings.empty() && !call.follows_steps) {
-        return;  // an earlier call of this round has warned
+        return;  // The user was already warned when this round skipped an earlier training.
     } else if (note_.was_over) {
         warn_of_guess({"skipping a training, and restoring its result from " + note_.directory,
                        "it looks like one that had already finished there"},
@@ -301,7 +317,8 @@ void TrainingTracker::look_for_other_users(const std::vector<StoredTraining>& st
         std::ranges::any_of(stored, has_stored_later) || std::ranges::any_of(launch_, has_opened_later);
 }
 
-// Only the round's first new training warns.
+// Warns that a new training starts although a training from before the restart has saved state. Only the first new
+// training of a round gives this warning.
 void TrainingTracker::warn_of_passed_sibling() {
     const bool passes_state = std::ranges::any_of(launch_, [this](const TrainingNote& other) {
         return other.name == note_.name && other.generation < note_.generation &&
@@ -343,7 +360,8 @@ void TrainingTracker::on_resumed(const ResumeTask& task, std::uint64_t now) {
     }
     note_.has_started = !probation_;
     has_resumed_ = has_effects_ = true;
-    // Write the record now, because the caller is about to remove the description file of 0.3.0.
+    // A training of release 0.3.0 gets its record at once, without waiting for a snapshot, because the caller is about
+    // to remove the description file that 0.3.0 used instead.
     has_progress_ = is_of_release_0_3_;
 }
 
@@ -423,7 +441,8 @@ void TrainingTracker::on_leave() {
     on_record_changed();
 }
 
-// A program may stop by itself at a limit of time or memory, and exit in order to be restarted.
+// Treats a training that the program left just before it exited as interrupted, unless another training followed. A
+// program may stop by itself at a limit of time or memory, and exit in order to be restarted.
 void TrainingTracker::on_exit_after_leave() {
     note_.profile.was_left = note_.profile.was_left && note_.history.has_successor;
 }
@@ -433,12 +452,14 @@ void TrainingTracker::on_record_changed() {
     has_effects_ = has_effects_ || has_progress_ || note_.is_recorded;
 }
 
-// Lets this training and another of the launch learn of each other. Returns whether the other's note has changed.
+// Records in this training and in `other`, which belongs to the same launch, the traits in which the two differ.
+// Returns whether `other` has changed.
 bool TrainingTracker::introduce_to(TrainingNote& other) {
     const bool is_of_this_round = other.generation >= note_.generation;
     const bool gets_successor = is_of_this_round && is_over(other) && !std::exchange(other.history.has_successor, true);
     const TraitSet distinction = differing_traits(record_.profile, other.profile);
-    // A sole training with equal inputs that a restart has passed over was most likely this one, and is no sibling.
+    // If `other` is from an earlier round, had no siblings and has the same inputs, it was most likely this same
+    // training, which the restart failed to recognise. It then does not count as a sibling.
     const bool was_sole = other.profile.distinctions.empty();
     const bool is_another = !was_sole || (distinction & kInputTraits) != 0;
     const bool is_sibling = other.name == note_.name && (is_of_this_round || (is_another && other.has_started));
@@ -471,7 +492,8 @@ TrainingTracker::Effects TrainingTracker::take_effects(std::vector<TrainingNote>
     Effects effects;
     const bool may_amend = has_progress_ || std::ranges::any_of(launch, &TrainingNote::is_recorded);
     for (TrainingNote& known : launch) {
-        if (known.series == note_.series) {  // siblings that were opened later may have added to it
+        // This is the training's own note. Take over what siblings that were opened later have added to it.
+        if (known.series == note_.series) {
             for (const TraitSet distinction : known.profile.distinctions) {
                 add_distinction(record_.profile, distinction);
             }
@@ -502,7 +524,8 @@ TrainingTracker::Effects TrainingTracker::take_effects(std::vector<TrainingNote>
     return effects;
 }
 
-// A stage that this launch has only passed through now belongs to this launch's command and files too.
+// Returns the record of another training of this launch, updated from its note. If an earlier launch wrote the record,
+// as for a completed stage that this launch has skipped, it also gets this launch's arguments and file digests.
 TrainingRecord TrainingTracker::amended(TrainingRecord record, const TrainingNote& note) const {
     const Description& now = record_.description;
     if (record.history.launch != request_.launch && is_same_command(note.profile, record_.profile)) {

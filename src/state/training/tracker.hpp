@@ -1,9 +1,10 @@
-// Rank 0's part of the Lifecycle: which training a call continues, and what notes and records say about it.
+// Rank 0's part of the Lifecycle. It tracks which training a call continues, and what the notes (kept by the agents)
+// and the record (kept on disk) must say about that training.
 //
-// Pure. TrainingLead reports each fact, and then carries out take_effects(). A restart finds its training in the notes
-// that its launch has left with the agents. Any other call chooses among the records in its directory (choice.hpp).
-// No record changes before the launch has taken a snapshot or finished a training, except that one of 0.3.0 gets its
-// record at the resume.
+// This class does no I/O. TrainingLead reports each fact, and then carries out what take_effects() returns. After a
+// restart, a call finds its training in the launch's notes. Any other call chooses among the records in its directory
+// (choice.hpp). No record changes before the launch has taken a snapshot or finished a training, except that a training
+// of release 0.3.0 gets its record at the resume.
 #pragma once
 
 #include <cstdint>
@@ -20,16 +21,19 @@ namespace ddl::state {
 // What a launch remembers of one training that it has opened.
 struct TrainingNote {
     wire::SeriesId series{};
-    std::string directory{};       // absolute, as it was first named
-    std::uint64_t name = 0;        // a digest of the identity; siblings have the same
+    // The absolute path of the directory that the program named when it first opened the training.
+    std::string directory{};
+    // A digest of the training's identity. Trainings of a launch with the same digest are called siblings.
+    std::uint64_t name = 0;
     std::uint64_t model = 0;       // a digest of Description::model
-    std::uint64_t generation = 0;  // the last round that has opened it
-    bool was_over = false;         // when that round opened it, it had ended or been left
-    bool is_inherited = false;     // an earlier launch has started it
-    bool is_key_unique = false;    // as in ResumeRules
-    bool has_started = false;      // a round of this launch has got through its resume
-    bool is_recorded = false;      // a call of this launch has written its record
-    bool is_record_stale = false;  // the record lacks something that this note has
+    std::uint64_t generation = 0;  // The last round that has opened the training.
+    // Whether the training had already ended, or been left by the program, when that round opened it.
+    bool was_over = false;
+    bool is_inherited = false;     // Whether an earlier launch started the training.
+    bool is_key_unique = false;    // Whether every snapshot with the training's key belongs to this training.
+    bool has_started = false;      // Whether a round of this launch has completed the training's resume.
+    bool is_recorded = false;      // Whether this launch has written the training's record.
+    bool is_record_stale = false;  // Whether the record on disk lacks something that this note has.
     TrainingHistory history{};
     Profile profile{};
 };
@@ -40,41 +44,59 @@ class TrainingTracker {
 public:
     struct Effects {
         std::vector<UserLine> lines{};
-        std::vector<TrainingNote> notes{};            // to put; each replaces the note of its series
-        bool writes_record = false;                   // record() goes into the directory of note()
-        std::vector<TrainingNote> to_amend{};         // the records of these trainings are replaced by amended()
-        std::vector<wire::TrainingKey> superseded{};  // these finished records are removed
+        // The notes that the caller must give to the agent. Each replaces the earlier note of the same training.
+        std::vector<TrainingNote> notes{};
+        // Whether the caller must write record() into the directory of note().
+        bool writes_record = false;
+        // The other trainings whose records the caller must read, pass through amended(), and write back.
+        std::vector<TrainingNote> to_amend{};
+        // The keys of the finished trainings whose records the caller must remove.
+        std::vector<wire::TrainingKey> superseded{};
     };
 
-    // `launch` has the notes of this launch. The tracker fills in those members of `request` that follow from them.
+    // `launch` holds the notes of all trainings that this launch has opened. The tracker fills in the members of
+    // `request` that are derived from those notes.
     TrainingTracker(ChoiceRequest request, std::uint64_t generation, std::vector<TrainingNote> launch);
 
-    // The opening. `stored` has the trainings in the directory, except those for which is_of_this_launch() holds.
+    // The next functions are called while a training is being opened. Their parameter `stored` lists the trainings in
+    // the directory, except those that this launch has opened already, for which is_of_this_launch() returns true.
     [[nodiscard]] bool is_of_this_launch(wire::TrainingKey key) const;
     [[nodiscard]] bool is_restart() const {
         return is_restart_;
     }
-    void on_exit_after_leave();  // before the next call: the last round's workers were not killed, but have exited
-    // For a restart. `earlier` is the training's record, or has only its remarks if this node has none.
+    // Reports that the last round's workers exited by themselves after leaving the training, and were not killed. Call
+    // it before continue_restarted().
+    void on_exit_after_leave();
+    // Continues the training after a restart. `earlier` is the training's record. If this node has no record, only the
+    // remarks in `earlier` are set.
     void continue_restarted(const TrainingRecord& earlier, const std::vector<StoredTraining>& stored);
-    // Otherwise, records may be on other nodes' own disks. Several nodes may have a copy of one record.
+    // Merges the records from other nodes' disks into `stored`, for a call that is not a restart. If several nodes have
+    // a copy of the same record, the most up-to-date copy is kept.
     void add_records_of_other_nodes(std::vector<StoredTraining>& stored, const std::vector<StoredTraining>& copies);
-    // The caller then passes request() to choose_training(), claims the key, and accepts the choice.
+    // Returns the request to pass to choose_training(). The caller then claims the key from key_for(), and calls
+    // accept().
     [[nodiscard]] const ChoiceRequest& request() const {
         return request_;
     }
     [[nodiscard]] wire::TrainingKey key_for(const TrainingChoice& choice, const std::vector<StoredTraining>& stored,
                                             wire::TrainingKey random) const;
     void accept(const TrainingChoice& choice, const std::vector<StoredTraining>& stored, wire::TrainingKey key);
-    void restrict(ResumeRules& rules) const;  // adds what the history and --resume say about the choice of a snapshot
+    // Adds to `rules` the limits that the training's history and --resume put on the choice of a snapshot.
+    void restrict(ResumeRules& rules) const;
 
-    // Later facts. `now` is in milliseconds of the Unix time. The Lifecycle passes on the last five.
+    // The next functions report what happens after the training has been opened. `now` is the Unix time in
+    // milliseconds.
     void on_resumed(const ResumeTask& task, std::uint64_t now);
-    void on_output(const std::string& path);  // the program writes this file, so it is none of its settings
-    void on_module(SourceFile module);        // the program imports it only now
+    // Reports that the program writes this file, which therefore does not count as a settings file.
+    void on_output(const std::string& path);
+    // Reports a module that the program has imported after opening the training.
+    void on_module(SourceFile module);
     void set_remarks(std::string remarks);
-    void on_variable(const std::string& name);  // the program has read it after the choice, but before its first step
-    [[nodiscard]] bool on_late_state(std::uint64_t digest);  // false: the training's first start had another
+    // Reports an environment variable that the program has read after opening the training, but before its first step.
+    void on_variable(const std::string& name);
+    // Reports a digest of the state that a trainer builds after the training was opened. Returns false if the record
+    // has another digest from the training's first start.
+    [[nodiscard]] bool on_late_state(std::uint64_t digest);
     void on_probation_passed();
     void on_snapshot();
     void on_finish();
@@ -83,7 +105,8 @@ public:
     [[nodiscard]] bool has_effects() const {
         return has_effects_;
     }
-    // `launch` has the present notes, which other calls and processes may have changed.
+    // Returns what the caller must now print and write. `launch` holds the launch's present notes, which other calls
+    // and processes may have changed since this tracker was created.
     [[nodiscard]] Effects take_effects(std::vector<TrainingNote> launch);
     [[nodiscard]] TrainingRecord amended(TrainingRecord record, const TrainingNote& note) const;
 
@@ -96,7 +119,8 @@ public:
     [[nodiscard]] const std::optional<Probation>& probation() const {
         return probation_;
     }
-    // A failed probation leaves this record of a training without snapshots, which the same command then takes up.
+    // Returns the record to write after a failed probation. It describes a new training without snapshots that has this
+    // launch's environment variables, so that repeating the command starts that training instead of failing again.
     [[nodiscard]] TrainingRecord record_after_probation(wire::TrainingKey random, std::uint64_t now) const;
     [[nodiscard]] bool is_new() const {
         return !is_restart_ && !note_.is_inherited;
@@ -107,7 +131,8 @@ public:
     [[nodiscard]] bool goes_back() const {  // the launch returns to the step that --resume names
         return goes_back_;
     }
-    [[nodiscard]] bool is_directory_used_by_others() const {  // another training has run there since this one
+    // Whether another training has run in the directory since this training last ran.
+    [[nodiscard]] bool is_directory_used_by_others() const {
         return is_directory_used_by_others_;
     }
 
@@ -125,9 +150,11 @@ private:
 
     ChoiceRequest request_;
     std::vector<TrainingNote> launch_;  // the launch's notes when this call opened
-    TrainingNote note_;                 // gets the history and the profile of `record_` when it is put
+    // This training's note. take_effects() copies the history and the profile of `record_` into it.
+    TrainingNote note_;
     TrainingRecord record_;
-    std::set<wire::TrainingKey> keys_in_directory_;  // of this launch's trainings
+    // The keys of the trainings that this launch has opened in this call's directory.
+    std::set<wire::TrainingKey> keys_in_directory_;
     std::vector<wire::TrainingKey> superseded_;
     std::vector<UserLine> lines_;
     std::optional<Probation> probation_;
@@ -136,7 +163,7 @@ private:
     bool is_of_release_0_3_ = false;
     bool is_directory_used_by_others_ = false;
     bool has_separate_disks_ = false;  // other nodes have offered records, so they do not see this directory
-    bool is_introduced_ = false;       // the other trainings have been compared with this one
+    bool is_introduced_ = false;       // Whether the launch's other trainings have been compared with this one.
     bool has_progress_ = false;        // this call has taken a snapshot or finished its training
     bool has_resumed_ = false;
     bool is_record_due_ = true;

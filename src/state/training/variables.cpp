@@ -9,7 +9,8 @@
 namespace ddl::state {
 namespace {
 
-// A name that ends with "*" is a prefix. SageMaker passes hyperparameters as SM_HP_*, so SM_* is not listed.
+// The environment variables that say where a job runs, and so never count as settings of a training. A name that ends
+// with "*" is a prefix. SM_* is not listed as a whole, because SageMaker passes hyperparameters as SM_HP_*.
 constexpr std::string_view kPlacementVariables =
     "DDLAUNCH_* DDL_* PET_* TORCHELASTIC_* TORCH_NCCL_* TORCH_TCPSTORE_* NCCL_* GLOO_* OMP_* HOROVOD_* "
     "RANK WORLD_SIZE LOCAL_RANK LOCAL_SIZE LOCAL_WORLD_SIZE GROUP_RANK GROUP_WORLD_SIZE ROLE_NAME ROLE_RANK "
@@ -28,7 +29,8 @@ bool may_be_setting(std::string_view name) {
     return !name.ends_with("_VISIBLE_DEVICES") && std::ranges::none_of(split(kPlacementVariables, ' '), fits);
 }
 
-// A value may be a password. The rounds make each guess slow, and 24 bits leave many false guesses beside the true one.
+// The value may be a password, so the digest must not reveal it. Hashing many times makes each guess slow, and the
+// digest has only 24 bits, so that many wrong guesses match it too.
 std::uint64_t digest_of_value(std::string_view name, std::string_view value) {
     constexpr int kRounds = 100'000;
     constexpr std::uint64_t kDigests = 1U << 24U;

@@ -1,7 +1,8 @@
-// Which environment variables may be settings of a training, and how a record keeps them without their values.
+// Decides which environment variables may be settings of a training, and computes the digests that a record stores in
+// place of their values.
 //
-// Pure. The shim and the Python package find out which ones the program's own code has read. choice.hpp decides what
-// follows from a change.
+// These functions do no I/O. The preloaded shim library and the Python package find out which variables the program's
+// own code has read. choice.hpp decides what happens if one has changed.
 #pragma once
 
 #include <cstdint>
@@ -14,16 +15,20 @@
 
 namespace ddl::state {
 
-// Returns the present Variable::value_digest for a name.
+// Returns the digest of an environment variable's present value, or 0 if the variable is unset.
 using VariableLookup = std::function<std::uint64_t(const std::string& name)>;
 
-// False for the variables of launchers, schedulers and the shell, which say where a job runs.
+// Whether an environment variable may affect a training's results. Returns false for the variables of launchers,
+// schedulers and the shell, which only say where a job runs.
 [[nodiscard]] bool may_be_setting(std::string_view name);
-// Never returns 0. It takes some milliseconds, on purpose.
+// Returns the digest of a variable's value, which is never 0. It takes some milliseconds on purpose, so that guessing a
+// secret from its digest is slow.
 [[nodiscard]] std::uint64_t digest_of_value(std::string_view name, std::string_view value);
 
-// Only the names in `earlier` are compared, since a resumed program may read other variables than a new one.
+// Returns the names of the variables in `earlier` whose values have changed. Other variables are not compared, since a
+// resumed program may read other variables than one that starts from the beginning.
 [[nodiscard]] std::vector<std::string> changed_variables(const Origin& earlier, const VariableLookup& present);
-[[nodiscard]] std::string change_text(std::vector<std::string> names);  // such as "the variable SEED has changed"
+// Returns a clause for a message, such as "the environment variable SEED has changed".
+[[nodiscard]] std::string change_text(std::vector<std::string> names);
 
 }  // namespace ddl::state
