@@ -15,15 +15,21 @@
 namespace ddl::state {
 namespace {
 
-constexpr double kSlightDeviation = 0.05;    // reordered sums in bfloat16 stay below this
-constexpr double kGrossDeviation = 0.25;     // another batch or lost momentum goes beyond this
-constexpr double kObservedDeviation = 1e-3;  // an observed value is measured against its size, not against a change
-constexpr double kNoiseAtMinimum = 1e-6;     // the size of gradients that consist of nothing but rounding
+// A deviation up to this limit counts as rounding. Summing in another order in bfloat16 stays below it.
+constexpr double kSlightDeviation = 0.05;
+// A deviation above this limit counts as gross. Training on another batch, or losing the momentum, exceeds it.
+constexpr double kGrossDeviation = 0.25;
+// The rounding limit for observed values, such as the loss. Their deviation is relative to the value itself.
+constexpr double kObservedDeviation = 1e-3;
+// Differences below this are negligible. It is the size of gradients near a minimum, which are only rounding errors.
+constexpr double kNoiseAtMinimum = 1e-6;
 constexpr double kShareOfLargeObject = 0.15;
 constexpr double kShareOfLargeTensor = 0.05;
 constexpr std::ptrdiff_t kGrossPerSlight = 4;
-constexpr double kAmplifiedDeviation = 0.03;  // well above a trace of rounding
-constexpr double kStepRatioOfNoise = 1.3;     // a lost optimiser changes the size of the steps by more
+// A tensor that deviates by more than this is well beyond the small errors that rounding causes at first.
+constexpr double kAmplifiedDeviation = 0.03;
+// Noise changes the size of the updates by less than this factor, and lost optimiser state changes it by more.
+constexpr double kStepRatioOfNoise = 1.3;
 constexpr std::size_t kMinElementsOfStepSize = 24;
 
 using Elements = std::vector<ChangedElement>;
@@ -52,7 +58,9 @@ std::string about_tensor(const Sample& tensor, std::string_view predicate) {
     return concat({"`", tensor.label.name, "` ", predicate});
 }
 
-// Integers would read as numbers of an absurd size. Two 16-bit floats read about as the second of them does.
+// Whether the element at `index` is nearly equal in both runs when its raw bytes are read as the float type `type`.
+// Integers are ruled out, because as floats they have an implausible magnitude. Two 16-bit floats that are read as one
+// 32-bit float give roughly the value of the second, so they are covered too.
 bool are_close_as(std::string_view type, const SamplePair& pair, std::size_t index) {
     const FloatFormat format = *FloatFormat::of(type);
     const auto bytes_of = [&format, index](const Sample* sample) {
@@ -65,7 +73,8 @@ bool are_close_as(std::string_view type, const SamplePair& pair, std::size_t ind
            (is_plausible && std::abs(repeated - earlier) <= kSlightDeviation * std::abs(earlier));
 }
 
-// Structs and C's buffers come as raw bytes, and some programs keep 16-bit floats in integers.
+// Whether a tensor of raw bytes or small unsigned integers seems to hold floats that differ only by rounding. Structs
+// and C buffers are passed as raw bytes, and some programs keep 16-bit floats in integers.
 bool may_be_rounded_floats(const SamplePair& pair) {
     if (!starts_with_any(pair.repeated->label.type, {"BYTES", "U8", "U16"})) {
         return false;
@@ -97,7 +106,8 @@ bool has_steps_of_another_size(const std::vector<Elements>& tensors) {
            std::abs(sum_of_logs) > std::log(kStepRatioOfNoise) * static_cast<double>(tensors.size());
 }
 
-// The changed floating-point elements of the whole state, of each named object, and of each tensor.
+// Holds the sampled floating-point elements that have changed since the snapshot, and judges how they deviate. The
+// elements are kept in one list for the whole state, and also grouped by named object and by tensor.
 class FloatState {
 public:
     explicit FloatState(std::span<const SamplePair> tensors) {
@@ -119,7 +129,8 @@ public:
         }
     }
 
-    // Rounding moves many elements a little. Without that, it cannot have moved any by much.
+    // Whether enough elements deviate slightly for rounding to be at work. Rounding moves many elements a little, so it
+    // cannot explain large deviations if slight ones are rare.
     [[nodiscard]] bool shows_rounding() const {
         return kGrossPerSlight * std::ranges::count_if(all_, is_slight) > std::ranges::count_if(all_, is_gross);
     }
@@ -128,14 +139,16 @@ public:
         return std::ranges::any_of(tensors_, has_trace_of_rounding);
     }
 
-    // Whether one object has tensors that differ by rounding alone beside others that lie far apart. Another batch
-    // would have moved all of its tensors, and a lost optimiser would have changed the size of some object's steps.
+    // Whether the network seems to have amplified rounding errors. The sign is an object in which some tensors differ
+    // only by rounding while others are far apart. Training on another batch would have moved all of its tensors, and
+    // lost optimiser state would have changed the size of some object's updates.
     [[nodiscard]] bool amplifies_rounding() const {
         return std::ranges::any_of(tensors_of_objects_, spreads_from_rounding) &&
                std::ranges::none_of(tensors_of_objects_, has_steps_of_another_size);
     }
 
-    // `is_noisy`: rounding may have grown to any size, so only a trend or a NaN shows a fault.
+    // Judges the floating-point state of the two runs. If `is_noisy` is true, rounding errors may have grown to any
+    // size, so only a systematic trend, a NaN or an infinity counts as a real difference.
     [[nodiscard]] Comparison compare(bool is_noisy) const {
         const auto is_infinite = [](const ChangedElement& element) {
             return is_infinity(element.difference);
@@ -178,10 +191,14 @@ private:
         return result;
     }
 
-    // Noise alone can fill a small object, such as a bias before a normalisation. It can also outweigh the change of
-    // a momentum that has settled. But it is then small beside that momentum, and the other objects show rounding.
+    // Whether the large deviations are a real difference and not noise. Noise can dominate a small object, such as a
+    // bias before a normalisation layer, so the deviating objects must be a large share of the state. Noise can also
+    // exceed the change of a momentum that has become steady. That case is recognised because the noise is small
+    // compared with the momentum's value, and the other objects show rounding errors.
     [[nodiscard]] bool is_gross_deviation_real() const {
-        double gross = 0;  // each of these three is the weight of such objects
+        // `gross`, `rounded` and `equal` count the changed elements of the objects that deviate grossly, slightly and
+        // not at all.
+        double gross = 0;
         double rounded = 0;
         double equal = 0;
         bool is_rest_equal = true;
@@ -204,7 +221,8 @@ private:
         return is_rest_equal || (gross > large && !may_have_settled);
     }
 
-    // Whether a tensor deviates in a way that a small one full of noise does not. Its object's quartile would hide it.
+    // Whether a single tensor deviates grossly in a way that noise does not explain: the tensor is large, or its
+    // differences are proportional to its values or changes. The upper quartile of its whole object would hide this.
     [[nodiscard]] static bool stands_out(const Elements& tensor, double total_weight) {
         if (upper_quartile(tensor) <= kGrossDeviation || std::ranges::all_of(tensor, is_negligible)) {
             return false;
@@ -235,7 +253,8 @@ private:
                 deviation, cause};
     }
 
-    // Whether only negligible amounts or scalars deviate. A scalar may hold the elapsed time, which never repeats.
+    // Whether all deviations beyond rounding are either negligibly small or in scalars. Scalars are excused if the
+    // state also has larger tensors, because a scalar may hold the elapsed time, which differs in every run.
     [[nodiscard]] bool may_be_harmless() const {
         const bool has_tensors = !std::ranges::all_of(all_, is_scalar);
         return std::ranges::all_of(all_, [has_tensors](const ChangedElement& element) {
@@ -285,7 +304,8 @@ Comparison compare_state(std::span<const SamplePair> tensors, bool follows_round
     const bool is_noisy = follows_rounding_errors || floats.amplifies_rounding();
     Comparison result = floats.compare(is_noisy);
     result.has_rounding_errors = floats.has_rounding_errors();
-    // Rounding can tip a count of right answers, an 8-bit moment or the length of a list.
+    // Integers and sizes may differ merely because floats were rounded differently, as with a count of right answers,
+    // an 8-bit optimiser moment or the length of a list. So where there is rounding, such a difference is only unclear.
     const Agreement of_integers = is_noisy || floats.shows_rounding() ? Agreement::kUnclear : Agreement::kDifferent;
     for (const SamplePair& pair : tensors) {
         if (pair.earlier->tensor_bytes != pair.repeated->tensor_bytes) {
@@ -313,7 +333,9 @@ Comparison compare_observed(const SamplePair& value) {
     }
     if (const std::optional<FloatFormat> format = FloatFormat::of(label.type)) {
         std::vector<ChangedElement> elements = changed_elements(value, *format);
-        if (std::ranges::none_of(elements, is_slight)) {  // a few other labels must not vanish among the equal ones
+        // If no element shows rounding, judge only the elements that differ. Otherwise a few changed labels in a batch
+        // would be hidden by the many equal ones.
+        if (std::ranges::none_of(elements, is_slight)) {
             std::erase_if(elements, is_equal);
         }
         result.deviation = upper_quartile(std::move(elements));

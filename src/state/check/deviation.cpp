@@ -9,13 +9,17 @@
 namespace ddl::state {
 namespace {
 
-constexpr double kUlpsOfRounding = 2;  // one for each step
-// Random signs pass for a trend in at most 1 of 25,000 cases.
+// A difference of this many units in the last place is ignored. Each of the two repeated steps may round by one unit.
+constexpr double kUlpsOfRounding = 2;
+// Differences count as a trend if there are at least 24 and over 90 % of them have the same direction. Random signs
+// meet these limits in at most 1 of 25,000 cases.
 constexpr int kMinElementsOfTrend = 24;
 constexpr double kShareOfTrend = 0.9;
 constexpr double kCosineOfParallel = 0.97;
-// Another batch moves even the young statistics of a batch norm by about 1 % of their change. It moves any tensor by a
-// good part of what one step's change differs from the next one's.
+// A tensor differs only by rounding if the distance between the runs is below one of these two shares. The first is a
+// share of the tensor's change: another batch moves even the early statistics of a batch norm by about 1 % of their
+// change. The second is a share of how much the change varies between steps, of which another batch causes a large
+// part.
 constexpr double kTraceInChange = 0.003;
 constexpr double kTraceInVariation = 0.015;
 constexpr std::size_t kMinElementsOfTrace = 8;
@@ -49,7 +53,8 @@ std::vector<ChangedElement> changed_elements(const SamplePair& pair, const Float
             elements.push_back({pair.repeated, weight, start, earlier - start, repeated - earlier, 0, variation});
         }
     }
-    // An element whose gradient's terms nearly cancel has as much noise as the others, so the mean is its measure.
+    // Measure each difference against at least the tensor's mean change. An element whose gradient terms nearly cancel
+    // hardly changes, but has as much noise as the other elements.
     const double mean = mean_change(elements);
     for (ChangedElement& element : elements) {
         const double size = std::max(std::abs(element.start), std::abs(element.start + element.change));
@@ -80,7 +85,8 @@ double upper_quartile(std::vector<ChangedElement> elements) {
     return 0;
 }
 
-// It makes no allowance for the last digit, since that would also cover a tensor that has hardly changed.
+// This uses the raw differences, without the allowance for the last digit that `deviation` has. With that allowance,
+// any tensor that has hardly changed would pass the test.
 bool has_trace_of_rounding(std::span<const ChangedElement> tensor) {
     double distance = 0;
     double change = 0;
@@ -119,7 +125,8 @@ bool differences_follow(std::span<const ChangedElement> elements, double Changed
     const auto is_one_sided = [count](int part) {
         return std::max(part, count - part) > kShareOfTrend * count;
     };
-    // If the member has only one sign, a single rounded sum that all elements share would look like a trend.
+    // The member must have both signs. Otherwise one rounding error in a sum that all elements share would look like a
+    // trend.
     return count >= kMinElementsOfTrend && is_one_sided(following) && !is_one_sided(positive);
 }
 

@@ -14,7 +14,8 @@ std::string joined_clauses(const std::string& first, std::string_view separator,
     return concat({first, first.empty() || second.empty() ? "" : separator, second});
 }
 
-// The outcome of all comparisons of one rank.
+// Compares all samples of one rank's repeated steps with those of the earlier run, and sums the results up as a
+// Finding.
 class RepeatedSteps {
 public:
     explicit RepeatedSteps(const ResumeEvidence& evidence) : evidence_(evidence) {
@@ -49,7 +50,8 @@ private:
         if (worst == Agreement::kDifferent || (state_.agreement >= Agreement::kNoise && is_explained)) {
             return Finding::Kind::kDifferent;
         }
-        if (state_.agreement == Agreement::kNoise) {  // an observed value, such as the loss, then has that noise too
+        // If the state is noisy, observed values such as the loss are noisy too, so an unclear one changes nothing.
+        if (state_.agreement == Agreement::kNoise) {
             return Finding::Kind::kNoise;
         }
         if (worst == Agreement::kUnclear) {
@@ -144,7 +146,8 @@ private:
         return state_.agreement >= Agreement::kNoise ? state_.clause : observed_.clause;
     }
 
-    // A guess is made only if no state is known to be lost, and if the batch and the random state are as they were.
+    // Returns the likely cause of a difference, for the user. It guesses only if the evidence shows no cause, which
+    // means that no state is known to be lost, and that the batch and the random state are the same as before.
     [[nodiscard]] std::string cause() const {
         const bool has_other_input =
             state_.agreement >= Agreement::kNoise && observed_.agreement >= Agreement::kUnclear;
@@ -171,14 +174,20 @@ private:
     }
 
     const ResumeEvidence& evidence_;
-    std::map<Moment, std::map<std::uint64_t, const Sample*>> earlier_;  // by moment and id
+    // The samples of the earlier run, indexed by moment and by the tensor's id.
+    std::map<Moment, std::map<std::uint64_t, const Sample*>> earlier_;
     std::map<Moment, std::vector<SamplePair>> pairs_;
-    Comparison state_;  // each of these three is the worst comparison of its kind
+    // `state_`, `observed_` and `hint_` hold the worst comparison among the saved tensors, among the observed values
+    // (such as the loss), and among the hints (values that can only explain a difference).
+    Comparison state_;
     Comparison observed_;
     Comparison hint_;
-    std::string unloaded_;  // describes the first tensor that was not as saved right after the load
-    std::string doubts_;    // those that the steps have not settled
-    int steps_ = 0;         // the whole steps that were compared
+    // Describes the first tensor that differed from its saved value right after the load. It is empty if none did.
+    std::string unloaded_;
+    // The clauses of the doubts that the repeated steps have not removed, joined into one text.
+    std::string doubts_;
+    // The number of whole steps that were compared.
+    int steps_ = 0;
     bool has_compared_state_ = false;
     bool has_state_changed_ = false;
 };

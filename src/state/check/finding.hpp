@@ -1,7 +1,7 @@
-// What one rank concludes from the samples of its repeated steps, and the line that says so.
+// Draws one rank's conclusion from the samples of the steps that it repeated after a resume, and words it for the user.
 //
-// Pure. A finding has two facts: what the steps showed, and what keeps agreeing steps from proving the resume.
-// ResumeCheck gathers the evidence, and takes each fact from the rank where it is worst.
+// These functions do no I/O. A Finding has two parts: what the repeated steps showed, and the doubts that remain even
+// if the steps agree. ResumeCheck gathers the evidence, and combines the findings of all ranks.
 #pragma once
 
 #include <cstdint>
@@ -12,42 +12,50 @@
 
 namespace ddl::state {
 
-// A reason why agreeing samples would not prove the resume.
+// A reason why the resume may be wrong even if the samples of both runs agree.
 struct Doubt {
     std::string clause;
-    int settling_steps = 0;  // this many agreeing steps remove the doubt; 0: state is known to be lost
+    // The number of agreeing steps that remove the doubt. If it is 0, state is known to be lost and the doubt always
+    // stays.
+    int settling_steps = 0;
 };
 
 struct ResumeEvidence {
-    std::vector<Sample> earlier{};   // from the run that took the snapshot
-    std::vector<Sample> repeated{};  // from this run, in the order of their moments
+    std::vector<Sample> earlier{};   // The samples of the run that took the snapshot.
+    std::vector<Sample> repeated{};  // The samples of this run, in the order in which they were taken.
     std::vector<Doubt> doubts{};
     std::string obstacle{};         // why no step was compared, if the caller knows
     std::string suggested_cause{};  // the caller's guess, which is shown if the steps differ and nothing else says why
-    std::string place{};            // " on rank 3", or empty in a world of one
+    // The words that locate a difference in a message, such as " on rank 3". They are empty if there is only one rank.
+    std::string place{};
 };
 
 struct Finding {
-    enum class Kind : std::uint8_t { kNoEvidence, kExact, kRounding, kNoise, kUndecided, kDifferent };  // worst last
+    // The possible outcomes of the repeated steps. A greater value takes precedence when the ranks' findings are
+    // merged.
+    enum class Kind : std::uint8_t { kNoEvidence, kExact, kRounding, kNoise, kUndecided, kDifferent };
 
-    Kind kind = Kind::kNoEvidence;  // what the repeated steps showed
-    std::string steps{};            // the same in words
-    std::string cause{};            // for kDifferent, what the values point to
-    std::string doubts{};           // what is known or feared not to have come back; it may be another rank's
+    Kind kind = Kind::kNoEvidence;  // What the repeated steps showed.
+    std::string steps{};            // A clause that describes `kind` to the user.
+    std::string cause{};            // For kDifferent, the likely cause of the difference.
+    // Describes the state that is known or suspected not to have been restored. The text may come from another rank.
+    std::string doubts{};
 };
 
-// What the repeated steps of all ranks say about a change since the snapshot, such as another value of a variable.
+// Says whether the repeated steps of all ranks agreed with the earlier run. This shows whether a change since the
+// snapshot, such as another value of an environment variable, affects the training.
 enum class StepAgreement : std::uint8_t {
-    kNone,         // they differ, or some rank had nothing to compare
-    kApproximate,  // they agree, but the kernels' noise or unsaved state could hide a small effect
+    kNone,         // The steps differ, or some rank had nothing to compare.
+    kApproximate,  // The steps agree, but rounding noise or unsaved state could hide a small effect.
     kExact,
 };
 
 [[nodiscard]] Finding judge_resume(const ResumeEvidence& evidence);
 
-// Returns what follows "the resume from step N ".
+// Returns the text that completes the sentence "the resume from step N ...", such as "was exact: ...".
 [[nodiscard]] std::string predicate_of(const Finding& finding);
-// Returns what makes the next check conclusive, or nothing. Each rank can work it out from the kind that all agree on.
+// Returns advice on how to make the next check conclusive, or "" if there is none. The advice depends only on `kind`,
+// so the ranks need not send it to each other.
 [[nodiscard]] std::string remedy_of(Finding::Kind kind);
 
 }  // namespace ddl::state

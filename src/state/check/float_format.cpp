@@ -50,7 +50,8 @@ double FloatFormat::element(std::string_view elements, std::size_t index) const 
     const int max_exponent = (1 << exponent_bits) - 1;
     const int exponent = static_cast<int>(bits >> fraction_bits) & max_exponent;
     const double sign = (bits >> (exponent_bits + fraction_bits)) != 0 ? -1 : 1;
-    const bool has_infinity = exponent_bits > 4;  // E4M3 has ordinary numbers in its place
+    // The format E4M3 has no infinity, and uses that bit pattern for an ordinary number.
+    const bool has_infinity = exponent_bits > 4;
     if (exponent == max_exponent && (has_infinity || fraction == implicit_one - 1)) {
         return fraction == 0 ? sign * HUGE_VAL : std::nan("");
     }

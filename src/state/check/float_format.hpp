@@ -1,4 +1,5 @@
-// Reads the floating-point types of pieces as doubles, and knows how coarse each is. Pure.
+// Describes the floating-point formats of tensors, such as F32 and BF16. It converts their elements to double, and
+// gives their precision. It does no I/O.
 #pragma once
 
 #include <cstddef>
@@ -11,12 +12,15 @@ struct FloatFormat {
     int exponent_bits;
     int fraction_bits;
 
-    // A complex type has the format of its two parts. Returns nullopt for integers and raw bytes.
+    // Returns the format for a type name such as "BF16", or nullopt for integers and raw bytes. For a complex type, it
+    // returns the format of the real and the imaginary part.
     [[nodiscard]] static std::optional<FloatFormat> of(std::string_view type);
 
     [[nodiscard]] std::size_t bytes() const;
-    [[nodiscard]] double element(std::string_view elements, std::size_t index) const;  // 0 behind the last one
-    [[nodiscard]] double ulp(double value) const;  // the distance from this value to the next one of the format
+    // Decodes the element at `index` from raw bytes. Returns 0 if `index` is past the end.
+    [[nodiscard]] double element(std::string_view elements, std::size_t index) const;
+    // Returns the unit in the last place: the distance from `value` to the next number that the format can represent.
+    [[nodiscard]] double ulp(double value) const;
 };
 
 }  // namespace ddl::state

@@ -13,7 +13,8 @@ namespace {
 
 using CheckClock = std::chrono::steady_clock;
 
-// With a doubt, only a difference keeps its own value in events and results.
+// Turns a finding into the verdict for the user. If there are doubts, agreeing steps are reported as unchecked in
+// events and in the result file. A difference is always reported as such.
 Verdict verdict_of(Finding::Kind kind, bool has_doubts, std::string line) {
     using Kind = Finding::Kind;
     Verdict verdict{.message = {.what = std::move(line), .remedy = remedy_of(kind)}};
@@ -91,7 +92,9 @@ void ResumeCheck::observe(std::span<const CheckedTensor> value) {
     }
     std::vector<Sample> samples = sample(value);
     observed_ids_.push_back(samples.empty() ? 0 : samples.front().id);
-    for (Sample& sample : samples) {  // a step may observe one name several times, or the name of a tensor
+    // Make the ids unique, because a step may observe the same name several times, or a name that a saved tensor has
+    // too.
+    for (Sample& sample : samples) {
         sample.id += static_cast<std::uint64_t>(std::ranges::count(observed_ids_, observed_ids_.back()));
     }
     record(std::move(samples), Moment::kFirstInputs, Moment::kSecondInputs);
@@ -114,11 +117,12 @@ void ResumeCheck::send_notes() {
     }
 }
 
-// The verdict has the worst finding about the steps, where ties go to the lowest rank. If that rank has no doubts, it
-// adds those of the lowest rank that has some.
+// The verdict is the worst finding of any rank, and among equal findings that of the lowest rank. If that rank has no
+// doubts of its own, the verdict includes the doubts of the lowest rank that has some.
 Verdict ResumeCheck::agree_on_verdict() {
     const ddlaunch::World& world = engine_.session().world;
-    const int ranks_from_here = world.world_size - world.rank;  // the lowest rank has the greatest number
+    // This number is greatest on rank 0, so that a reduction with kMax selects the lowest rank.
+    const int ranks_from_here = world.world_size - world.rank;
     Finding finding = close();
     const std::array<int, 3> own{static_cast<int>(finding.kind) * world.world_size + ranks_from_here - 1,
                                  finding.doubts.empty() ? 0 : ranks_from_here,
@@ -169,7 +173,8 @@ void ResumeCheck::begin(std::span<const CheckedTensor> state) {
     }
 }
 
-// A failed device or an aborted collective is for the program to notice. What they leave in memory proves nothing.
+// Samples the tensors. Returns no samples if a device has failed or a collective was aborted, because the memory then
+// holds no meaningful values. Reporting such a failure is left to the program.
 std::vector<Sample> ResumeCheck::sample(std::span<const CheckedTensor> tensors) try {
     const CheckClock::time_point began = CheckClock::now();
     DeviceMemory memory;
@@ -184,7 +189,8 @@ std::vector<Sample> ResumeCheck::sample(std::span<const CheckedTensor> tensors) 
     return {};
 }
 
-// A step may be both a repeated one and one that follows a new snapshot.
+// Stores the samples as evidence if this step is one of the two after a resume, and queues them for the agent if it is
+// one of the two after a new snapshot. Both can be true of the same step.
 void ResumeCheck::record(std::vector<Sample> samples, Moment in_first_step, std::optional<Moment> in_second_step) {
     const auto moment_after = [in_first_step, in_second_step](std::optional<int> steps) {
         return steps == 0 ? in_first_step : steps == 1 ? in_second_step : std::nullopt;

@@ -1,8 +1,9 @@
-// The check of a resume, for all languages: the two steps after a snapshot must change the state as they did before.
+// Checks that a resume has restored all state: the two steps after the snapshot must change the state in the same way
+// as they did in the run that took the snapshot. The interfaces for all languages use this check.
 //
-// Owned by OpenTraining, and called from the training thread. It samples the state in the steps after each snapshot,
-// gives those notes to the agent, and samples it again when a resume repeats the steps. Only these calls wait for a
-// device, and only the verdict waits for the other ranks.
+// OpenTraining owns the ResumeCheck, and calls it from the training thread. It samples the state in the steps after
+// each snapshot, and gives the samples to the agent as notes. It samples the state again when a resume repeats those
+// steps. Only the calls that take samples wait for a device, and only agree_on_verdict() waits for the other ranks.
 #pragma once
 
 #include <cstdint>
@@ -19,9 +20,11 @@
 
 namespace ddl::state {
 
-enum class SamplePoint : std::uint8_t { kResume, kSnapshot, kUpdate, kStep };  // as ddl_check_point
+// The points in a training loop at which the state can be sampled. They correspond to ddl_check_point in the C
+// interface.
+enum class SamplePoint : std::uint8_t { kResume, kSnapshot, kUpdate, kStep };
 
-// The same on all ranks.
+// The outcome of the check. agree_on_verdict() returns the same verdict on all ranks.
 struct Verdict {
     wire::ResumeCheck kind = wire::ResumeCheck::kUnchecked;
     StepAgreement steps = StepAgreement::kNone;
@@ -36,10 +39,12 @@ public:
     explicit ResumeCheck(SnapshotEngine& engine) : engine_(engine) {
     }
 
-    void on_snapshot_found(const LoadedSnapshot& snapshot);  // reaching kResume then begins the check
+    // Notes which snapshot is being resumed. The check itself begins when reach() is called with kResume.
+    void on_snapshot_found(const LoadedSnapshot& snapshot);
     void on_snapshot_begun();
 
-    // Whether reach() would read the state. The caller reports each step, with no tensors if none are wanted.
+    // Whether reach() would read the state at this point. The caller must call reach() after every step, but may pass
+    // no tensors if this returns false.
     [[nodiscard]] bool wants(SamplePoint point) const;
     void reach(SamplePoint point, std::span<const CheckedTensor> state);
     void observe(std::span<const CheckedTensor> value);
@@ -49,14 +54,17 @@ public:
     }
     void send_notes();
 
-    [[nodiscard]] bool is_open() const {  // a resume awaits its verdict
+    // Whether the check of a resume has begun and has no verdict yet.
+    [[nodiscard]] bool is_open() const {
         return steps_since_resume_.has_value();
     }
     [[nodiscard]] bool is_verdict_due() const {
         return steps_since_resume_ == kCheckedSteps;
     }
-    [[nodiscard]] Verdict agree_on_verdict();      // all ranks call it
-    [[nodiscard]] Verdict verdict_of_this_rank();  // for a program that leaves before the ranks can agree
+    // Ends the check, and combines the findings of all ranks. It is a collective call, so all ranks must make it.
+    [[nodiscard]] Verdict agree_on_verdict();
+    // Ends the check with this rank's finding alone. It is for a program that leaves before the ranks can agree.
+    [[nodiscard]] Verdict verdict_of_this_rank();
 
 private:
     void begin(std::span<const CheckedTensor> state);
@@ -67,15 +75,17 @@ private:
     [[nodiscard]] std::string line_of(const Finding& finding) const;
 
     SnapshotEngine& engine_;
-    std::vector<std::uint64_t> observed_ids_;  // one for each call of observe() in this step
+    std::vector<std::uint64_t> observed_ids_;  // The id of each value that observe() has sampled in this step.
 
-    // These are about the last snapshot that this process has taken.
+    // The next four members concern the last snapshot that this process has taken.
     int steps_since_snapshot_ = kCheckedSteps;
-    bool notes_update_ = false;        // a stop or a fault may come between the first update and the end of its step
-    std::vector<Sample> at_snapshot_;  // sent along with the first note, since it is of no use without one
+    // Whether the next optimiser update is sampled. That sample is needed if the job stops before the step ends.
+    bool notes_update_ = false;
+    // The samples taken at the snapshot. They are sent with the first later samples, since they are useless alone.
+    std::vector<Sample> at_snapshot_;
     std::vector<Sample> unsent_;
 
-    // These are about the snapshot that it has loaded.
+    // The remaining members concern the snapshot that this process has loaded.
     std::uint64_t resumed_step_ = 0;
     int resumed_world_size_ = 0;
     std::optional<int> steps_since_resume_;

@@ -17,12 +17,14 @@ constexpr std::string_view kSampleNoteMagic = "DDLCHEK1";
 constexpr std::size_t kBlockBytes = 32;
 constexpr std::size_t kBlocksOfAllTensors = 1024;
 constexpr std::size_t kMaxBlocksOnHost = 256;
-constexpr std::size_t kMaxBlocksOnDevice = 32;  // each block is a call of the driver
+// Fewer blocks are sampled on a GPU, because copying each block takes a call to the driver.
+constexpr std::size_t kMaxBlocksOnDevice = 32;
 constexpr std::size_t kMaxSampledTensors = 4096;
 constexpr std::size_t kMaxTextBytes = 200;
 
-// Steps of the golden ratio spread any number of blocks evenly, and keep to no column of a matrix. The blocks at both
-// ends come second and third, since a struct tends to have its counters there.
+// Returns the indexes of up to `wanted` of a tensor's blocks, in the order in which they are sampled. A stride based on
+// the golden ratio spreads any number of samples evenly, and does not stay in one column of a matrix. The last and the
+// first block come second and third, since a struct tends to have its counters at its ends.
 std::vector<std::size_t> sampled_blocks(std::size_t blocks, std::size_t wanted) {
     const std::size_t inner = blocks - std::min<std::size_t>(blocks, 2);
     auto stride = static_cast<std::size_t>(static_cast<double>(inner) / std::numbers::phi);
@@ -38,7 +40,8 @@ std::vector<std::size_t> sampled_blocks(std::size_t blocks, std::size_t wanted) 
     return order;
 }
 
-// A short last block is filled up with zeros.
+// Copies up to `wanted` sampled blocks of the tensor into `to`. If the tensor's last block is short, it is padded with
+// zeros.
 void read_blocks(std::string& to, std::string_view tensor, std::size_t wanted, DeviceMemory& memory) {
     const bool is_on_device = memory.await_work(tensor);
     wanted = std::clamp<std::size_t>(wanted, 1, is_on_device ? kMaxBlocksOnDevice : kMaxBlocksOnHost);

@@ -1,6 +1,6 @@
-// Bounded samples of tensors, and the notes in which an agent keeps them beside a snapshot.
+// Takes small samples of tensors, and encodes them as the notes that an agent stores beside a snapshot.
 //
-// Only take_samples() touches the program's memory, and the rest is pure. README.md explains the format.
+// Only take_samples() touches the program's memory, and nothing else here does I/O. README.md has the format.
 #pragma once
 
 #include <cstdint>
@@ -14,32 +14,34 @@
 
 namespace ddl::state {
 
-// These types are for observed values only. A text is shown to the user. A hint that has changed is no difference by
-// itself, but may explain one.
+// Two special type names for values that the program reports during a step, as opposed to saved tensors. A TEXT value
+// is shown to the user if it differs. A changed HINT value does not fail the check, but may explain a failure.
 inline constexpr std::string_view kTextType = "TEXT";
 inline constexpr std::string_view kHintType = "HINT";
 
 struct TensorLabel {
-    std::string object{};  // the named object that has the tensor
-    std::string name{};    // for an observed value, a phrase such as "the learning rate"
-    std::string type{};    // as a piece's
+    std::string object{};  // The name of the saved object that contains the tensor.
+    std::string name{};    // The tensor's name or, for an observed value, a phrase such as "the learning rate".
+    std::string type{};    // The element type as snapshots name it, such as "F32".
     bool is_replicated = false;
 };
 
 struct CheckedTensor {
     TensorLabel label;
-    std::string_view bytes;  // these may lie on a device
+    std::string_view bytes;  // The tensor's memory, which may be on a GPU.
 };
 
-// When a sample was taken, counted from its snapshot. Notes store these numbers.
+// Says when a sample was taken, relative to its snapshot. The numeric values are stored in files and must not change.
 enum class Moment : std::uint8_t { kSnapshot, kFirstInputs, kFirstUpdate, kFirstStep, kSecondInputs, kSecondStep };
 
 struct Sample {
     Moment moment = Moment::kSnapshot;
     std::uint64_t id = 0;  // a checksum of the tensor's name and type
     std::uint64_t tensor_bytes = 0;
-    std::string bytes{};  // of two samples of equal tensors, the shorter is a prefix of the longer
-    TensorLabel label{};  // notes leave it out
+    // The sampled bytes. If equal tensors are sampled with different lengths, the shorter sample is a prefix of the
+    // longer.
+    std::string bytes{};
+    TensorLabel label{};  // The label is not encoded, so it is empty in samples that decode_notes() returns.
 };
 
 void fields(auto& archive, Sample& sample) {
@@ -47,7 +49,8 @@ void fields(auto& archive, Sample& sample) {
                       sample.bytes);
 }
 
-// Waits for the work of each device that has one of the tensors. Throws CheckpointError if a device fails.
+// Samples the tensors, after waiting for the queued work of each device that holds one of them. Throws CheckpointError
+// if a device fails.
 [[nodiscard]] std::vector<Sample> take_samples(std::span<const CheckedTensor> tensors, DeviceMemory& memory);
 
 [[nodiscard]] std::string encode_note(std::vector<Sample> samples);
