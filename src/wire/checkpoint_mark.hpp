@@ -1,10 +1,11 @@
-// How far a job has got with the checkpoints of one directory. Pure.
+// Defines and encodes a checkpoint mark, which records the latest checkpoint that a job has reached in one directory.
 //
-// Workers hand a mark to their agent at each load, save and keep, and every agent of the job remembers the latest. So
-// the next round knows what there should be, whichever disks it sees.
+// Workers hand a mark to their agent whenever they load a checkpoint, save one or keep state in memory. Every agent of
+// the job remembers the latest mark. So the next round knows which checkpoint should exist, whichever disks it sees.
 //
-// A request is kMarkMagic, a mark and, for a relative directory, the worker's working directory. It has a connection of
-// its own to the agent's Unix socket. The answer is the agent's mark of that name. An older agent only closes it.
+// A request consists of kMarkMagic, a mark and, if the directory is a relative path, the worker's working directory. It
+// is sent on a separate connection to the agent's Unix socket. The agent answers with the mark that it has for that
+// directory. An older agent closes the connection without an answer.
 #pragma once
 
 #include <cstdint>
@@ -16,19 +17,22 @@
 
 namespace ddl::wire {
 
-inline constexpr std::string_view kMarkMagic = "DDLMARK1";  // as a length, more than any worker message has
+// A mark request begins with these bytes. Read as a length, they are too large to begin an ordinary worker message.
+inline constexpr std::string_view kMarkMagic = "DDLMARK1";
 inline constexpr std::size_t kMarkWords = 7;
 inline constexpr std::size_t kMarkBytes = kMarkWords * kWordBytes;
-inline constexpr std::size_t kMaxMarkDirectoryBytes = 2048;  // a longer working directory is cut
+inline constexpr std::size_t kMaxMarkDirectoryBytes = 2048;  // A longer working directory is truncated.
 
-// The most durable place that the job's state has ever had.
+// The most durable kind of storage in which the job has ever saved its state.
 enum class Durability : std::uint8_t { kNoState, kMemory, kDisk };
 
 struct CheckpointMark {
-    std::uint64_t name = 0;  // of the directory
+    std::uint64_t name = 0;  // A number that identifies the checkpoint directory.
     std::uint64_t generation = 0;
-    std::uint64_t sequence = 0;  // grows within a generation
-    std::uint64_t training = 0;  // the LineageId, which later jobs inherit with the files; 0: this is no mark
+    std::uint64_t sequence = 0;  // Orders the marks of one generation: a later mark has a greater number.
+    // The LineageId of the checkpoints, which later jobs inherit with the files. The value 0 means that there is no
+    // mark.
+    std::uint64_t training = 0;
     std::uint64_t run = 0;
     std::uint64_t step = 0;
     Durability durability = Durability::kNoState;
@@ -45,7 +49,7 @@ struct CheckpointMark {
                          static_cast<std::uint64_t>(mark.durability)});
 }
 
-// Of the first bytes.
+// Decodes the mark at the start of `bytes`. Returns nullopt if the bytes are too few or invalid.
 [[nodiscard]] inline std::optional<CheckpointMark> decode_mark(std::string_view bytes) {
     const auto word = [bytes](std::size_t index) {
         return word_at(bytes, index);

@@ -1,6 +1,6 @@
-// The encryption of one connection, as bytes in and bytes out.
+// The interface for encrypting one connection. A Cipher only transforms bytes, and its owner sends and receives them.
 //
-// net/tls.hpp makes the real one. Its owner moves the bytes. Not thread-safe.
+// net/tls.hpp has the real implementation. A Cipher is not thread-safe.
 #pragma once
 
 #include <string>
@@ -17,11 +17,13 @@ public:
     Cipher& operator=(const Cipher&) = delete;
     virtual ~Cipher() = default;
 
-    // Returns what to send. Text is held back until the handshake is over; a client's first call begins it.
+    // Encrypts `text`, and returns the bytes to send. The text is buffered until the handshake is complete. A client's
+    // first call starts the handshake.
     [[nodiscard]] virtual std::string encrypt(std::string_view text) = 0;
 
-    // Appends to `text` what the bytes complete, and to `reply` what must be sent, also after a failure. False: the
-    // peer has another key, has closed, or sent something else; the connection is of no further use.
+    // Processes received bytes. It appends the decrypted text to `text`, and appends to `reply` the bytes that the
+    // caller must send back, even after a failure. Returns false if the peer has another key, has closed the session or
+    // has sent invalid data. The connection is then unusable.
     [[nodiscard]] virtual bool decrypt(std::string_view bytes, std::string& text, std::string& reply) = 0;
 
     // Whether decrypt() has failed because the server has said that it has no TLS.

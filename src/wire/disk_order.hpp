@@ -1,7 +1,8 @@
-// How the nodes of a job agree on what goes to disk when a new snapshot counts. Pure.
+// The values by which the nodes of a job agree on what to write to disk when a new snapshot is committed.
 //
-// A snapshot on disk is of use only if all nodes have written the same one. So each agent says how its disk stands, the
-// ranks combine that, and every agent gets the same order. A member of the combined state is true if any node's is.
+// A snapshot on disk is useful only if all nodes have written the same one. So each agent reports the state of its
+// disk, the ranks combine the reports, and every agent gets the same order. A flag of the combined report is true if it
+// is true for any node. This code does no I/O.
 #pragma once
 
 #include <cstdint>
@@ -10,35 +11,39 @@
 
 namespace ddl::wire {
 
-// What a node expects of its disk, if the job is stopped at the end of its notice.
+// A node's estimate of what it can still write to disk during a notice, which is the time between the announcement of a
+// stop and the stop itself.
 struct StopOutlook {
     bool has_notice = false;
-    bool has_no_time_for_both = false;  // for the writes that are under way, and then a newer snapshot
+    // Whether the time is too short to finish the writes in progress and then also write a newer snapshot.
+    bool has_no_time_for_both = false;
     bool has_no_time_for_newer = false;
-    bool has_much_to_lose = false;  // the writes that are under way have taken a good part of the notice
+    // Whether the writes in progress have used much of the notice, so that cancelling them would waste that time.
+    bool has_much_to_lose = false;
 };
 DDL_FIELDS(StopOutlook, has_notice, has_no_time_for_both, has_no_time_for_newer, has_much_to_lose)
 
 enum class DiskOrder : std::uint8_t {
     kNone,
-    kPeriodicWrite,  // all disks are idle, and a write is due
-    kWriteNext,      // finish the writes that are under way, and then write this snapshot
-    kWriteInstead,   // give up those writes for this snapshot
+    kPeriodicWrite,  // Write this snapshot, because all disks are idle and a write is due.
+    kWriteNext,      // Finish the writes in progress, and then write this snapshot.
+    kWriteInstead,   // Cancel the writes in progress, and write this snapshot instead.
 };
 
-// The order for a snapshot that counts during a notice.
+// Decides what the agents write when a snapshot is committed after a stop of the job has been announced.
 [[nodiscard]] inline DiskOrder order_before_stop(const StopOutlook& outlook) {
     const bool is_switch_risky = outlook.has_much_to_lose && outlook.has_no_time_for_newer;
     return outlook.has_no_time_for_both && !is_switch_risky ? DiskOrder::kWriteInstead : DiskOrder::kWriteNext;
 }
 
-// What the ranks tell their agents about a snapshot that counts.
+// What the ranks tell their agents when they commit a snapshot.
 struct CommitTerms {
     DiskOrder order = DiskOrder::kNone;
-    bool is_less_safe = false;  // a part has no second copy, although it had one in the snapshot before
+    // Whether some part of this snapshot has no second copy, although it had one in the previous snapshot.
+    bool is_less_safe = false;
 };
 
-// Packs the terms into the request's number.
+// Packs the terms into the `number` of a PartAction::kCommit request.
 [[nodiscard]] inline std::uint64_t to_number(const CommitTerms& terms) {
     return static_cast<std::uint64_t>(terms.order) | (terms.is_less_safe ? 4U : 0U);
 }

@@ -1,7 +1,8 @@
-// How old a job was at the start of the current round, and how many faults it had met. Pure.
+// Says how long a job had run when the current round started, and how many faults it had met by then.
 //
-// Snapshots choose their pace from it. An agent answers with it when a worker lists the notes of kFaultHistoryKey
-// (wire/job_note.hpp). Each agent has it from its own assignment, so this note is never spread.
+// Workers use these numbers to choose how often they take snapshots. A worker gets them from its agent by listing the
+// notes with the key kFaultHistoryKey (wire/job_note.hpp). Each agent learns them when it is assigned to the round, so
+// this note is never sent between agents.
 #pragma once
 
 #include <cstdint>

@@ -1,6 +1,8 @@
-// DDL_FIELDS(Type, members...) names all members of a struct in their order: one that is missing does not compile.
+// DDL_FIELDS(Type, members...) makes a struct serialisable. It must list all members in the order of their declaration,
+// and does not compile if one is missing.
 //
-// It defines fields(archive, value), which calls archive(name, member) for each. The names are those on the wire.
+// The macro defines fields(archive, value), which calls archive(name, member) for each member. The members' names are
+// also their names in the wire format.
 #pragma once
 
 #include <algorithm>
@@ -16,7 +18,7 @@
 
 namespace ddl::wire {
 
-// `names`: "local_rank, pid".
+// Calls archive(name, member) for each member. `names` lists their names in one string, such as "local_rank, pid".
 void name_fields(auto& archive, std::string_view names, auto&... members) {
     const auto next_name = [&names] {
         const std::string_view name = names.substr(0, names.find(','));

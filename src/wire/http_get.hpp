@@ -1,6 +1,7 @@
-// As much of HTTP as a browser and a metrics scraper need: one GET or HEAD per connection, and a whole answer.
+// Implements the small part of HTTP that a browser and a metrics scraper need. Each connection carries one GET or HEAD
+// request, and gets its answer in one piece.
 //
-// Pure. net::WebServer collects a request's head and calls both functions.
+// These functions do no I/O. net::WebServer reads a request's headers, and calls both of them.
 #pragma once
 
 #include <optional>
@@ -12,8 +13,8 @@
 namespace ddl::wire {
 
 struct HttpGet {
-    std::string path;  // without the query
-    std::string host;  // of the Host field, in lower case, without port and brackets; may be empty
+    std::string path;  // The requested path, without the query string.
+    std::string host;  // The Host header in lower case, without port and brackets. It may be empty.
     bool head_only = false;
 };
 
@@ -23,7 +24,8 @@ struct HttpAnswer {
     SharedBytes body;
 };
 
-[[nodiscard]] std::optional<HttpGet> parse_http_get(std::string_view head);  // nullopt: any other request
+// Parses the request line and the headers. Returns nullopt unless they are an HTTP/1.x GET or HEAD request.
+[[nodiscard]] std::optional<HttpGet> parse_http_get(std::string_view head);
 [[nodiscard]] std::string http_head(const HttpAnswer& answer);
 
 }  // namespace ddl::wire

@@ -1,7 +1,7 @@
-// Where a job's time went, and which nodes its failures began on.
+// Accounts for how a job has spent its time, and for the nodes on which its failures began.
 //
-// Kept by core::Ledger. The closing lines, status, result file, metrics, page and timeline all show this one value.
-// Node names are users' text: whoever shows them escapes them.
+// core::Ledger keeps the account. The job's final summary, the status, the result file, the metrics, the status page
+// and the timeline all show this same value. Node names come from users, so code that displays them must escape them.
 #pragma once
 
 #include <array>
@@ -16,34 +16,46 @@
 
 namespace ddl::wire {
 
-inline constexpr std::size_t kMaxAccountNodes = 32;  // every node is sent the account in every round
+// The account lists at most this many nodes, because it is sent to every node in every round.
+inline constexpr std::size_t kMaxAccountNodes = 32;
 
 struct NodeFailures {
     std::string name{};
-    int failures = 0;       // whose first cause was there
-    int in_a_row = 0;       // of the job's latest failures; 0 if they are known to be the program's
-    bool excluded = false;  // it is kept out of the rounds
+    int failures = 0;  // The number of failures that began on this node.
+    // How many of the job's latest failures in a row began on this node. It is 0 if the program is known to be at
+    // fault.
+    int in_a_row = 0;
+    bool excluded = false;  // Whether the node is excluded from further rounds.
 
     friend bool operator==(const NodeFailures&, const NodeFailures&) = default;
 };
 
 struct JobAccount {
-    int rounds = 0;    // also the number that people see for the latest one
+    int rounds = 0;    // The number of rounds so far, which is also the latest round's number in messages.
     int failures = 0;  // rounds that failed, whether or not they used a restart
-    Duration total{};  // the sum of the next six
+    Duration total{};  // The sum of the six durations from `training` to `repeating`.
     Duration training{};
-    Duration detecting{};  // from a failure until the round was stopped, and hangs and standstills
-    Duration stopping{};   // until all its workers had ended
-    Duration waiting{};    // for nodes, for a coordinator, or for --restart-backoff
-    Duration starting{};   // until all ranks had connected to the round's store, or the first step began
-    Duration repeating{};  // on steps that had to be done again
-    std::optional<std::int64_t> repeated_steps{};  // unset: the program does not report its steps
-    std::vector<NodeFailures> nodes{};             // the most failures first
-    int same_error_rounds = 0;                     // in a row, without progress
-    std::optional<int> program_fault_rank{};       // the latest failure has followed this rank to another node
-    Duration standstill{};       // the part of `detecting` in which steps had paused for far longer than usual
-    bool steps_reported = true;  // false: `training` may hide any pause
-    // Equal to `training` if that may just as well be a hang that still lasts. Outputs then show this in its place.
+    // The time from each failure until its round was told to stop. It includes hangs and unusually long pauses.
+    Duration detecting{};
+    // The time from the order to stop a round until all its workers had ended.
+    Duration stopping{};
+    // The time spent waiting for nodes, for a coordinator, or for --restart-backoff.
+    Duration waiting{};
+    // The time from the start of a round until all ranks had connected to its store, or until the first step began.
+    Duration starting{};
+    // The time spent on steps that had to be repeated after a restart.
+    Duration repeating{};
+    std::optional<std::int64_t> repeated_steps{};  // Unset if the program does not report its steps.
+    std::vector<NodeFailures> nodes{};             // The node with the most failures comes first.
+    // The number of rounds in a row that have failed with the same error and made no progress.
+    int same_error_rounds = 0;
+    // Set if this rank has failed in the same way after moving to another node, which points to a bug in the program.
+    std::optional<int> program_fault_rank{};
+    Duration standstill{};  // the part of `detecting` in which steps had paused for far longer than usual
+    // Whether the program reports its steps. If it does not, `training` may include pauses that nobody could notice.
+    bool steps_reported = true;
+    // Set, and equal to `training`, if that time may equally have been a hang that is still going on. Outputs then show
+    // the time as unknown instead of as training.
     std::optional<Duration> unknown{};
 
     friend bool operator==(const JobAccount&, const JobAccount&) = default;
@@ -51,7 +63,7 @@ struct JobAccount {
 
 struct LostTime {
     std::string_view key;
-    std::string_view label;  // for people
+    std::string_view label;  // The wording in reports that people read.
     Duration JobAccount::*time;
 };
 

@@ -1,7 +1,7 @@
-// One thing that happened in a job: a line of --events, an entry of a history, a mark on the timeline.
+// Describes one event in a job. It becomes a line of --events, an entry of the job's history or a mark on the timeline.
 //
-// Which members an event has follows from its kind (docs/reference/outputs.md). Their names are the released keys;
-// wire/job_status_members.hpp lists them once for all writers and readers.
+// The event's kind determines which members are set (docs/reference/outputs.md). The members' names are public JSON
+// keys. wire/job_status_members.hpp lists them once for all writers and readers.
 #pragma once
 
 #include <cstdint>
@@ -16,15 +16,15 @@ namespace ddl::wire {
 struct JobEvent {
     EventKind event{};
     std::string text{};
-    std::string host{};  // that it is about; empty: none
+    std::string host{};  // The host that the event concerns, or empty if it concerns none.
     std::optional<int> rank{};
-    std::optional<DeathKind> cause{};  // of a restart or a hang
+    std::optional<DeathKind> cause{};  // For a restart or a hang, the kind of failure behind it.
     std::optional<int> status{};       // exit code or signal
     std::uint64_t generation = 0;
     std::int64_t time_ms = 0;
-    std::optional<int> round{};  // counted 1, 2, 3
+    std::optional<int> round{};  // The number of the round, counted from 1.
 
-    // Of kJobOver and kRound.
+    // The following members are used by events of the kinds kJobOver and kRound.
     std::optional<int> exit_code{};
     std::optional<int> restart_count{};
     std::optional<int> group_rank{};
@@ -37,7 +37,7 @@ struct JobEvent {
     std::optional<std::string> why{};
     std::optional<JobAccount> account{};
 
-    // Of a worker. The last three are 0 or 1.
+    // The following members are used by events about a worker. `preloaded`, `signalled` and `stopped` are 0 or 1.
     std::optional<int> local_rank{};
     std::optional<int> pid{};
     std::optional<int> preloaded{};

@@ -1,8 +1,9 @@
-// What a worker tells its agent for the whole job: lines for the user, and notes that outlive the worker. Pure.
+// Defines the requests by which a worker gives its agent messages for the user, and notes that outlive the worker. This
+// code does no I/O.
 //
 // A note is a short text under a key. Every agent of the job keeps the latest text of each key, so the next round finds
-// it on any node. A request is kNoteMagic and a NoteRequest, on a connection of its own. The agent answers with a
-// NoteAnswer and closes the connection. An agent of 0.3.0 or earlier only closes it.
+// it on any node. A request is kNoteMagic followed by a NoteRequest, on a separate connection. The agent answers with a
+// NoteAnswer and closes the connection. An agent of 0.3.0 or earlier closes it without an answer.
 #pragma once
 
 #include <cstdint>
@@ -15,13 +16,15 @@
 
 namespace ddl::wire {
 
-inline constexpr std::string_view kNoteMagic = "DDLNOTE1";  // as a length, more than any worker message has
-inline constexpr std::size_t kMaxNoteTextBytes = 3900;      // so that a request fits one read
+// A note request begins with these bytes. Read as a length, they are too large to begin an ordinary worker message.
+inline constexpr std::string_view kNoteMagic = "DDLNOTE1";
+// The text is limited so that the agent can receive a whole request with a single read.
+inline constexpr std::size_t kMaxNoteTextBytes = 3900;
 
 struct JobNote {
     std::string key{};
     std::string text{};
-    // Of two notes with the same key, the one with the greater pair of these numbers is the later one.
+    // Of two notes with the same key, the one with the greater pair (generation, sequence) is the later one.
     std::uint64_t generation = 0;
     std::uint64_t sequence = 0;  // set by the agent that gets the note from its worker
 
@@ -35,7 +38,7 @@ DDL_FIELDS(JobNote, key, text, generation, sequence)
 struct NoteRequest {
     enum class Action : std::uint8_t {
         kInform,  // print the note's text, and write it to --events
-        kWarn,    // the same as a warning, which also enters the job's history
+        kWarn,    // print the text as a warning, write it to --events, and add it to the job's history
         kPut,     // keep the note
         kList,    // answer with all notes whose keys begin with the note's key
     };
@@ -52,13 +55,14 @@ DDL_FIELDS(NoteAnswer, notes)
 
 // ---- notes that agents read themselves, for the history, the closing lines and the result file
 
-// An entry of the job's history (core/live/state_history.hpp). An agent of 0.4.0 only passes it on.
+// A note whose key has this prefix holds an EventNote, which is an entry of the job's history
+// (core/live/state_history.hpp). An agent of 0.4.0 forwards such a note without reading it.
 inline constexpr std::string_view kEventNotePrefix = "event/";
 
 struct EventNote {
     std::string kind{};  // the name of an EventKind
     std::string text{};
-    std::string topic{};  // it replaces the entry that has the same topic and generation
+    std::string topic{};  // A new entry replaces the earlier entry with the same topic and generation.
     std::string host{};
     std::uint64_t generation = 0;
     int round = 0;
@@ -66,7 +70,8 @@ struct EventNote {
 };
 DDL_FIELDS(EventNote, kind, text, topic, host, generation, round, time_ms)
 
-// Each training has one note on its latest resume, and one on its latest resume that differed.
+// A note whose key has this prefix holds a ResumeNote. Each training has one for its latest resume, and one for the
+// latest resume whose repeated steps differed from the earlier run.
 inline constexpr std::string_view kResumeNotePrefix = "resume/";
 
 enum class ResumeCheck : std::uint8_t { kUnchecked, kExact, kDiffered, kRounding };
@@ -82,9 +87,12 @@ struct ResumeNote {
     std::string directory{};
     std::uint64_t step = 0;  // the step of the snapshot that was loaded
     ResumeCheck check = ResumeCheck::kUnchecked;
-    std::string detail{};          // the line that was printed about the check; empty: there was none
-    std::uint64_t resumes = 0;     // resumes from this step in a row, counting earlier launches
-    std::string earlier_choice{};  // the value of --resume that starts before this snapshot
+    // The message that was printed about the check of this resume, or empty if none was printed.
+    std::string detail{};
+    // How many times in a row the training has resumed from this step, including in earlier launches.
+    std::uint64_t resumes = 0;
+    // The value that the user can pass to --resume to start from an earlier state than this snapshot.
+    std::string earlier_choice{};
 };
 DDL_FIELDS(ResumeNote, directory, step, check, detail, resumes, earlier_choice)
 

@@ -1,6 +1,7 @@
-// What a job has learnt about itself, as agents keep it for the next coordinator. Part of agent messages.
+// Holds a job's history of time and failures. It is sent to the agents in agent messages, so that a new coordinator can
+// take it over.
 //
-// core::Ledger writes it; core/rounds/failure_streak.hpp decides what failures have in common.
+// core::Ledger writes the record. core/rounds/failure_streak.hpp decides what consecutive failures have in common.
 #pragma once
 
 #include <cstdint>
@@ -11,17 +12,17 @@
 
 namespace ddl::wire {
 
-// The latest failure's first cause, and what it has in common with those before it.
+// Describes the first cause of the latest failure, and what that failure has in common with the ones before it.
 struct FailureStreak {
-    std::string node{};  // empty: no node is to blame
+    std::string node{};  // The node on which the failure began, or empty if no node is to blame.
     int rank = -1;
-    std::string signature{};   // digest of its kind, code and error, without the error's numbers
-    std::string error_line{};  // digest of its error as written
+    std::string signature{};   // A digest of the failure's kind, exit code and error text without its numbers.
+    std::string error_line{};  // A digest of the exact error text.
     Duration round_age{};
     std::optional<std::int64_t> step{};
-    int on_this_node = 0;         // failures in a row that count against `node`
-    int same_error = 0;           // rounds in a row, without progress
-    std::string followed_from{};  // the node on which the same rank failed in the same way before; empty: none
+    int on_this_node = 0;         // The number of failures in a row that count against `node`.
+    int same_error = 0;           // The number of rounds in a row that had this error and made no progress.
+    std::string followed_from{};  // The node on which the same rank failed in the same way before, if any.
 
     friend bool operator==(const FailureStreak&, const FailureStreak&) = default;
 };
@@ -29,12 +30,19 @@ struct FailureStreak {
 struct JobRecord {
     JobAccount account{};
     FailureStreak streak{};
-    int failed_round = 0;                        // the latest
-    std::optional<std::int64_t> reached_step{};  // by an earlier round, until another has said where it resumes
-    Duration step_time{};                        // of that round
-    Duration unstarted{};    // of rounds whose workers were not seen to start, while that is known of no round
-    Duration ended_pause{};  // the last one that --hang-timeout=auto has ended
-    std::optional<std::int64_t> ended_step{};  // at which it did
+    // The number of the latest round that has failed.
+    int failed_round = 0;
+    // The step that an earlier round reached. It is kept until a later round reports the step from which it resumes.
+    std::optional<std::int64_t> reached_step{};
+    // The mean duration of a step in the round that reached `reached_step`.
+    Duration step_time{};
+    // The time of rounds whose workers were never seen to finish starting. It counts as training time until some round
+    // has a measured start, and is then moved to the starting time.
+    Duration unstarted{};
+    // The length of the last pause for which --hang-timeout=auto ended a round without proof of a hang.
+    Duration ended_pause{};
+    // The step at which the job stood during `ended_pause`.
+    std::optional<std::int64_t> ended_step{};
 
     friend bool operator==(const JobRecord&, const JobRecord&) = default;
 };

@@ -1,7 +1,7 @@
 // The states of a job, its nodes, ranks and rounds, and the kinds of its events.
 //
-// Their names are released: status, events, result files and metrics show them, and agents send them to each other.
-// kUnknown stands for none, and for a name of a later release.
+// The names of these values are public and must not change: the status, events, result files and metrics show them, and
+// agents send them to each other. kUnknown stands for a missing value, or for a name that only a later release knows.
 #pragma once
 
 #include <algorithm>
@@ -17,7 +17,7 @@
 
 namespace ddl::wire {
 
-// kStopped: suspended by a signal. kEnded: as it was told to.
+// kStopped means that a signal has suspended the rank. kEnded means that the rank has exited because it was told to.
 enum class RankState : std::uint8_t { kUnknown, kRunning, kStopped, kFinished, kFailed, kEnded };
 inline constexpr auto kRankStateNames =
     std::to_array<std::string_view>({"", "running", "stopped", "finished", "failed", "ended"});
@@ -42,7 +42,7 @@ constexpr std::span<const std::string_view> names_in_status(NodeState /*tag*/) {
     return kNodeStateNames;
 }
 
-// kNoCoordinator: only the node that was asked is known.
+// kNoCoordinator means that the node which was asked has no coordinator, so the status covers only that node.
 enum class JobState : std::uint8_t { kUnknown, kGathering, kRunning, kStopping, kOver, kNoCoordinator };
 inline constexpr auto kJobStateNames =
     std::to_array<std::string_view>({"", "gathering", "running", "stopping", "over", "no_coordinator"});
@@ -50,7 +50,7 @@ constexpr std::span<const std::string_view> names_in_status(JobState /*tag*/) {
     return kJobStateNames;
 }
 
-// kChanged: its membership.
+// kChanged means that the round ended because the set of nodes changed.
 enum class RoundOutcome : std::uint8_t { kUnknown, kRunning, kFailed, kChanged, kFinished, kStopped };
 inline constexpr auto kRoundOutcomeNames =
     std::to_array<std::string_view>({"", "running", "failed", "changed", "finished", "stopped"});
@@ -58,7 +58,8 @@ constexpr std::span<const std::string_view> names_in_status(RoundOutcome /*tag*/
     return kRoundOutcomeNames;
 }
 
-// A job's history has the kinds up to kSteered and from kWarning on. --events has those up to kSaid.
+// The order matters. A job's history holds the kinds up to kSteered and those from kWarning on. The --events file holds
+// the kinds up to kSaid.
 enum class EventKind : std::uint8_t {
     kUnknown,
     kNodeJoined,
@@ -129,7 +130,7 @@ template <class Kind>
     return found == names.end() ? std::nullopt : std::optional(static_cast<Kind>(found - names.begin()));
 }
 
-// Archives see a kind as its name, whether they write or read.
+// Serialises an enum value as its name. The same function serves archives that write and archives that read.
 template <class Archive, class Kind>
 void by_name(Archive& archive, const char* key, std::optional<Kind>& kind) {
     std::string name(kind ? name_of(*kind) : "");
@@ -144,7 +145,7 @@ void by_name(Archive& archive, const char* key, Kind& kind) {
     kind = known.value_or(Kind::kUnknown);
 }
 
-// A failure that the job has had.
+// Whether an event of this kind reports a failure of the job.
 [[nodiscard]] constexpr bool is_failure(EventKind kind) {
     return kind == EventKind::kNodeLost || kind == EventKind::kHang || kind == EventKind::kRestart;
 }

@@ -72,7 +72,8 @@ struct StatusJson {
         const auto ms = std::max<std::int64_t>(value / std::chrono::milliseconds(1), 0);
         out += std::to_string(ms / 1000) + "." + std::to_string(1000 + ms % 1000).substr(1);
     }
-    // Also escapes what a terminal obeys, and what would end a page's script.
+    // Writes a JSON string. Beyond what JSON requires, it escapes the control characters that a terminal would act on,
+    // and "<", which could end a <script> element in the status page.
     void put(std::string& value) {
         constexpr std::string_view kHex = "0123456789abcdef";
         out += '"';

@@ -1,7 +1,7 @@
 // A running job as a plain value: its nodes, their ranks, its rounds and what has happened to it.
 //
-// Made on request by core/live; shown by `ddlaunch status`, the metrics and the status page. Every text in it may be
-// a user's: whoever shows it escapes it. Times of day are milliseconds since 1970.
+// core/live builds this value on request, and `ddlaunch status`, the metrics and the status page show it. Any text in
+// it may come from a user, so code that displays a text must escape it. Points in time are milliseconds since 1970.
 #pragma once
 
 #include <cstdint>
@@ -20,12 +20,12 @@ struct NodeStatus {
     std::string name{};
     std::string address{};
     NodeState state{};
-    bool answered = true;  // false: nothing is known of its ranks
+    bool answered = true;  // Whether the node has answered. If not, nothing is known about its ranks.
     bool coordinator = false;
-    int group_rank = -1;  // -1: it has no part in the round
+    int group_rank = -1;  // The node's index in the round, or -1 if it takes no part in the round.
     int base_rank = -1;
     int workers = 0;
-    int pid = 0;  // of its agent
+    int pid = 0;  // The process id of the node's agent.
     std::string logs{};
     std::vector<RankStatus> ranks{};
 
@@ -43,40 +43,41 @@ struct RoundStatus {
     std::optional<std::int64_t> ended_ms{};
     RoundOutcome outcome{};
     std::string why{};
-    int round = 0;  // counted 1, 2, 3
+    int round = 0;  // The number of the round, counted from 1.
 };
 
-// No rank has reported a step for far longer than usual.
+// Describes a pause in which no rank has reported a step for far longer than usual.
 struct Standstill {
     Duration lasted{};
-    Duration longest_pause{};  // before it
-    std::vector<int> ranks{};  // that the others wait for, ascending; empty: not known
-    bool have_exited = false;  // false: those ranks are stuck, unless they are working
-    bool are_working = false;  // as in an evaluation or a save
+    Duration longest_pause{};  // The longest pause between steps before this one.
+    std::vector<int> ranks{};  // The ranks that the others wait for, in ascending order. Empty if unknown.
+    bool have_exited = false;  // Whether `ranks` have exited. If neither flag is set, they are stuck.
+    bool are_working = false;  // Whether `ranks` are busy with other work, such as an evaluation or a save.
 };
 
 struct SnapshotStatus {
     std::int64_t step = 0;
     Duration age{};
-    std::optional<std::int64_t> disk_step{};  // of the newest snapshot that all nodes have written
-    std::optional<Duration> write_time{};     // that the slowest node needs for its share
+    std::optional<std::int64_t> disk_step{};  // The step of the newest snapshot that all nodes have on disk.
+    std::optional<Duration> write_time{};     // The time that the slowest node needs to write its share.
 };
 
 // What a fault would lose now: this round's work since the newest complete snapshot, or all its work without one.
 struct WorkAtRisk {
     std::int64_t steps = 0;
     Duration time{};
-    // The time since the last successful write began, or else since the training did. An agent of 0.4.0 sends none.
+    // The time since the last successful write to disk began or, if there was none, since the training began. An agent
+    // of 0.4.0 does not send it.
     std::optional<Duration> disk_age{};
 };
 
 struct JobStatus {
     std::string job_id{};
-    std::string endpoint{};  // empty: a job of one node
+    std::string endpoint{};  // The rendezvous endpoint. It is empty for a job on a single node.
     std::string program{};
     JobState state{};
-    std::string waiting{};  // for what, unless it runs
-    std::string store{};    // "h0:31368"
+    std::string waiting{};  // What the job is waiting for, if it is not running.
+    std::string store{};    // The address of the round's store, such as "h0:31368".
     std::uint64_t generation = 0;
     int world_size = 0;
     int restart_count = 0;
@@ -86,31 +87,33 @@ struct JobStatus {
     std::optional<int> resized_to{};
     std::int64_t began_ms = 0;
     std::int64_t time_ms = 0;
-    std::vector<NodeStatus> nodes{};           // by group rank, then the others
-    std::vector<RoundStatus> rounds{};         // the oldest first; the last 200
-    std::vector<JobEvent> history{};           // likewise
-    std::optional<JobAccount> account{};       // unset: the job runs 0.1.0
-    std::optional<Duration> restart_window{};  // of --max-restarts=N/SPAN
+    std::vector<NodeStatus> nodes{};           // The round's nodes by group rank, followed by the other nodes.
+    std::vector<RoundStatus> rounds{};         // The last 200 rounds, oldest first.
+    std::vector<JobEvent> history{};           // The last 200 events, oldest first.
+    std::optional<JobAccount> account{};       // Unset if the job runs release 0.1.0.
+    std::optional<Duration> restart_window{};  // The SPAN of --max-restarts=N/SPAN, if one was given.
     int restarts_in_window = 0;
     Diagnosis diagnosis{};
     std::optional<Standstill> standstill{};
-    std::optional<SnapshotStatus> snapshot{};  // the newest
-    std::string slurm_step{};                  // of the agent that answers: "8.0", "8.batch"; empty: not under Slurm
-    std::optional<Duration> time_left{};       // until the scheduler's time limit; unset: none is known
-    std::optional<WorkAtRisk> at_risk{};       // unset: no training with snapshots is running
+    std::optional<SnapshotStatus> snapshot{};  // The job's newest snapshot.
+    // The Slurm step of the agent that answers, such as "8.0" or "8.batch". It is empty if the job is not under Slurm.
+    std::string slurm_step{};
+    std::optional<Duration> time_left{};  // The time until the scheduler's time limit, if that is known.
+    std::optional<WorkAtRisk> at_risk{};  // Unset unless a training with snapshots is running.
 };
 
-// How code in an agent's loop asks: run::Driver::status_source(). `done` is called once, from the loop and never from
-// within the call, after 3 s at the latest; not at all if the loop ends first. It costs each node one message.
+// The function by which code in an agent's event loop asks for the job's status. run::Driver::status_source() returns
+// one. `done` is called once from the loop within 3 s, and never before the function has returned. It is not called if
+// the loop ends first. Each request costs every node one message.
 using StatusSource = std::function<void(std::function<void(const JobStatus&)> done)>;
 
-// "no step for 25 s (the longest earlier pause was 1 s): rank 3 is stuck"
+// Returns a text such as "no step for 25 s (the longest earlier pause was 1 s): rank 3 is stuck".
 [[nodiscard]] std::string standstill_text(const Standstill& standstill);
 
-// One line of JSON whose keys are the members' names; durations are seconds, with "_s" behind the name.
+// Returns one line of JSON whose keys are the members' names. Durations are in seconds, and their keys end in "_s".
 [[nodiscard]] std::string status_json(const JobStatus& status);
 [[nodiscard]] std::string account_json(const JobAccount& account);
-// As files have it: without its time and generation, and without the members that it does not have.
+// Returns an event as JSON for --events and the result file. It leaves out the time, the generation and unset members.
 [[nodiscard]] std::string event_json(const JobEvent& event);
 
 }  // namespace ddl::wire

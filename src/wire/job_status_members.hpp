@@ -1,7 +1,9 @@
-// The members of a job's status, named once for its JSON and for its way between processes.
+// Lists the members of a job's status with their names. The same lists produce the JSON output and the control messages
+// between processes.
 //
-// members(archive, value) calls archive(name, member) for each. A new member needs only its line here: readers that
-// do not know it skip it. Released members keep their order, on which wire/control/version_1.cpp relies.
+// members(archive, value) calls archive(name, member) for each member. A new member needs only its line here, because
+// readers skip the members that they do not know. Released members must keep their order, on which
+// wire/control/version_1.cpp relies.
 #pragma once
 
 #include "wire/job_status.hpp"
@@ -98,7 +100,7 @@ void common_members(Archive& archive, JobEvent& v) {
     archive("status", v.status);
 }
 
-// In a status.
+// Lists the members that an event has in the history of a JobStatus.
 template <class Archive>
 void members(Archive& archive, JobEvent& v) {
     common_members(archive, v);
@@ -107,7 +109,7 @@ void members(Archive& archive, JobEvent& v) {
     archive("round", v.round);
 }
 
-// In --events and in the result file.
+// Lists the members that an event has in the --events file and in the result file.
 template <class Archive>
 void file_members(Archive& archive, JobEvent& v) {
     archive("local_rank", v.local_rank);
@@ -126,7 +128,8 @@ void file_members(Archive& archive, JobEvent& v) {
     archive("store", v.store);
     archive("logs", v.logs);
     archive("why", v.why);
-    archive("round_number", v.round);  // scripts count rounds with grep '"round"'
+    // The key is not "round", because users' scripts count the events of the kind "round" with grep '"round"'.
+    archive("round_number", v.round);
     archive("account", v.account);
 }
 

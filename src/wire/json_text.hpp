@@ -1,4 +1,5 @@
-// JSON values from text and to text. nlohmann's parser and writer take seconds to compile, so they are here, once.
+// Parses and prints JSON. nlohmann's parser and writer take seconds to compile, so only json_text.cpp instantiates
+// them.
 #pragma once
 
 #include <string>
@@ -8,10 +9,10 @@
 
 namespace ddl::wire {
 
-// Of text that is no JSON, a value that is_discarded().
+// Parses `text` without throwing. If it is not valid JSON, is_discarded() is true for the result.
 [[nodiscard]] nlohmann::json parse_json(std::string_view text);
 
-// On one line. Bytes that are no UTF-8 become U+FFFD.
+// Returns the value as one line of JSON. Bytes that are not valid UTF-8 are replaced by U+FFFD.
 [[nodiscard]] std::string json_text(const nlohmann::json& value);
 
 }  // namespace ddl::wire

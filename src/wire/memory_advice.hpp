@@ -1,6 +1,6 @@
-// What an agent tells a worker about the memory that snapshots may use. Pure.
+// Defines and encodes the agent's advice to a worker on how much memory snapshots may use.
 //
-// It is the text of the answer to PartAction::kRoom. An agent of 0.3.0 sends none.
+// The encoded advice is the text of the agent's answer to PartAction::kRoom. An agent of 0.3.0 sends no advice.
 #pragma once
 
 #include <algorithm>
@@ -19,8 +19,8 @@ inline constexpr std::chrono::milliseconds kLongestMemoryPoll(1000);
 
 enum class MemoryPressure : std::uint8_t {
     kNone,
-    kShort,     // give memory back, but lose no snapshot
-    kCritical,  // the program is about to be killed
+    kShort,     // Memory is short. The worker should free what it can without losing a snapshot.
+    kCritical,  // The program is about to be killed for lack of memory.
 };
 
 struct MemoryAdvice {

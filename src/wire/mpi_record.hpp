@@ -1,7 +1,9 @@
-// The records that form an MPI world: between the nodes of a round, and between an agent and its PMIx process.
+// Encodes and parses the records that are exchanged to set up an MPI world. They travel between the nodes of a round,
+// and between an agent and its PMIx server process.
 //
-// Pure and incremental. A record is a kind (1 byte), two numbers and a length (4 bytes each, little-endian), and that
-// many bytes. Records of several senders may simply be concatenated. Readers ignore kinds that they do not know.
+// This code does no I/O, and the parser is incremental. A record is a kind (1 byte), a rank, a number and a length (4
+// bytes each, little-endian), and then a text of that length. Records of several senders may simply be concatenated.
+// Readers ignore kinds that they do not know.
 #pragma once
 
 #include <cstddef>
@@ -15,25 +17,26 @@
 
 namespace ddl::wire {
 
-inline constexpr std::size_t kMaxMpiRecordBytes = std::size_t{64} << 20U;  // what one key of the store can hold
+// The size limit of a record's text. It equals the largest value that the store can hold under one key.
+inline constexpr std::size_t kMaxMpiRecordBytes = std::size_t{64} << 20U;
 
 struct MpiRecord {
     enum class Kind : std::uint8_t {
-        // Between nodes; kNode, kName and kFence also go to the PMIx process.
-        kNode = 1,  // rank: its first; number: its workers; text: its host name
-        kName,      // text: of the world
-        kPut,       // number: length of the key; text: key and value
-        kFence,     // text: libpmix's data. Also from the PMIx process
-        kMissing,   // text: why a rank will never come to this fence
-        // To the PMIx process.
-        kStart,  // rank: the first of this node
-        // From the PMIx process.
-        kVariable,  // rank; text: NAME=VALUE
+        // These kinds are sent between nodes. kNode, kName and kFence are also passed on to the PMIx process.
+        kNode = 1,  // Describes a node: `rank` is its first rank, `number` its worker count, `text` its host name.
+        kName,      // `text` is the name of the MPI world.
+        kPut,       // `text` is a key followed by its value, and `number` is the length of the key.
+        kFence,     // `text` is libpmix's data for a fence. The PMIx process sends this kind too.
+        kMissing,   // `text` says why a rank will never reach this fence.
+        // The agent sends this kind to the PMIx process.
+        kStart,  // Ends the description of the world. `rank` is the first rank of this node.
+        // The PMIx process sends these kinds to the agent.
+        kVariable,  // `text` is an environment variable for `rank`, as NAME=VALUE.
         kReady,
-        kFailed,     // text: why
-        kJoined,     // rank
-        kFinalized,  // rank
-        kAborted,    // rank; number: its code
+        kFailed,     // `text` says why the PMIx process has failed.
+        kJoined,     // `rank` has connected to the PMIx server.
+        kFinalized,  // `rank` has finalized MPI.
+        kAborted,    // `rank` has aborted, and `number` is its exit code.
     };
 
     Kind kind = Kind::kNode;
@@ -49,7 +52,7 @@ struct MpiRecord {
 class MpiRecordParser {
 public:
     void feed(std::string_view bytes);
-    // nullopt when more bytes are needed. After an error the stream is of no further use.
+    // Returns the next record, or nullopt if more bytes are needed. After an error, the stream is unusable.
     [[nodiscard]] Result<std::optional<MpiRecord>> next();
     [[nodiscard]] std::size_t unread() const {
         return input_.size() - begin_;
@@ -60,7 +63,7 @@ private:
     std::size_t begin_ = 0;
 };
 
-// Error: the bytes are not whole records.
+// Decodes a sequence of records. Returns an error if a record is truncated or too long.
 [[nodiscard]] Result<std::vector<MpiRecord>> decode_records(std::string_view bytes);
 
 }  // namespace ddl::wire

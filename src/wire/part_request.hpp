@@ -1,7 +1,8 @@
-// What a worker asks of its agent about the parts of snapshots: one request on a connection of its own. Pure.
+// Defines the requests that a worker sends to its agent about snapshots and their parts. A part is one rank's share of
+// a snapshot, or the share that all ranks have in common. This code does no I/O.
 //
-// The agent answers, with a descriptor where one is named below, and closes the connection. An older agent only closes
-// it. Requests of another round are refused.
+// Each request has its own connection. The agent answers, for some actions with a file descriptor, and closes the
+// connection. An older agent closes it without an answer. Requests from another round than the current one are refused.
 #pragma once
 
 #include <cstdint>
@@ -17,49 +18,84 @@
 
 namespace ddl::wire {
 
-inline constexpr std::string_view kPartMagic = "DDLPART1";   // as a length, more than any worker message has
-inline constexpr std::size_t kMaxPartDirectoryBytes = 3000;  // so that a request fits one read
-inline constexpr std::size_t kMaxObservedBytes = std::size_t{4} << 20U;  // of one rank and snapshot
+// A part request begins with these bytes. Read as a length, they are too large to begin an ordinary worker message.
+inline constexpr std::string_view kPartMagic = "DDLPART1";
+// The directory's length is limited so that the agent can receive a whole request with a single read.
+inline constexpr std::size_t kMaxPartDirectoryBytes = 3000;
+// The size limit for the samples that one rank stores with one snapshot for the check of a resume (kObserve).
+inline constexpr std::size_t kMaxObservedBytes = std::size_t{4} << 20U;
 inline constexpr std::size_t kMaxHeldParts = 4096;
 
 enum class PartAction : std::uint8_t {
-    kRoom,     // value: the bytes of memory that snapshots may still take
-    kList,     // text: the held parts, and the snapshots that have failed to load twice; a line each
-    kHold,     // the part comes as a descriptor
-    kGet,      // the answer has its descriptor, if it is held
-    kDrop,     // the same, since whoever closes it last waits while its pages are freed; kBusy while it is written
-    kLoading,  // a rank is about to load this snapshot
-    kLoaded,   // and has gone on from it
-    // This snapshot is complete on disk, and those on further lines of the name stay there too.
-    kDisk,    // text: the last one written here; value: 1 if another is due; kBusy
-    kFlush,   // write the held parts of this snapshot
-    kReject,  // move it out of the way
-    kFinish,  // remove this training's snapshots if the job succeeds
-    // Since 0.4.0.
-    kOpen,      // `number` is a SeriesId. text: the directory that it had first on this node; value: see below
-    kOwn,       // the name is that of an owner file, whose locked descriptor comes along
-    kObserve,   // `number` is a rank, and the name a snapshot's with a line behind it: add that to the rank's
-                // observations. Since 0.5.0, a file in memory comes along instead of the line.
-    kObserved,  // text: the observations of that rank. If a file comes along, they are written to that instead.
-    kOutlook,   // text: this node's StopOutlook (disk_order.hpp)
-    kCommit,    // this snapshot counts, and `number` has its CommitTerms; it replaces kFlush
-    // Since 0.5.0.
-    kPreserve,  // write this snapshot, if one is named, and never remove it. text: the one that this node preserves
+    // Asks how many bytes of memory snapshots may still take. The answer's `value` has that number.
+    kRoom,
+    // Asks for the parts that the agent holds, and for the snapshots that have failed to load twice. The answer's
+    // `text` has a line for each.
+    kList,
+    // Asks the agent to hold a part in memory. The part's file descriptor comes with the request.
+    kHold,
+    // Asks for a part. If the agent holds the part, the answer carries its file descriptor.
+    kGet,
+    // Tells the agent to release a part. The answer carries the descriptor, so that the worker closes it last and the
+    // agent does not block while the pages are freed. The answer is kBusy while the part is being written to disk.
+    kDrop,
+    // Reports that a rank is about to load the named snapshot.
+    kLoading,
+    // Reports that the rank has loaded the named snapshot and has continued from it.
+    kLoaded,
+    // Reports that the named snapshot is complete on disk. Further lines of `name` list other snapshots to keep there.
+    // The answer's `text` names the last snapshot that this node has written, and its `value` is 1 if another write is
+    // due. The answer is kBusy while the node is writing.
+    kDisk,
+    // Tells the agent to write the parts that it holds of the named snapshot to disk.
+    kFlush,
+    // Tells the agent to move the named snapshot aside, because the program could not load it.
+    kReject,
+    // Tells the agent to remove this training's snapshots if the job succeeds.
+    kFinish,
+    // The following actions exist since release 0.4.0.
+    //
+    // Opens the training whose SeriesId is in `number`. The answer's `text` is the directory that the training first
+    // had on this node, and its `value` may be kSeriesIsOwned or kSeriesIsTakenOver.
+    kOpen,
+    // Hands an owner file to the agent. `name` is the file's name, and its locked descriptor comes with the request.
+    kOwn,
+    // Adds to the observations (samples for the check of a resume) of the rank in `number`. `name` is a snapshot's name
+    // followed by a line with the data. Since 0.5.0, the data comes in a memfd instead of that line.
+    kObserve,
+    // Asks for the observations of the rank in `number`. They are returned in the answer's `text` or, if a file
+    // descriptor comes with the request, written to that file.
+    kObserved,
+    // Asks for this node's StopOutlook (disk_order.hpp), which is returned in the answer's `text`.
+    kOutlook,
+    // Reports that all ranks have completed the named snapshot. `number` holds the CommitTerms. This replaces kFlush.
+    kCommit,
+    // The following action exists since release 0.5.0.
+    //
+    // Tells the agent to write the named snapshot, if any, and never to remove it. The answer's `text` names the
+    // snapshot that this node preserves.
+    kPreserve,
 };
 
-inline constexpr std::uint64_t kFetchFailed = 1;  // as the number of kLoaded: the program never got the snapshot
-inline constexpr std::uint64_t kForcedDrop = 1;   // as the number of kDrop: cancel a write that needs the part
+// As the `number` of a kLoaded request, this says that the snapshot could not be fetched, so the program never saw it.
+inline constexpr std::uint64_t kFetchFailed = 1;
+// As the `number` of a kDrop request, this tells the agent to cancel a write that still needs the part.
+inline constexpr std::uint64_t kForcedDrop = 1;
 
-inline constexpr std::uint64_t kSeriesIsOwned = 1;      // this node has an owner file for it
-inline constexpr std::uint64_t kSeriesIsTakenOver = 2;  // by another job
+// As the `value` of the answer to kOpen, this says that the node already has an owner file for the training.
+inline constexpr std::uint64_t kSeriesIsOwned = 1;
+// As the `value` of the answer to kOpen, this says that another job has taken the training over.
+inline constexpr std::uint64_t kSeriesIsTakenOver = 2;
 
 struct PartRequest {
     PartAction action = PartAction::kRoom;
     std::uint64_t generation = 0;
     TrainingKey key{};
-    std::uint64_t number = 0;  // for kDisk: seconds between two writes; for kLoading: failed loads of earlier launches
-    std::string directory{};   // absolute
-    std::string name{};        // of a part or a snapshot
+    // The meaning depends on the action. For kDisk it is the seconds between two writes to disk, and for kLoading it is
+    // how often earlier launches have failed to load the snapshot.
+    std::uint64_t number = 0;
+    std::string directory{};  // The absolute path of the snapshots' directory.
+    std::string name{};       // The name of the part or snapshot that the request is about.
 };
 
 struct PartAnswer {

@@ -7,7 +7,7 @@
 namespace ddl::wire {
 namespace {
 
-// A backslash escapes the next character.
+// Returns the position of the space that ends the line's first field. A backslash escapes the next character.
 std::size_t end_of_pmi_field(std::string_view line) {
     std::size_t end = 0;
     while (end < line.size() && line[end] != ' ') {
@@ -25,7 +25,7 @@ Result<std::optional<PmiRequest>> parse_pmi_line(std::string_view line) {
     while (!line.empty()) {
         const std::string_view field = line.substr(0, end_of_pmi_field(line));
         line.remove_prefix(std::min(field.size() + 1, line.size()));
-        // Words without a key belong to the free text of an abort.
+        // Skip words that have no "=". They are part of the free-text message of an abort request.
         if (const std::size_t equals = field.find('='); equals != std::string_view::npos) {
             request.fields.emplace_back(field.substr(0, equals), field.substr(equals + 1));
         }

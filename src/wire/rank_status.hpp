@@ -1,6 +1,7 @@
-// How one rank stands, and what the ranks' figures say about the job. Parts of wire::JobStatus.
+// Defines the status of one rank, and the diagnosis of the job that is drawn from all ranks. Both are parts of
+// wire::JobStatus.
 //
-// Their member lists follow the rules of wire/job_status_members.hpp.
+// The members() functions at the end of this file follow the rules in wire/job_status_members.hpp.
 #pragma once
 
 #include <cstdint>
@@ -13,52 +14,57 @@
 
 namespace ddl::wire {
 
-// Of a worker and its descendants.
+// The CPU, memory and GPU use of a worker and its descendant processes.
 struct Usage {
-    static constexpr Duration kMeasuringTime = std::chrono::milliseconds(250);  // the kernel counts in 10 ms
+    // CPU use is measured over at least this time, because the kernel counts CPU time in ticks of 10 ms.
+    static constexpr Duration kMeasuringTime = std::chrono::milliseconds(250);
 
     Duration cpu_time{};
-    std::optional<int> cpu_percent{};  // of one core, since the request before
-    std::int64_t memory_bytes = 0;     // resident, of the largest process
-    std::optional<int> gpu_percent{};  // of the GPU on which it has the most memory
+    std::optional<int> cpu_percent{};  // The CPU use since the previous request, where 100 is one core.
+    std::int64_t memory_bytes = 0;     // The resident memory of the largest process.
+    std::optional<int> gpu_percent{};  // The utilisation of the GPU on which the worker has the most memory.
     std::optional<std::int64_t> gpu_memory_bytes{};
-    bool measuring = false;  // a request after kMeasuringTime may get more figures
+    // Whether a measurement is under way, so that another request after kMeasuringTime may return more figures.
+    bool measuring = false;
 };
 
 struct SectionTime {
     static constexpr int kAveraged = 50;
 
     std::string name{};
-    std::int64_t count = 0;  // that have ended
-    Duration mean{};         // of the last kAveraged
+    std::int64_t count = 0;  // How many times the section has been completed.
+    Duration mean{};         // The mean duration of the section's last kAveraged runs.
     Duration deviation{};
-    std::optional<Duration> ended_ago{};  // unset: the library is that of 0.1.0
+    // The time since the section last ended. It is unset if the worker uses the library of release 0.1.0.
+    std::optional<Duration> ended_ago{};
 };
 
 struct SampledPlace {
-    std::string id{};  // the same for the same stack, on any node
-    int samples = 0;   // with those in its callees that are no places of their own
+    std::string id{};  // Identifies the stack. Equal stacks have the same id on every node.
+    int samples = 0;   // The samples taken here, including those in callees that are not listed as places.
     bool waits = false;
-    Stack stack{};  // only for those who may read stacks
+    Stack stack{};  // It is filled in only for users who may read stacks.
 };
 
-// Counts samples of a rank's main thread.
+// Summarises the samples that the profiler has taken of a rank's main thread.
 struct Profile {
     int samples = 0;
     int with_stack = 0;
-    int waiting = 0;  // for other ranks or a device
-    int running = 0;  // on a CPU, or ready to
+    int waiting = 0;  // The samples in which the thread waited for other ranks or a device.
+    int running = 0;  // The samples in which the thread was running or runnable.
     Duration sampled_for{};
-    Duration still_for{};                // at least: in one call, without waking up
-    std::vector<SampledPlace> places{};  // the most samples first
+    // The thread has been asleep in one call, without waking up, for at least this long.
+    Duration still_for{};
+    std::vector<SampledPlace> places{};  // The place with the most samples comes first.
 
     [[nodiscard]] bool has_stacks() const {
         return samples > 0 && with_stack > samples / 2;
     }
 };
 
-// What a rank or a thread waits for. kRendezvous: the other ranks, to connect to them. kLock: a lock without a timeout,
-// or another thread or process of the same worker. kFile: a file system or a driver.
+// What a rank or a thread is waiting for. With kRendezvous, it waits to connect to the other ranks. With kLock, it
+// waits for a lock without a timeout, or for another thread or process of the same worker. With kFile, it waits for a
+// file system or a driver.
 enum class WaitKind : std::uint8_t {
     kUnknown,
     kRanks,
@@ -80,25 +86,35 @@ constexpr std::span<const std::string_view> names_in_status(WaitKind /*tag*/) {
     return kWaitKindNames;
 }
 
-// What NCCL's RAS service says of the whole job. kCrossed: two ranks have launched different collectives, so neither is
-// merely ahead. kShared: a process outside the job belongs to a communicator.
+// What NCCL's diagnostic service (RAS) reports about the whole job. kCrossed means that two ranks have launched
+// different collectives, rather than one being ahead of the other. kShared means that a process outside the job belongs
+// to one of the communicators.
 enum class Collectives : std::uint8_t { kUnknown, kInOrder, kCrossed, kShared };
 inline constexpr auto kCollectivesNames = std::to_array<std::string_view>({"", "in_order", "crossed", "shared"});
 constexpr std::span<const std::string_view> names_in_status(Collectives /*tag*/) {
     return kCollectivesNames;
 }
 
-// Whether a rank works, and what it was waiting for when its agent last inspected it. core/hangs/ judges the job by it.
+// Says whether a rank is working, and what it was waiting for when its agent last inspected it. The code in core/hangs/
+// uses this to decide whether the job hangs.
 struct Activity {
-    Duration since_work{};  // since the last certain sign of work
-    Duration idle_for{};    // the same, but CPU time counts too unless it is known to be spent in a wait
+    // The time since the last certain sign that the rank was working.
+    Duration since_work{};
+    // Like `since_work`, but using a CPU also counts as work here, unless the rank is known to be busy-waiting.
+    Duration idle_for{};
     WaitKind wait{};
-    bool only_ranks_can_end = false;  // only another rank could end the wait
-    bool spins = false;               // it uses a CPU in that wait, as a transfer through shared memory does too
-    bool is_gpu_read = false;         // the driver tells whether its GPU works
-    Collectives collectives{};        // known on the node of rank 0
-    Duration section_limit{};         // that the program has given its innermost open section
-    Stack place{};                    // the call that waits and the program's own; only for those who may read stacks
+    // Whether only another rank could end the wait.
+    bool only_ranks_can_end = false;
+    // Whether the rank uses a CPU while it waits. A transfer through shared memory looks the same.
+    bool spins = false;
+    // Whether the driver reports if the rank's GPU is busy.
+    bool is_gpu_read = false;
+    // The state of the job's NCCL collectives. Only the node of rank 0 knows it.
+    Collectives collectives{};
+    // The time limit that the program has set for its innermost open progress section.
+    Duration section_limit{};
+    // The frames of the waiting call and of the program's own code. Only users who may read stacks get them.
+    Stack place{};
 };
 
 struct RankStatus {
@@ -106,27 +122,33 @@ struct RankStatus {
     int local_rank = 0;
     int pid = 0;
     RankState state{};
-    std::optional<int> exit_code{};         // 128+n for a signal
-    std::optional<Duration> silent_for{};   // since its last output, or its start; unset: the agent does not see it
-    bool stdout_seen = true;                // false: its stdout bypasses the agent, so only stderr counts as output
-    std::string section{};                  // its open progress sections, "epoch/backward"
-    std::optional<Duration> section_for{};  // in the innermost one; without one, since its last heartbeat
+    std::optional<int> exit_code{};  // It is 128+n if signal n has killed the rank.
+    // The time since the rank's last output, or since its start. It is unset if the agent does not see the output.
+    std::optional<Duration> silent_for{};
+    // Whether the rank's stdout passes through the agent. If it does not, only stderr counts as output.
+    bool stdout_seen = true;
+    // The names of the rank's open progress sections, such as "epoch/backward".
+    std::string section{};
+    // The time spent in the innermost open section or, if none is open, the time since the rank's last heartbeat.
+    std::optional<Duration> section_for{};
     std::optional<std::int64_t> step{};
-    Stack stack{};  // only if asked for
+    Stack stack{};  // It is filled in only if the request asks for stacks.
     std::optional<Usage> usage{};
     std::optional<double> steps_per_second{};
     std::vector<SectionTime> sections{};
     std::optional<Profile> profile{};
-    std::optional<std::int64_t> heartbeats{};  // outside sections
-    std::optional<Duration> snapshot_stall{};  // that this process has spent on taking snapshots
-    std::optional<Activity> activity{};        // unset: another rank of its node works, or its agent is of 0.5.0
+    std::optional<std::int64_t> heartbeats{};  // The number of heartbeats that the rank has sent outside sections.
+    std::optional<Duration> snapshot_stall{};  // The time that this process has spent on taking snapshots.
+    // It is unset if another rank on the same node is working, or if the node's agent is of release 0.5.0.
+    std::optional<Activity> activity{};
 
     [[nodiscard]] bool is_alive() const {
         return state == RankState::kRunning || state == RankState::kStopped;
     }
 };
 
-// kUneven: a rank differs from the others, but it is not known who waits for whom.
+// How evenly the ranks make progress. kUneven means that a rank differs from the others, but it is not known which rank
+// waits for which.
 enum class Pace : std::uint8_t { kUnknown, kEven, kUneven, kSlow, kHung };
 inline constexpr auto kPaceNames = std::to_array<std::string_view>({"", "even", "uneven", "slow", "hung"});
 constexpr std::span<const std::string_view> names_in_status(Pace /*tag*/) {
@@ -135,10 +157,10 @@ constexpr std::span<const std::string_view> names_in_status(Pace /*tag*/) {
 
 struct Diagnosis {
     Pace pace{};
-    std::vector<int> ranks{};  // that hold up the job, ascending; a hang may have none
+    std::vector<int> ranks{};  // The ranks that hold up the job, in ascending order. It may be empty for a hang.
     std::string text{};
-    std::string section{};  // in which they lose the time, if it is known
-    Stack stack{};          // where the first of them loses it; only for those who may read stacks
+    std::string section{};  // The progress section in which those ranks lose the time, if it is known.
+    Stack stack{};          // Where the first of `ranks` loses the time. Only users who may read stacks get it.
 };
 
 template <class Archive>

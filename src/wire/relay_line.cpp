@@ -35,7 +35,8 @@ std::string encode_relay_line(const RelayLine& line) {
 
 std::optional<RelayLine> decode_relay_line(std::string_view text) {
     constexpr std::size_t kFields = 6;
-    const std::size_t mark = text.rfind(kRelayMark);  // other output may lack its line feed
+    // The mark may be in the middle of the line, if another program's output before it did not end with a newline.
+    const std::size_t mark = text.rfind(kRelayMark);
     if (mark == std::string_view::npos) {
         return std::nullopt;
     }

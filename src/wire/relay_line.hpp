@@ -1,7 +1,8 @@
 // The lines that `ddlaunch status JOBID` exchanges with its relays on the nodes of a Slurm job.
 //
-// They travel through srun's stdin and stdout, which all relays share and to which a site's task prolog may print too.
-// So each line has a mark and the number of its task. Both ends are the same program. Pure.
+// The lines travel through srun's stdin and stdout, which all relays share and to which a site's task prolog may print
+// too. So each line has a fixed prefix and the number of its Slurm task. Both ends run the same ddlaunch program. This
+// code does no I/O.
 #pragma once
 
 #include <cstdint>
@@ -25,14 +26,14 @@ struct RelayLine {
     std::int64_t task = 0;
     std::string socket{};  // the path of the agent's Unix socket
     std::string text{};
-    std::string slurm_step{};  // only with kAgent, as is `job_id`
+    std::string slurm_step{};  // `slurm_step` and `job_id` are set only in lines of the kind kAgent.
     std::string job_id{};
 
     friend bool operator==(const RelayLine&, const RelayLine&) = default;
 };
 
-[[nodiscard]] std::string encode_relay_line(const RelayLine& line);  // with its line feed
-// `text` is without its line feed. Unset: it is some other output.
+[[nodiscard]] std::string encode_relay_line(const RelayLine& line);  // The result ends with a newline.
+// Decodes a line that is given without its newline. Returns nullopt if the line is some other program's output.
 [[nodiscard]] std::optional<RelayLine> decode_relay_line(std::string_view text);
 
 }  // namespace ddl::wire

@@ -1,6 +1,8 @@
-// Lets a request or a note that holds a line for the user say how many bytes at the end of that line are its remedy.
+// Appends one number to an encoded request or note that holds a message for the user. The number says how many bytes at
+// the end of that message are its remedy, which is the advice on what the user can do.
 //
-// Pure. The length follows the encoded struct, where an older reader ignores it. An older writer sends none.
+// The number follows the encoded struct, where an older reader ignores it. An older writer does not send it. This code
+// does no I/O.
 #pragma once
 
 #include <cstddef>
@@ -17,7 +19,7 @@ template <class Message>
     return encode_fields(std::move(message)) + encode_words({remedy_bytes});
 }
 
-// Returns 0 if no length follows the struct.
+// Returns the remedy's length that follows the encoded Message in `bytes`, or 0 if the writer has sent none.
 template <class Message>
 [[nodiscard]] std::size_t remedy_length_after(std::string_view bytes) {
     Message message;

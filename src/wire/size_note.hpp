@@ -1,7 +1,7 @@
-// What a training's snapshots ask of the job's size, as a job note (job_note.hpp). Pure.
+// Defines the job note (job_note.hpp) that says which job size a training needs in order to load its snapshot.
 //
-// Workers put it when they resume, when their snapshots begin or cease to need one world size, and when they finish.
-// Every agent reads it, since any may coordinate next.
+// Workers write the note when they resume, when their snapshots begin or cease to need one world size, and when they
+// finish. Every agent reads it, since any agent may become the next coordinator. This code does no I/O.
 #pragma once
 
 #include <optional>
@@ -16,20 +16,21 @@ inline constexpr std::string_view kSizeNotePrefix = "size/";  // each training h
 
 struct SizeNote {
     bool is_finished = false;
-    int world_size = 0;   // the only one at which its snapshot loads; 0: any
-    int nodes = 0;        // that have so many ranks; 0: no number of this job's nodes has
-    std::string cause{};  // what ties the snapshot to that size
+    int world_size = 0;   // The only world size at which the snapshot loads, or 0 if it loads at any.
+    int nodes = 0;        // The number of nodes that gives `world_size`, or 0 if no number of nodes does.
+    std::string cause{};  // Says what ties the snapshot to that world size.
     // The program has loaded a checkpoint of its own, so it can go on at another size without the snapshot.
     bool has_own_checkpoint = false;
-    // If not 0, absent nodes may have parts of the snapshot, and any round with at least so many nodes is worth a try.
-    // An agent of 0.4.0 does not read this, and waits for `nodes`.
+    // If this is not 0, nodes that are now absent may hold parts of the snapshot, and a round with at least this many
+    // nodes should try to load it. An agent of 0.4.0 ignores this member, and waits until the job has `nodes` nodes.
     int least_nodes = 0;
 
     friend bool operator==(const SizeNote&, const SizeNote&) = default;
 };
 DDL_FIELDS(SizeNote, is_finished, world_size, nodes, cause, has_own_checkpoint, least_nodes)
 
-// A note of 0.4.0 ends before has_own_checkpoint, so zeros are added for the rest. nullopt: the note is damaged.
+// Decodes a note, or returns nullopt if it is damaged. A note of release 0.4.0 lacks the last two members, so zeros are
+// appended for them.
 [[nodiscard]] inline std::optional<SizeNote> decode_size_note(const std::string& text) {
     return decode_fields<SizeNote>(text + encode_words({0, 0}));
 }

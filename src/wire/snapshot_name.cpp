@@ -20,7 +20,7 @@ void visit_name_fields(Id& id, const Visit& visit) {
     visit("-", id.nonce, 16);
 }
 
-// A number has one spelling: without leading zeros and capital letters.
+// Works like take_field(), but rejects leading zeros and capital hex digits, so that each snapshot has only one name.
 bool take_exact_field(std::string_view& text, std::string_view label, std::uint64_t& number, int base) {
     const std::string_view before = text;
     if (!take_field(text, label, number, base)) {

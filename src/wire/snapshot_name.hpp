@@ -1,7 +1,8 @@
-// The names of snapshots and their parts, in the agents' memory and on disk (state/engine/README.md). Pure.
+// Builds and parses the names of snapshots and their parts, which are the same in the agents' memory and on disk
+// (state/engine/README.md). This code does no I/O.
 //
-// A name says all that is needed to choose a snapshot, so nobody opens a part for that:
-// "run2-gen5-step1000-of8-3-KEY-LINEAGE-NONCE.rank7", or "….replicated".
+// A name holds everything that is needed to choose a snapshot, so no file has to be opened for that. A part is named
+// like "run2-gen5-step1000-of8-3-KEY-LINEAGE-NONCE.rank7". The part that all ranks share ends in ".replicated".
 #pragma once
 
 #include <chrono>
@@ -17,15 +18,17 @@ namespace ddl::wire {
 
 inline constexpr std::uint64_t kMaxSnapshotRanks = std::uint64_t{1} << 24U;
 
-// The greater one is the newer snapshot.
+// Identifies a snapshot. Ids are ordered so that the newer snapshot compares greater.
 struct SnapshotId {
     enum Layout : std::uint8_t { kHasOwnParts = 1, kHasReplicatedPart = 2, kAnyWorldSize = 4, kHasPieces = 8 };
 
-    std::uint64_t run = 0;  // above that of every snapshot that its writers saw when they resumed; 0: no snapshot
+    // Counts the resumes. It is greater than the `run` of every snapshot that the ranks saw when they resumed. The
+    // value 0 means that the id names no snapshot.
+    std::uint64_t run = 0;
     std::uint64_t generation = 0;
     std::uint64_t step = 0;
-    // Its lower half is random for each resume, and one more for each snapshot after it. Since 0.5.0, its upper half
-    // has the furthest step that the resume could have loaded.
+    // The lower 32 bits are chosen at random for each resume, and grow by one with each snapshot after it. Since 0.5.0,
+    // the upper 32 bits hold the furthest step that the resume could have loaded.
     std::uint64_t nonce = 0;
     std::uint64_t world_size = 0;
     std::uint64_t layout = 0;
@@ -49,42 +52,50 @@ struct SnapshotId {
 
 struct PartName {
     SnapshotId snapshot;
-    std::uint64_t index = 0;  // a rank, or replicated_index()
+    std::uint64_t index = 0;  // The rank that owns the part, or replicated_index() for the part that all ranks share.
 
     friend auto operator<=>(const PartName&, const PartName&) = default;
 };
 
 [[nodiscard]] std::string to_text(const SnapshotId& id);
 [[nodiscard]] std::string to_text(const PartName& part);
-// Of any name that begins with a snapshot's, such as that of an unfinished file.
+// Returns the snapshot whose name `name` begins with, or nullopt. Any suffix is allowed, such as that of a partial
+// file.
 [[nodiscard]] std::optional<SnapshotId> snapshot_in_name(std::string_view name);
 [[nodiscard]] std::optional<PartName> parse_part_name(std::string_view name);
 
-// A snapshot is passed over when the program has failed so often while loading it. An empty file carries the count from
-// one launch to the next.
+// A resume skips a snapshot once the program has failed this many times while loading it. The count is carried from one
+// launch to the next in the name of an empty file, which failed_loads_name() returns.
 inline constexpr std::uint64_t kMaxFailedLoads = 2;
 [[nodiscard]] std::string failed_loads_name(const SnapshotId& id, std::uint64_t count);
-[[nodiscard]] std::uint64_t failed_loads_in_name(std::string_view name);  // 0: it is no such file
+// Returns the count in a name that failed_loads_name() has made, or 0 for any other name.
+[[nodiscard]] std::uint64_t failed_loads_in_name(std::string_view name);
 
-// The file with what a rank has seen in the steps after a snapshot, against which a resume checks itself.
+// Returns the name of the file with one rank's samples of the steps after a snapshot. A resume compares its own steps
+// with those samples.
 [[nodiscard]] std::string observations_name(const PartName& part);
 
-// The empty file that marks a snapshot whose resume has differed. No job removes such a snapshot.
+// Returns the name of the empty file that marks a snapshot as preserved, so that no job removes it. A snapshot is
+// preserved when the steps after resuming from it have differed from the earlier run.
 [[nodiscard]] std::string preserved_mark_name(const SnapshotId& id);
 
-// The names of a training's own files are "training-KEY" and one of these suffixes.
+// Returns "training-KEY". The names of a training's record and owner files add one of the suffixes below to it.
 [[nodiscard]] std::string training_name(TrainingKey key);
 [[nodiscard]] std::optional<TrainingKey> training_in_name(std::string_view name);
 inline constexpr std::string_view kRecordSuffix = ".record";
-inline constexpr std::string_view kFinishedSuffix = ".finished";   // the record, once the training is over
-inline constexpr std::string_view kOwnerSuffix = ".owner";         // the launch's id and a random number follow
-inline constexpr std::string_view kOwnerIsEnding = "ending\n";     // is appended to an owner file
-inline constexpr std::chrono::milliseconds kOwnerHeartbeat(1000);  // how often a living owner touches its file
+// The record file gets this suffix in place of kRecordSuffix when the training has finished and its job has succeeded.
+inline constexpr std::string_view kFinishedSuffix = ".finished";
+// In the name of an owner file, this suffix is followed by the launch's id and a random number.
+inline constexpr std::string_view kOwnerSuffix = ".owner";
+// The owner appends this line to its owner file when its job is being stopped.
+inline constexpr std::string_view kOwnerIsEnding = "ending\n";
+// A running owner updates the modification time of its owner file at this interval.
+inline constexpr std::chrono::milliseconds kOwnerHeartbeat(1000);
 
-// Takes a label and the number behind it off the front of `text`.
+// Removes `label` and the number that follows it from the front of `text`. Returns false if either is missing.
 bool take_field(std::string_view& text, std::string_view label, std::uint64_t& number, int base = 10);
 
-// Below a directory of snapshots: where one goes that the program could not load.
+// The subfolder of a snapshot directory into which a snapshot is moved if the program could not load it.
 inline constexpr char kRejectedFolder[] = "rejected";
 
 }  // namespace ddl::wire

@@ -1,8 +1,8 @@
-// The job notes (job_note.hpp) by which a round finds the spares that may have parts of its snapshot. Pure.
+// Defines the job notes (job_note.hpp) by which a round finds the spare nodes that may hold parts of its snapshot.
 //
-// Rank 0 puts a SpareCall. The coordinator answers with the number of spares, and each spare with the contact at which
-// it serves its parts. Its text is empty if it has none, and an error message if it cannot serve them. All these notes
-// have the round's generation. An agent of 0.4.0 passes them on, and does not answer.
+// Rank 0 writes a SpareCall note. The coordinator answers with the number of spares, and each spare answers with the
+// address at which it serves its parts. A spare's note is empty if it has no parts, and holds an error message if it
+// cannot serve them. All these notes have the round's generation. An agent of 0.4.0 forwards them, but does not answer.
 #pragma once
 
 #include <cstdint>
@@ -17,7 +17,7 @@ inline constexpr std::string_view kSpareCallKey = "spares/call";
 inline constexpr std::string_view kSpareCountKey = "spares/count";
 inline constexpr std::string_view kSpareContactPrefix = "spares/contact/";
 
-// A spare names its own address on the route to this store.
+// Holds the address of the round's store. Each spare answers with the local address from which it reaches that store.
 struct SpareCall {
     std::string master_addr{};
     std::uint64_t master_port = 0;

@@ -29,8 +29,9 @@ std::vector<std::string> texts_by(std::string (*text_of)(const Frame&), const Fr
     return texts;
 }
 
-// A stack is native if it has no Python frame, and some frame names a module or a file. Python frames include
-// "<string>" and scripts without a suffix. A pseudo-frame that describes a process's state names neither.
+// Whether the stack is of native code: it has no Python frame, and some frame names a module or a file. Frames in
+// "<string>" or in a script without a suffix count as Python. A placeholder frame that only describes the state of a
+// process has neither a module nor a file, so it does not make a stack native.
 bool is_native(const Frames& frames) {
     const auto is_of_python = [](const Frame& frame) {
         return frame.is_python() || frame.file.starts_with('<') || frame.function == "<module>" ||
@@ -42,7 +43,8 @@ bool is_native(const Frames& frames) {
     return std::ranges::none_of(frames, is_of_python) && std::ranges::any_of(frames, has_place);
 }
 
-// If the frame's source path is known, the path decides, because a program may specialise a template in std::.
+// Whether the frame belongs to the C++ standard library. If the frame's source path is known, the path decides rather
+// than the function's name, because a program may specialise a template in std::.
 bool is_in_cpp_library(const Frame& frame) {
     if (frame.file.find('/') != std::string::npos) {
         // Debian keeps some headers in /usr/include/x86_64-linux-gnu/c++/.
@@ -56,32 +58,35 @@ bool is_in_c_library(const Frame& frame) {
     return frame.module == "kernel" || starts_with_any(frame.module, {"libc.so", "libc-2.", "libpthread"});
 }
 
-// These functions only throw, or are other names for the C library's functions.
+// Whether the frame tells the user nothing, because its function only throws or only wraps a function of the C library.
 bool is_uninformative(const Frame& frame) {
     return starts_with_any(frame.function,
                            {"__cxa_throw", "__cxa_rethrow", "_Unwind_", "std::rethrow_exception", "__gthread_"});
 }
 
-// An installed worker library is stripped, so only the functions that programs call have names.
+// Whether the frame is internal to ddlaunch's worker library. An installed library is stripped, so its internal
+// functions appear as addresses, and only the functions that programs call have names.
 bool is_inside_worker_library(const Frame& frame) {
     return starts_with_any(frame.function, {"ddl::worker::", "ddlaunch::ElasticRun::"}) ||
            (frame.module.starts_with("libddlaunch_worker") && frame.function.starts_with("0x"));
 }
 
-// Returns true if this library frame only forwards a call to the program. The C library does so for std::call_once
-// and futures.
+// Whether this library frame only forwards a call to the program. Frames of the C library do that for std::call_once
+// and for futures.
 bool only_passes_call_on(const Frame& frame, const Frame& callee) {
     return is_in_cpp_library(frame) || is_inside_worker_library(frame) ||
            (is_in_c_library(frame) && is_in_cpp_library(callee));
 }
 
-// Without debug information, a lambda that was inlined has only the name of the std::function's frame around it.
+// Whether the frame may run the program's own code. A std::function frame without debug information counts too, because
+// a lambda of the program may have been inlined into it.
 bool runs_program(const Frame& frame) {
     const bool may_be_lambda = frame.file.empty() && frame.function.starts_with("std::_Function_handler<");
     return may_be_lambda || (!is_in_cpp_library(frame) && !is_in_c_library(frame));
 }
 
-// Where the path goes on behind the innermost folder of installed packages.
+// Returns the offset in `path` just after the innermost folder of installed Python packages, such as site-packages.
+// Returns nullopt if the path has no such folder.
 std::optional<std::size_t> below_installation(std::string_view path) {
     std::optional<std::size_t> start;
     for (const std::string_view folder : {"/site-packages/", "/dist-packages/", ".egg/"}) {
@@ -97,7 +102,8 @@ std::optional<std::size_t> below_installation(std::string_view path) {
 std::string python_module(std::string_view path) {
     std::string name = concat({"/", path.substr(0, path.rfind(path.ends_with("/__init__.py") ? "/" : ".py"))});
     std::size_t root = name.rfind('/');
-    // The packages that core::wait_in() knows are also found in a source tree, and in py-spy's short paths.
+    // Recognise the packages that core::wait_in() looks for even if the path has no site-packages folder. That happens
+    // in a source tree, and in the shortened paths that py-spy prints.
     for (const std::string_view known : {"/torch/distributed/", "/torch/autograd", "/torch/cuda", "/torch/nn/",
                                          "/torch/_", "/ddlaunch/_", "/horovod/torch/"}) {
         root = std::min(root, name.rfind(known));

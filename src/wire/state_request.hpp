@@ -1,8 +1,9 @@
-// How a worker hands its state to its agent, and asks for it: one request on a connection of its own to the agent's
-// Unix socket. Pure.
+// Defines the request by which a worker stores its in-memory state with its agent, or fetches that state. Each request
+// has its own connection to the agent's Unix socket. This code does no I/O.
 //
-// A request that comes with a descriptor replaces the state of that name. The answer is one StateAnswer, with the
-// descriptor that was held until then, if any. The agent then closes the connection. An older agent only closes it.
+// If a file descriptor comes with the request, it replaces the state that the agent holds under that name. The answer
+// is one StateAnswer, with the descriptor that was held until then, if any. The agent then closes the connection. An
+// older agent closes it without an answer.
 #pragma once
 
 #include <cstdint>
@@ -14,9 +15,11 @@
 
 namespace ddl::wire {
 
-inline constexpr std::string_view kStateMagic = "DDLHOLD1";  // as a length, more than any worker message has
+// A state request begins with these bytes. Read as a length, they are too large to begin an ordinary worker message.
+inline constexpr std::string_view kStateMagic = "DDLHOLD1";
 inline constexpr std::size_t kMaxHeldStates = 16;
-inline constexpr std::uint64_t kLoadWarningName = 0;  // of a short text for the next load, which counts as no state
+// Under this name a worker leaves a warning for the next load to print. It does not count towards kMaxHeldStates.
+inline constexpr std::uint64_t kLoadWarningName = 0;
 
 struct StateRequest {
     std::uint64_t name = 0;

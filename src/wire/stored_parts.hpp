@@ -1,7 +1,7 @@
 // Says which parts and snapshots in a directory are complete, from the names of its files.
 //
-// Pure. A resume, the agent's clean-up and `ddlaunch snapshots` all judge a listing with it. It knows nothing of
-// damage, which shows only when a part is read.
+// This code does no I/O. A resume, the agent's clean-up and `ddlaunch snapshots` all use it to judge a directory
+// listing. It cannot detect damaged files, because damage shows only when a part is read.
 #pragma once
 
 #include <cstdint>
@@ -14,17 +14,18 @@
 
 namespace ddl::wire {
 
-// True for the files, claims and marks that exist only while a part is being written.
+// Whether the name is that of a temporary file, which exists only while a part is being written.
 [[nodiscard]] inline bool is_unfinished_file(std::string_view name) {
     return name.find(".partial") != std::string_view::npos;
 }
 
 class StoredParts {
 public:
-    // Where there is no rename, a part is written under its final name, beside a file with this suffix.
+    // On a file system that cannot rename files, a part is written directly under its final name. A marker file with
+    // this suffix exists beside it until the part is complete.
     static constexpr std::string_view kMark = ".begun.partial";
 
-    // Names may come in any order. Those of other files are ignored.
+    // Adds one file name from the directory. Names may come in any order, and those of unrelated files are ignored.
     void add(std::string_view name) {
         const bool is_mark = name.ends_with(kMark);
         name.remove_suffix(is_mark ? kMark.size() : 0);

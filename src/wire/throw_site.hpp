@@ -1,8 +1,9 @@
-// Where an exception was thrown that run_elastic has caught and is throwing again.
+// Records where an exception was first thrown, when run_elastic has caught it and throws it again.
 //
-// The worker library keeps it on its thread's stack. If nobody catches the exception, the process aborts without
-// unwinding, so the copy of the stack in the crash record contains it, and the stack reader looks for it there. The
-// library and the launcher may be of different releases, so another layout needs another mark. Pure.
+// The worker library keeps a ThrowSite on the throwing thread's stack. If nobody catches the exception, the process
+// aborts without unwinding. The copy of the stack in the crash record then contains the ThrowSite, and the launcher
+// searches for it there. The library and the launcher may be of different releases, so any change to this struct's
+// layout needs a new mark. This code does no I/O.
 #pragma once
 
 #include <array>
@@ -14,16 +15,20 @@
 namespace ddl::wire {
 
 struct ThrowSite {
-    std::uint64_t mark = 0;                  // mark_at(its own address) while the exception is thrown again
-    std::array<std::uint64_t, 255> calls{};  // an address within each call, innermost first; 0 ends them
+    // While the exception is being rethrown, this holds mark_at() of the struct's own address.
+    std::uint64_t mark = 0;
+    // A code address for each frame of the original throw, innermost first. A zero ends the list.
+    std::array<std::uint64_t, 255> calls{};
 
-    // The mark depends on the address, so that a copy of it elsewhere on the stack means nothing.
+    // Returns the magic number that identifies a ThrowSite at `address`. It depends on the address, so that a stray
+    // copy of the number elsewhere on the stack is not mistaken for a ThrowSite.
     [[nodiscard]] static constexpr std::uint64_t mark_at(std::uint64_t address) {
-        return address ^ 0x64646C7468726F77U;  // "ddlthrow"
+        return address ^ 0x64646C7468726F77U;  // The constant is "ddlthrow" in ASCII.
     }
 };
 
-// The calls of the marked site in `stack`, whose first byte had that aligned address. Empty: there is none.
+// Searches a copy of a thread's stack for a marked ThrowSite, and returns its calls, or an empty list if there is none.
+// `address` is where the first byte of `stack` lay in the process, and must be aligned.
 [[nodiscard]] inline std::vector<std::uint64_t> find_throw_site(std::string_view stack, std::uint64_t address) {
     ThrowSite site;
     std::vector<std::uint64_t> calls;

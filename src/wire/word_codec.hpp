@@ -1,8 +1,8 @@
-// Encodes a struct that has DDL_FIELDS as 64-bit words and counted texts. Pure.
+// Encodes a struct that has DDL_FIELDS as 64-bit words and length-prefixed strings. This code does no I/O.
 //
-// For short messages between the ranks of a job, and between a rank and its agent. Members may be integers, enums,
-// texts, vectors and other such structs. Decoding ignores what follows the last member, so a struct may grow at its end
-// without confusing older readers.
+// The format is meant for short messages between the ranks of a job, and between a rank and its agent. Members may be
+// integers, enums, strings, vectors and other such structs. Decoding ignores what follows the last member, so members
+// may be added at the end without confusing older readers.
 #pragma once
 
 #include <optional>
@@ -83,7 +83,7 @@ template <class Message>
     return writer.bytes;
 }
 
-// nullopt: the bytes end too early.
+// Decodes what encode_fields() has written. Returns nullopt if the bytes end too early.
 template <class Message>
 [[nodiscard]] std::optional<Message> decode_fields(std::string_view bytes) {
     Message message;

@@ -1,6 +1,7 @@
-// Records made of 64-bit little-endian words: checkpoint headers, and what is said about checkpoints.
+// Writes and reads sequences of 64-bit little-endian words, as used in checkpoint headers and in messages about
+// checkpoints.
 //
-// Pure. The caller checks the size of what it reads.
+// These functions do no I/O. word_at() does not check bounds, so the caller must check the size of its input.
 #pragma once
 
 #include <bit>

@@ -1,7 +1,8 @@
-// Writes a value as columns of text, and reads it back. For the files of this folder only.
+// Serialises a value as columns of text, and reads it back. Only the files in this folder use it.
 //
-// A field's path, such as ".status.nodes.ranks.pid", selects a column, which lists that field's values in the order in
-// which they occur. So a name is sent once, however many ranks there are. A field without a column is skipped. Pure.
+// Each field has a path, such as ".status.nodes.ranks.pid". The column for that path lists all values of the field in
+// the order in which they occur. So a field's name is sent only once, however many ranks there are. A field that has no
+// column is skipped. This code does no I/O.
 #pragma once
 
 #include <charconv>
@@ -15,14 +16,15 @@
 
 namespace ddl::wire::control {
 
-// The column of a path; null: it has none. The archive writes if Column is std::string, and reads if it is a view.
+// Returns the column for a field's path, or null if the field has none. ColumnArchive writes if Column is std::string,
+// and reads if it is std::string_view.
 template <class Column>
 using FindColumn = std::function<Column*(const std::string& path)>;
 
 template <class Column>
 class ColumnArchive {
 public:
-    // `text_bytes`: of all that is read, which limits what its lists may allocate.
+    // When reading, pass the size of the whole input as `text_bytes`. It limits how much memory decoded lists may take.
     ColumnArchive(FindColumn<Column> find, bool has_stacks_as_text, std::size_t text_bytes = 0)
         : find_(std::move(find)), has_stacks_as_text_(has_stacks_as_text), room_(64 * text_bytes) {
     }
@@ -116,7 +118,8 @@ private:
     static void transfer(std::string& column, std::int64_t value) {
         column.append(std::to_string(value)) += ',';
     }
-    // Only what JSON takes as it is remains, so the text can be cut anywhere.
+    // Appends a string to a column. Commas, percent signs and all bytes that are not plain in a JSON string are written
+    // as %xx. The result is plain ASCII, so it can be cut into chunks at any position.
     static void transfer(std::string& column, const std::string& value) {
         constexpr std::string_view kHex = "0123456789abcdef";
         for (const char c : value) {
@@ -158,7 +161,7 @@ private:
     bool is_intact_ = true;
 };
 
-// version_1.cpp: requests and their replies, as 0.1.0 and 0.2.0 have them.
+// These functions encode and decode requests and replies in the format of releases 0.1.0 and 0.2.0 (version_1.cpp).
 [[nodiscard]] std::string encode_version_1(Message message);
 [[nodiscard]] std::optional<Message> decode_version_1(std::string_view text);
 

@@ -6,7 +6,7 @@
 
 namespace ddl::wire::control {
 
-// These names, and those of the fields, never change.
+// The names of these kinds and of their fields are part of the wire format, and must never change.
 constexpr auto kind_names(const Command& /*tag*/) {
     return std::to_array<std::string_view>(
         {"", "identify", "get_status", "stop", "drain", "resize", "restart", "get_resumes"});
@@ -42,9 +42,11 @@ DDL_FIELDS(ClientChecked, asker, objection)
 
 namespace {
 
-constexpr std::string_view kColumnMark = "%!";  // no escaped text contains it
+// This mark begins each column. It cannot occur in a value, because a "%" there is always followed by hex digits.
+constexpr std::string_view kColumnMark = "%!";
 
-// A request begins with its version 1 form, behind which an agent of that version reads nothing.
+// Encodes a message as named columns. A request is preceded by its encoding in version 1 of the format, so that an
+// agent of 0.2.0 or earlier understands it too. Such an agent ignores the columns that follow.
 std::string encode_columns(Message& message) {
     std::unordered_map<std::string, std::string> columns;
     ColumnArchive<std::string> archive([&columns](const std::string& path) { return &columns[path]; }, false);
@@ -57,7 +59,7 @@ std::string encode_columns(Message& message) {
     return text;
 }
 
-// `text` begins with a column's mark.
+// Decodes a message from named columns. `text` must begin with kColumnMark.
 std::optional<Message> decode_columns(std::string_view text) {
     std::unordered_map<std::string_view, std::string_view> columns;
     for (std::string_view rest = text; !rest.empty();) {

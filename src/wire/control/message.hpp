@@ -1,8 +1,9 @@
-// Control messages: what `ddlaunch status` and its relatives, agents and the coordinator say about a running job.
+// Defines the control messages about a running job. They are exchanged between commands such as `ddlaunch status`, the
+// agents and the coordinator.
 //
-// A struct for each kind. Readers skip the fields that they do not know, and a missing field keeps its default. A
-// message travels as text, cut into ControlChunks because a large job's status exceeds one agent message.
-// src/wire/README.md has the format. Pure.
+// Each kind of message is a struct. Readers skip the fields that they do not know, and a missing field keeps its
+// default. A message travels as text, which is cut into ControlChunks because a large job's status does not fit into
+// one agent message. src/wire/README.md describes the format. This code does no I/O.
 #pragma once
 
 #include <variant>
@@ -13,16 +14,17 @@
 
 namespace ddl::wire::control {
 
-struct Unknown {};  // a kind of a later release
+struct Unknown {};  // Stands for a kind of message that only a later release knows.
 
 // ---- requests, to any agent
 
-struct Identify {};  // answered at once, with what this agent knows by itself
+struct Identify {};  // The agent answers at once, without asking other nodes.
 struct GetStatus {
-    // For how long stacks are sampled. Zero: the ranks' figures are only measured. Unset: not even that. The reply
-    // comes at once, with the samples that earlier requests have started.
+    // How long the ranks' stacks are sampled. If it is zero, only figures such as CPU use are measured, and if it is
+    // unset, nothing is. The reply comes at once, and contains the samples that earlier requests have collected.
     std::optional<Duration> window{};
-    bool stacks = false;  // with a window above zero, those that were sampled
+    // Whether the reply includes the ranks' stacks. If `window` is above zero, these are the sampled stacks.
+    bool stacks = false;
 };
 struct StopJob {};
 struct DrainNode {
@@ -32,19 +34,20 @@ struct ResizeJob {
     int nodes = 0;
 };
 struct RestartJob {};
-// The agent answers this by itself, with Resumes. If the job ends, it stays a few seconds for the next such request.
+// Asks how the job's trainings have resumed. The agent answers with Resumes, without asking other nodes. If the job
+// ends, the agent stays for a few seconds so that it can answer the next such request.
 struct GetResumes {
-    std::uint64_t after = 0;  // only later generations count
-    bool is_last = false;     // no further request follows
+    std::uint64_t after = 0;  // Only resumes in later generations than this one are reported.
+    bool is_last = false;     // Whether this is the caller's last request.
 };
 using Command = std::variant<Unknown, Identify, GetStatus, StopJob, DrainNode, ResizeJob, RestartJob, GetResumes>;
 
 struct Request {
     Command command;
-    std::string by{};      // "ann on login1", as the caller says
-    User user{};           // likewise
-    std::string job_id{};  // it is for this job only; empty: for any
-    std::string token{};   // at the agent's Unix socket; never passed on
+    std::string by{};      // Who sends the request, such as "ann on login1". It is not verified.
+    User user{};           // The user that the sender claims to be. It is not verified.
+    std::string job_id{};  // If this is not empty, only the job with this id may obey the request.
+    std::string token{};   // Authorises a request at the agent's Unix socket. The agent never forwards it.
 
     [[nodiscard]] bool steers() const {
         return !std::holds_alternative<Identify>(command) && !std::holds_alternative<GetStatus>(command);
@@ -54,16 +57,16 @@ struct Request {
     }
 };
 
-// ---- replies; that to Identify and GetStatus is a JobStatus
+// ---- replies (Identify and GetStatus are answered with a JobStatus)
 
 struct Done {
     std::string summary;
-    std::uint64_t generation = 0;  // in which the request was accepted
+    std::uint64_t generation = 0;  // The generation in which the request was accepted.
 };
 struct Resumes {
     std::vector<ResumeNote> notes{};
-    std::uint64_t generation = 0;    // the latest that this agent knows
-    bool takes_snapshots = false;    // an unfinished training does
+    std::uint64_t generation = 0;    // The latest generation that this agent knows.
+    bool takes_snapshots = false;    // Whether the job has an unfinished training that takes snapshots.
     std::optional<int> exit_code{};  // set once the job has ended for this agent
 };
 struct Refusal {
@@ -73,9 +76,10 @@ struct Refusal {
 // ---- between the coordinator and an agent
 
 struct ReportRanks {
-    std::optional<Duration> window{};  // as in GetStatus
-    std::uint32_t stack_bytes = 0;     // for each rank
-    bool inspects = false;             // the agent first finds out what its workers wait for
+    // How long the ranks' stacks are sampled. Zero only measures figures such as CPU use, and unset measures nothing.
+    std::optional<Duration> window{};
+    std::uint32_t stack_bytes = 0;  // The size limit for the stack of each rank.
+    bool inspects = false;          // Whether the agent first finds out what its workers are waiting for.
 };
 struct NodeReport {
     std::uint64_t generation = 0;
@@ -84,11 +88,13 @@ struct NodeReport {
     std::string logs{};
     std::vector<RankStatus> ranks{};
     std::optional<SnapshotStatus> snapshot{};
-    std::optional<std::int64_t> written_step{};  // the node has written its share of this round's snapshot of that step
+    // The step of a snapshot of this round whose share on this node has been written to disk.
+    std::optional<std::int64_t> written_step{};
     std::optional<WorkAtRisk> at_risk{};
 };
-// One node at a time is the witness that the job works: at a round's start that of rank 0. It says nothing until its
-// workers have stopped working for a minute. The coordinator then examines all nodes, and may appoint another witness.
+// The coordinator appoints one node at a time as the witness, which watches that the job still works. At the start of a
+// round this is the node of rank 0. The witness sends WorkStopped once its workers have not worked for a minute. The
+// coordinator then examines all nodes, and may appoint another witness.
 struct WitnessWork {
     std::uint64_t generation = 0;
 };
@@ -101,40 +107,47 @@ struct Leave {
 };
 struct SetSize {
     int nodes = 0;
-    std::string reason{};  // empty: it is no news
+    // The text for the user. It is empty if the message only repeats a size that was set earlier.
+    std::string reason{};
 };
-struct EventLine {  // for --events; a coordinator that gathers none sends it back
+// A line for the --events file. If the coordinator does not collect events, it sends the line back to the agent.
+struct EventLine {
     std::string line;
 };
-// In these two, `launch` says to which launch the contents belong (core/live/job_memory.hpp). Release 0.5.0 lacks it.
+// In Marks and Notes, `launch` is the id of the launch to which the contents belong (core/live/job_memory.hpp). Release
+// 0.5.0 does not send that field.
 struct Marks {
     std::string encoded;  // all checkpoint marks that the sender has
     std::uint64_t launch = 0;
 };
 struct Notes {
-    std::string encoded;  // a NoteAnswer with the workers' notes that are news (wire/job_note.hpp)
+    std::string encoded;  // An encoded NoteAnswer with the workers' new notes (wire/job_note.hpp).
     std::uint64_t launch = 0;
 };
 
-struct ImportRecordWanted {  // by a node that has had no round; answered only if there is another one
-    std::string known;       // the digest of the one that it has
+// A node that has not run a round yet sends this to ask for the job's ImportRecord. It gets an answer only if that
+// record differs from the one it has.
+struct ImportRecordWanted {
+    std::string known;  // The digest of the record that the node already has.
 };
-struct ImportRecord {  // what the job's workers have imported, for a preloader
+// Lists the Python modules that the job's workers have imported, so that a node can preload them.
+struct ImportRecord {
     std::string encoded;
 };
 
-// ---- from an agent that serves a store, through the coordinator, to the agent at a client's address, and back
+// ---- checking a client of the store. The agent that serves the store sends CheckClient through the coordinator to the
+// agent at the client's address, and ClientChecked comes back the same way.
 
 struct CheckClient {
     std::string client_address;
     std::uint16_t client_port = 0;
     std::string store_address;
     std::uint16_t store_port = 0;
-    PeerId asker = PeerId::kLocal;  // as the coordinator knows it
+    PeerId asker = PeerId::kLocal;  // The coordinator's id for the agent that asks.
 };
 struct ClientChecked {
     PeerId asker = PeerId::kLocal;
-    std::string objection;  // empty: the client is admitted
+    std::string objection;  // Why the client is refused. It is empty if the client is admitted.
 };
 
 using Body = std::variant<Unknown, Request, JobStatus, Done, Refusal, ReportRanks, NodeReport, Leave, SetSize,
@@ -143,16 +156,17 @@ using Body = std::variant<Unknown, Request, JobStatus, Done, Refusal, ReportRank
 
 struct Message {
     Body body;
-    std::uint64_t id = 0;       // a reply has that of its request
-    bool is_version_1 = false;  // from or for a process of 0.2.0 or earlier
+    std::uint64_t id = 0;       // A reply has the same id as its request.
+    bool is_version_1 = false;  // Whether the message uses the format of release 0.2.0 and earlier.
 };
 
 [[nodiscard]] std::vector<ControlChunk> chunks_of(Message message);
 
-// Puts one connection's messages together again.
+// Reassembles the messages of one connection from their chunks.
 class Reader {
 public:
-    // nullopt: more chunks follow. After an error the next chunk begins a message.
+    // Adds a chunk. Returns the message if it is now complete, or nullopt if more chunks follow. After an error, the
+    // next chunk is taken as the start of a new message.
     [[nodiscard]] Result<std::optional<Message>> take(const ControlChunk& chunk);
 
 private:

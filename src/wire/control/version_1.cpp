@@ -1,7 +1,9 @@
-// Requests and replies as 0.1.0 and 0.2.0 have them, so that their commands and their running jobs work with ours.
+// Encodes and decodes requests and replies in the format of releases 0.1.0 and 0.2.0. This lets the commands of those
+// releases control our jobs, and our commands control their jobs.
 //
-// Values have no names there: those of 0.1.0 stand in one column, and those that 0.2.0 added in a second. This file
-// never changes. Agents of different protocols refuse each other, so it needs no other kinds.
+// That format has no field names. The values of 0.1.0 are listed in one column, and those that 0.2.0 added in a second.
+// The format must never change. Messages between agents are not needed here, because agents with different protocol
+// versions refuse each other.
 #include <unordered_map>
 
 #include "base/concat.hpp"
@@ -69,7 +71,8 @@ FindColumn<Column> released_columns(Column* first, Column* second) {
     };
 }
 
-// 0.1.0 names the user only in `by`: "ann on login1", "ann@login1" or "user 1000 on login1".
+// Extracts the user from a request's `by` text, which is the only place where 0.1.0 names the user. The text looks like
+// "ann on login1", "ann@login1" or "user 1000 on login1".
 User user_in(std::string_view by) {
     constexpr std::string_view kNameless = "user ";
     const std::string_view who = by.substr(0, by.find(by.find(" on ") == std::string_view::npos ? "@" : " on "));
@@ -77,7 +80,7 @@ User user_in(std::string_view by) {
     return {uid ? "" : std::string(who), uid};
 }
 
-// A later command becomes a refusal, which those agents do not obey.
+// Stores the command in `head`. A command that version 1 lacks keeps the kind kRefusal, so old agents do not act on it.
 void describe_command(const Command& command, Head& head) {
     if (const auto* status = std::get_if<GetStatus>(&command)) {
         head.kind = status->stacks ? Kind::kStacks : Kind::kStatus;
