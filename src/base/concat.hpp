@@ -1,6 +1,6 @@
-// Joins the pieces of a message.
+// Concatenates strings, usually the pieces of a message.
 //
-// Pure. One call takes less code than a chain of operator+, and accepts views.
+// One call compiles to less code than a chain of operator+, and it also accepts string_views.
 #pragma once
 
 #include <initializer_list>

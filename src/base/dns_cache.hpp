@@ -1,4 +1,4 @@
-// How long the name of a pod can still lead to the pod that it replaces.
+// Defines how long the DNS name of a replaced Kubernetes pod may still resolve to the old pod's address.
 #pragma once
 
 #include <chrono>
@@ -7,7 +7,8 @@
 
 namespace ddl {
 
-// CoreDNS caches answers for 30 s, as kubeadm sets it up. The rest is for the new record and for the next connection.
+// With kubeadm's settings, CoreDNS caches answers for 30 s. The other 10 s allow for publishing the new DNS record and
+// for the next attempt to connect.
 inline constexpr Duration kStaleNameLasts = std::chrono::seconds(40);
 
 }  // namespace ddl

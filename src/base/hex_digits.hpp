@@ -1,4 +1,4 @@
-// Bytes as text: two lower-case hex digits each. Pure.
+// Formats bytes as text, with two lower-case hex digits for each byte.
 #pragma once
 
 #include <string>

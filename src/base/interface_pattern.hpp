@@ -1,4 +1,4 @@
-// The syntax of NCCL_SOCKET_IFNAME. Pure.
+// Matches the names of network interfaces against a pattern in the syntax of NCCL_SOCKET_IFNAME.
 //
 // "eth,ib" lists prefixes, "=eth0" lists whole names, and "^" in front of either selects all other interfaces.
 #pragma once
@@ -10,7 +10,7 @@
 
 namespace ddl {
 
-// NCCL ignores a setting of a single letter.
+// Whether NCCL would use this value of NCCL_SOCKET_IFNAME. It ignores a value that is empty or a single character.
 [[nodiscard]] inline bool is_interface_pattern(std::string_view setting) {
     return setting.size() > 1;
 }

@@ -29,7 +29,8 @@ struct ValueText {
         if (time == &JobSettings::hang_timeout && job.auto_hang_timeout) {
             return job.*time > Duration::zero() ? "auto," + exact_seconds(job.*time) : "auto";
         }
-        // The default window allows more rounds than a typed one of the same length.
+        // The default crash-loop window is shown as "automatic", because it allows more rounds than a window of the
+        // same length that the user has set.
         const bool is_window = time == &JobSettings::crash_loop_window && job.*time > Duration::zero();
         const bool is_automatic = job.auto_backoff && (is_window || time == &JobSettings::restart_backoff);
         return is_automatic ? "automatic" : exact_seconds(job.*time);

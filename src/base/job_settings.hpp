@@ -1,7 +1,8 @@
-// The settings that hold for a whole job, each declared once: a member, and a row in for_each_setting().
+// Declares the settings that apply to a whole job. Each has a member in JobSettings and a row in for_each_setting().
 //
-// The rows drive the plan (plan/supervision_derivation), --dry-run, the agents' hello, the comparison between nodes
-// (core/rounds/admission) and the debug log. A setting's help is its row in plan/flags/flag_table.cpp.
+// The rows are used to parse the flags (plan/supervision_derivation), to print --dry-run and the debug log, to encode
+// an agent's hello message, and to compare the settings of different nodes (core/rounds/admission). The help text of
+// each setting is in plan/flags/flag_table.cpp.
 #pragma once
 
 #include <array>
@@ -14,46 +15,70 @@
 
 namespace ddl {
 
-// When a running round makes room for nodes that came later.
+// Says when a running round is restarted in order to include nodes that have joined since it began.
 enum class ScaleUp : std::uint8_t { kNow, kAtCheckpoint, kNever };
 inline constexpr auto kScaleUpNames = std::to_array<std::string_view>({"now", "at-checkpoint", "never"});
 
 struct JobSettings {
     int max_restarts = 0;
-    std::optional<Duration> restart_window{};  // max_restarts count within this time; unset: in the whole job
-    std::vector<int> no_restart_codes{};       // exit codes of workers, 128+n for signals
-    Duration restart_backoff{};                // before the second restart in a row, doubled from there
-    Duration crash_loop_window{};              // the same failure twice this soon after the start ends the job
-    bool free_node_loss = false;               // a lost node or coordinator uses up no restart
-    int same_error_limit = 0;                  // rounds without progress that end the job
-    int node_failure_limit = 0;                // see core/rounds/sick_nodes.hpp
+    // Only the restarts within this time span count towards `max_restarts`. If it is unset, all of the job's restarts
+    // do.
+    std::optional<Duration> restart_window{};
+    // A worker that exits with one of these codes ends the job without a restart. Signal n is written as 128+n.
+    std::vector<int> no_restart_codes{};
+    // The delay before the second restart in a row. It doubles with each further restart.
+    Duration restart_backoff{};
+    // The job ends if the same failure occurs twice within this time after the start of a round.
+    Duration crash_loop_window{};
+    // If true, losing a node or the coordinator does not count towards `max_restarts`.
+    bool free_node_loss = false;
+    // The job ends after this many rounds in a row have failed with the same error and made no progress.
+    int same_error_limit = 0;
+    // A node is excluded after it has caused this many failures in a row (core/rounds/sick_nodes.hpp).
+    int node_failure_limit = 0;
     bool shrink_on_sick_node = false;
-    Duration hang_timeout{};  // a round in which no worker writes anything for so long has failed
+    // A round fails if no worker prints anything for this long.
+    Duration hang_timeout{};
     ScaleUp scale_up = ScaleUp::kNow;
-    Duration scale_up_deadline{};     // with kAtCheckpoint: the longest wait for one
-    Duration last_call_timeout{};     // extra wait for more nodes once MIN are there
-    Duration rejoin_timeout{};        // how long lost nodes may take to come back when fewer than MIN are left
-    Duration lease{};                 // silence after which a node may be replaced; zero: a job of one node
-    Duration interruption{};          // how much longer an intact round waits for it
-    bool takeover = false;            // a majority of the last round's voters may replace a lost coordinator
-    bool auto_backoff = false;        // instead of restart_backoff: only when the same error returns soon
-    bool auto_hang_timeout = false;   // beside hang_timeout: see core/rounds/hang_alarm.hpp
-    int node_multiple = 1;            // see core/rounds/job_sizes.hpp
-    bool snapshots = false;           // the workers' trainers take snapshots; see run/snapshots/trainer_hook.hpp
-    bool auto_failure_limit = false;  // node_failure_limit was not typed, so an equal spare steps in sooner
+    // With ScaleUp::kAtCheckpoint, the longest time that new nodes wait for a checkpoint.
+    Duration scale_up_deadline{};
+    // How long a round waits for further nodes once the minimum number of nodes has joined.
+    Duration last_call_timeout{};
+    // How long the job waits for lost nodes to come back when fewer than the minimum number are left.
+    Duration rejoin_timeout{};
+    // A node that has been silent for this long may be replaced. It is zero for a job on a single node.
+    Duration lease{};
+    // How long after its lease has expired a silent node is still waited for, as long as the round has not failed.
+    Duration interruption{};
+    // Whether a majority of the last round's voting nodes may replace a lost coordinator.
+    bool takeover = false;
+    // If true, `restart_backoff` is not used, and a restart is delayed only when the same error soon returns.
+    bool auto_backoff = false;
+    // Whether hangs are detected automatically (core/rounds/hang_alarm.hpp), in addition to any `hang_timeout`.
+    bool auto_hang_timeout = false;
+    // The number of nodes in a round must be a multiple of this (core/rounds/job_sizes.hpp).
+    int node_multiple = 1;
+    // Whether the frameworks' trainers in the workers are made to take snapshots (run/snapshots/trainer_hook.hpp).
+    bool snapshots = false;
+    // Whether the user has left `node_failure_limit` at its default. A failing node is then replaced sooner, if an
+    // equivalent spare node is available.
+    bool auto_failure_limit = false;
 
     friend bool operator==(const JobSettings&, const JobSettings&) = default;
 };
 
-// What happens to a node whose value is not the job's. With kWarn it takes the job's.
+// Says what happens to a node whose value of a setting differs from the job's. With kWarn, the node gets a warning and
+// uses the job's value. With kRefuse, it may not join.
 enum class Mismatch : std::uint8_t { kWarn, kRefuse };
 
 struct SettingInfo {
-    std::string_view key;   // in messages; never changes
-    std::string_view name;  // a flag, or a key of --rdzv-conf
+    std::string_view key;   // The setting's name in messages between agents. It must never change.
+    std::string_view name;  // The flag, or the key of --rdzv-conf, by which the user sets the value.
     Mismatch mismatch = Mismatch::kWarn;
-    std::string_view default_text{};  // as it would be typed; empty: the plan derives the value from more than the flag
-    double max = 0;                   // of a count or of seconds
+    // The default as a user would type it. It is empty if the value is derived from more than this one flag.
+    std::string_view default_text{};
+    // The largest allowed value, as a count or in seconds.
+    double max = 0;
     double min = 0;
 
     [[nodiscard]] bool is_flag() const {
@@ -61,7 +86,7 @@ struct SettingInfo {
     }
 };
 
-// Calls visit(pointer to member, SettingInfo).
+// Calls visit(member, info) for each setting, with a pointer to its member of JobSettings and its SettingInfo.
 void for_each_setting(const auto& visit) {
     using S = JobSettings;
     using enum Mismatch;
@@ -95,10 +120,11 @@ void for_each_setting(const auto& visit) {
 
 struct SettingText {
     SettingInfo info;
-    std::string value;  // "5 s", "3,10-20", "on"
+    std::string value;  // The value as users see it, such as "5 s", "3,10-20" or "on".
 };
-// In the order of the rows.
+// Returns the value of each setting as text, in the order of for_each_setting().
 [[nodiscard]] std::vector<SettingText> setting_texts(const JobSettings& settings);
-[[nodiscard]] std::string exact_seconds(Duration time);  // "0.25 s"
+// Formats a duration in seconds without trailing zeros, such as "0.25 s".
+[[nodiscard]] std::string exact_seconds(Duration time);
 
 }  // namespace ddl

@@ -16,10 +16,10 @@
 namespace ddl {
 
 struct UserMessage {
-    std::string what{};     // "rank 1 on h0 exited with code 1"
-    std::string why{};      // "KeyError: 'label'"
-    std::string outcome{};  // "restart 1 of 3"
-    std::string remedy{};   // "try --tee=3"
+    std::string what{};     // What has happened, such as "rank 1 on h0 exited with code 1".
+    std::string why{};      // The cause, such as "KeyError: 'label'".
+    std::string outcome{};  // What ddlaunch does about it, such as "restart 1 of 3".
+    std::string remedy{};   // What the user can do, such as "try --tee=3".
 
     // Returns "WHAT: WHY; OUTCOME; REMEDY", without the parts that are empty.
     [[nodiscard]] std::string line() const;
@@ -27,11 +27,12 @@ struct UserMessage {
     friend bool operator==(const UserMessage&, const UserMessage&) = default;
 };
 
-// Restores a message that has travelled as its line and the length of its remedy. A length that cannot be right leaves
-// the whole line in `what`.
+// Rebuilds a UserMessage from its one-line form, whose last `remedy_bytes` bytes are the remedy. The rest of the line
+// becomes `what`. If `remedy_bytes` does not fit the line, the whole line becomes `what`.
 [[nodiscard]] UserMessage with_remedy_at_end(std::string_view line, std::size_t remedy_bytes);
 
-// An Error is such a line, so code that only passes it on needs to know nothing of its parts.
+// Returns an Error whose message is the line "WHAT; REMEDY". The Error also stores the remedy's length, so that
+// message_of() can split the line again, while other code treats it as plain text.
 [[nodiscard]] unexpected<Error> fail_with_remedy(std::string what, std::string remedy);
 [[nodiscard]] UserMessage message_of(const Error& error);
 
@@ -44,7 +45,7 @@ struct ReportLine {
     UserMessage message{};
     LogLevel level = LogLevel::kInfo;
     std::string time{};       // the time of day that goes before the message, if the line has one
-    bool is_command = false;  // the user may copy it, so a terminal gets it without line breaks
+    bool is_command = false;  // Whether the line is a command to copy. Such a line is not wrapped.
 };
 using ReportLines = std::vector<ReportLine>;
 

@@ -12,7 +12,7 @@ constexpr std::string_view kReportPrefix = "ddlaunch: ";
 constexpr std::string_view kRemedyLabel = "hint: ";
 constexpr std::size_t kIndentStep = 2;
 
-// These are parameters of the escape sequence SGR. The terminal's theme chooses the shades.
+// These are parameters of the ANSI escape sequence that sets colours (SGR). The terminal's theme chooses the shades.
 constexpr std::string_view kFaint = "2";
 constexpr std::string_view kBold = "1";
 constexpr std::string_view kBoldRed = "1;31";
@@ -32,10 +32,12 @@ std::string level_label(LogLevel level) {
     return level >= LogLevel::kWarning ? concat({name_of(level), ": "}) : "";
 }
 
-// Returns the rows of a message on a terminal. `head` begins the first one, and `margin` is its indentation.
+// Lays out a message for a terminal. The first row begins with `head`, which is already indented by `margin` columns.
+// Wrapped rows and the remedy are indented relative to that margin.
 std::string terminal_rows(const std::string& head, std::size_t margin, LogLevel level, const UserMessage& message,
                           TerminalStyle style) {
-    // Without a separate cause, the news of a failure is its cause.
+    // An error's cause is shown in red. If the error has no separate `why`, its `what` is the cause and gets that
+    // colour.
     const std::string_view news_colour = level == LogLevel::kError && message.why.empty() ? kBoldRed
                                          : level >= LogLevel::kWarning                    ? kBold
                                                                                           : "";
@@ -58,7 +60,8 @@ UserMessage printable_parts(const UserMessage& message, std::string_view kept = 
             printable(message.remedy, kept)};
 }
 
-// A command should be copied in one piece, so the spaces within backticks do not end a word if the whole fits in a row.
+// Returns the length of the first word of `text`, for wrapping. A command in backticks counts as one word if it fits in
+// a row, so that the user can copy it in one piece.
 std::size_t length_of_word(std::string_view text, std::size_t columns) {
     const std::size_t space = std::min(text.find(' '), text.size());
     const std::size_t opening = text.substr(0, space).find('`');
@@ -79,7 +82,7 @@ std::string render(std::string_view prefix, LogLevel level, const UserMessage& m
     return terminal_rows(head, 0, level, printable_parts(message), style);
 }
 
-// On a terminal only the headlines have the prefix, which leaves more room for tracebacks.
+// On a terminal, only the headlines begin with "ddlaunch: ", which leaves more width for tracebacks.
 std::string render(const ReportLines& report, TerminalStyle style) {
     std::string text;
     for (const ReportLine& line : report) {

@@ -1,8 +1,9 @@
 // Turns messages into the text that stderr gets. All of the launcher's lines for people pass through here.
 //
-// Pure. In a file or a pipe, a message is one plain line. On a terminal, its cause stands out by colour, its remedy has
-// a line of its own, and the text wraps between words. Whatever a message quotes can do nothing to the terminal, except
-// that a quotation in a report keeps its colours. os/terminal.hpp finds out the style of a descriptor.
+// These functions do no I/O. In a file or a pipe, a message is one plain line. On a terminal, its cause is coloured,
+// its remedy has a line of its own, and the text wraps between words. Control characters in a message are made
+// harmless, except that the lines of a report keep their colour codes. os/terminal.hpp finds the TerminalStyle of a
+// file descriptor.
 #pragma once
 
 #include <cstddef>
@@ -18,13 +19,14 @@ struct TerminalStyle {
     bool has_colour = false;
 };
 
-// `prefix` names the speaker, as "ddlaunch[h0]: 12:00:01 " does. A warning or an error gets that word after it, unless
-// `names_level` is false. The result ends with a newline.
+// Formats one message, including the final newline. It begins with `prefix`, such as "ddlaunch[h0]: 12:00:01 ". For a
+// warning or an error, "warning: " or "error: " follows the prefix, unless `names_level` is false.
 [[nodiscard]] std::string render(std::string_view prefix, LogLevel level, const UserMessage& message,
                                  TerminalStyle style, bool names_level = true);
 [[nodiscard]] std::string render(const ReportLines& report, TerminalStyle style = {});
 
-// Reads a report that another host has rendered without a style. Only the depths of its lines come back.
+// Parses a report that another host has rendered as plain text. Only each line's text and depth, and the remedies that
+// have a line of their own, are recovered.
 [[nodiscard]] ReportLines parse_plain_report(std::string_view text);
 
 // Breaks a line between words, so that no row is wider than `columns`. Further rows begin with `indent` spaces. A word

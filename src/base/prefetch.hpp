@@ -1,6 +1,7 @@
 // Asks the processor to load an entry of a map into its cache.
 //
-// For the store, whose clients' state has left the cache by their next request. Changes nothing.
+// The store uses this because a client's state has usually been evicted from the CPU cache by the time of that client's
+// next request. The map is not modified.
 #pragma once
 
 #include <cstddef>
@@ -17,7 +18,8 @@ void prefetch(const Map& map, const typename Map::key_type& key) {
             __builtin_prefetch(&bytes[at]);
         }
     }
-    asm volatile("");  // g++ drops the call of a function that does nothing but prefetch
+    // Without this empty statement, g++ would remove calls to this function, since prefetching has no visible effect.
+    asm volatile("");
 }
 
 }  // namespace ddl

@@ -19,7 +19,8 @@ bool is_task_range(std::string_view text) {
     return text.size() > 1 && text.front() == '[' && text.find_first_not_of("0123456789,-:%]", 1) == std::string::npos;
 }
 
-// "59", "4:58", "1:00:00" or "2-03:00:00". Slurm also prints UNLIMITED, NOT_SET and INVALID.
+// Parses a time that squeue prints, such as "59", "4:58", "1:00:00" or "2-03:00:00". Returns nullopt for other texts,
+// such as Slurm's UNLIMITED, NOT_SET and INVALID.
 std::optional<Duration> parse_time_left(std::string_view text) {
     constexpr std::int64_t kMaxCount = 99'999;  // this keeps the days from overflowing a Duration
     constexpr std::array<std::int64_t, 4> kSeconds = {1, 60, 3600, 86'400};
@@ -37,7 +38,8 @@ std::optional<Duration> parse_time_left(std::string_view text) {
     return std::chrono::seconds(seconds);
 }
 
-// An array shares its job number with one of its tasks. "11" means the array, and "11.0" means step 0 of that task.
+// Whether `id` refers to this line of squeue. A job array has the same number as one of its tasks, so "11" is taken to
+// mean the whole array, and "11.0" to mean step 0 of that one task.
 bool is_named_by(const SlurmJobId& id, const QueuedJob& job) {
     const bool is_of_array = id.step.empty() && job.id.rfind(id.job + "_", 0) == 0;
     return job.id == id.job || job.number == id.job || job.srun_job_id() == id.job || is_of_array;

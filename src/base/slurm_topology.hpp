@@ -1,6 +1,6 @@
-// Where Slurm says that a node is. Pure.
+// Reads a node's position in the network from Slurm's environment variables.
 //
-// With a topology plugin SLURM_TOPOLOGY_ADDR is like "core.leaf7.n3". Without one it is the node's name, or unset.
+// With a topology plugin, SLURM_TOPOLOGY_ADDR looks like "core.leaf7.n3". Without one, it is the node's name or unset.
 #pragma once
 
 #include <string>
@@ -8,8 +8,8 @@
 
 namespace ddl {
 
-// Returns the switches or the block above the node, such as "core.leaf7"; empty: they are not known.
-// `text_of` returns the value of a variable as a string_view, which is empty if the variable is unset.
+// Returns the switches or the block above the node, such as "core.leaf7", or "" if they are not known. `text_of`
+// returns the value of a variable as a string_view, which is empty if the variable is unset.
 template <class Lookup>
 [[nodiscard]] std::string slurm_switches(const Lookup& text_of) {
     const std::string_view address = text_of("SLURM_TOPOLOGY_ADDR");

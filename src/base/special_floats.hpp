@@ -1,7 +1,8 @@
-// Tests for NaN and infinity, for code of the worker library.
+// Provides checks for NaN and infinity that the worker library uses in place of std::isnan and its relatives.
 //
-// A program may link the library statically and use -ffast-math. In an unoptimised build it then has its own copies of
-// std::isnan and its relatives, which never see a NaN, and the linker would give those copies to the library too.
+// A program may link the library statically and be compiled with -ffast-math. In an unoptimised build, the program then
+// has its own copies of std::isnan and its relatives, which never detect a NaN. The linker would make the library use
+// those copies too.
 #pragma once
 
 namespace ddl {

@@ -45,7 +45,8 @@ User identify_user(std::int64_t uid, std::string_view passwd, std::string_view c
             break;
         }
         if (fields.size() > 2 && fields[0] == claimed) {
-            claimed = {};  // left over from before a change of user
+            // The claimed name belongs to another uid, so $USER is left over from before a change of user. Ignore it.
+            claimed = {};
         }
     }
     return {claimed == kAnyUser ? "" : escape_invalid_bytes(claimed.substr(0, kMaxUserNameBytes)), uid};
@@ -53,7 +54,9 @@ User identify_user(std::int64_t uid, std::string_view passwd, std::string_view c
 
 std::int64_t outer_uid(std::int64_t uid, std::string_view uid_map) {
     for (const std::string_view line : split(uid_map, '\n')) {
-        std::vector<std::int64_t> range;  // inside, outside, length
+        // Each line has three numbers: the first uid inside the namespace, the first uid outside, and the range's
+        // length.
+        std::vector<std::int64_t> range;
         for (const std::string_view word : split(line, ' ')) {
             if (const auto number = parse_integer(word)) {
                 range.push_back(*number);

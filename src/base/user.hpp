@@ -1,6 +1,7 @@
-// Who runs an agent or a command, and whether two of them are the same person.
+// Identifies the user who runs an agent or a command, and decides whether two users are the same person.
 //
-// A user says this of themselves, so it stops mistakes and no liars. Pure.
+// Each process reports its own user, and nobody verifies that. So these checks prevent mistakes, but not attacks. The
+// functions do no I/O.
 #pragma once
 
 #include <cstdint>
@@ -12,7 +13,7 @@
 namespace ddl {
 
 struct User {
-    std::string name{};  // empty: not known
+    std::string name{};  // The login name, or empty if it is not known.
     std::optional<std::int64_t> uid{};
 
     [[nodiscard]] bool is_known() const {
@@ -23,25 +24,32 @@ struct User {
 
 using Users = std::vector<User>;
 
-inline constexpr std::string_view kAnyUser = "*";  // as a name: --allow-users=any
+// A User with this name stands for all users. It results from --allow-users=any.
+inline constexpr std::string_view kAnyUser = "*";
 
-// By name where both have one, since two hosts may number their users differently; else by uid.
+// Compares two users by name if both have one, since hosts may number their users differently. Otherwise it compares
+// their uids.
 [[nodiscard]] bool is_same_user(const User& one, const User& other);
-// A user who is not known comes from a release that does not say it, and is admitted.
+// Whether `user` is one of the allowed `users`. An empty list allows everybody. An unknown user is allowed too, because
+// older releases do not report their user.
 [[nodiscard]] bool is_admitted(const User& user, const Users& users);
 
-[[nodiscard]] std::string user_text(const User& user);  // "ann", "user 1000"
-// "the job belongs to ann, not to bob; to allow this, start the job with --allow-users=bob". `users`: the owner first.
+// Returns the user's name for messages, such as "ann", or "user 1000" if only the uid is known.
+[[nodiscard]] std::string user_text(const User& user);
+// Returns a message such as "the job belongs to ann, not to bob; to allow this, start the job with --allow-users=bob".
+// The first element of `users` must be the job's owner.
 [[nodiscard]] std::string refusal_of_user(const User& user, const Users& users);
 
-// `passwd`: the text of /etc/passwd. `claimed`: $USER, which counts for a uid that only a directory service knows.
+// Finds the name for `uid` in `passwd`, which is the text of /etc/passwd. If the uid is not listed there, as with LDAP
+// accounts, the name is `claimed` (the value of $USER), unless `passwd` gives that name to another uid.
 [[nodiscard]] User identify_user(std::int64_t uid, std::string_view passwd, std::string_view claimed = {});
 
-// What `uid` is outside its user namespace, by the text of /proc/self/uid_map. With root remapped everybody is 0
-// inside, so this one goes into the names of files in shared folders.
+// Returns the uid that `uid` maps to outside its user namespace, given the text of /proc/self/uid_map. File names in
+// shared folders use this outer uid, because in containers that remap root, every user has uid 0 inside.
 [[nodiscard]] std::int64_t outer_uid(std::int64_t uid, std::string_view uid_map);
 
-// Whether the text of /etc/subuid gives `uid` to `owner`, for rootless containers.
+// Whether `subuid`, the text of /etc/subuid, lists `uid` among the subordinate uids of `owner`. Rootless containers run
+// their processes under such uids.
 [[nodiscard]] bool is_subordinate_uid(std::int64_t uid, const User& owner, std::string_view subuid);
 
 }  // namespace ddl
