@@ -17,7 +17,7 @@ std::vector<std::string> not_present(const Job& job, std::vector<std::string> na
     return names;
 }
 
-// Only where every node has asked for one.
+// Lists the node ranks that no present node has requested. Returns "" unless every present node has requested a rank.
 std::string missing_ranks_text(const Job& job) {
     std::set<int> wishes;
     for (const auto& [id, peer] : job.roster) {
@@ -45,7 +45,8 @@ void Absences::note_left(const std::string& node, const std::string& how) {
 }
 
 void Absences::note_unable(const Job& job, const std::string& node, const std::string& how, int exit_code) {
-    absent_[node] = how.substr(0, how.find("; "));  // without the advice, which was given once
+    // Cut off the advice that follows "; ", because the user has already seen it.
+    absent_[node] = how.substr(0, how.find("; "));
     const std::vector<std::string>& started = job.settings.node_names;
     if (!job.roster.is_present(node) && std::find(started.begin(), started.end(), node) != started.end()) {
         unable_[node] = exit_code;
@@ -80,7 +81,8 @@ std::string Absences::roster_text(const Job& job, const std::vector<FormerPlace>
     return count_text(job) + ": " + peers_text(job, &Peer::is_present, mark_unready) + missing_text(job, last_round);
 }
 
-// Who is missing is known from the scheduler, from the last round, from a node's own word, or from the ranks asked for.
+// Describes the missing nodes. It uses the first of these sources that names any: the scheduler's node list, the
+// members of the last round, the nodes that reported why they left, and the node ranks that nobody has requested.
 std::string Absences::missing_text(const Job& job, const std::vector<FormerPlace>& last_round) const {
     const int missing = job.sizes().min - job.roster.counts().present;
     if (missing <= 0) {
@@ -108,7 +110,8 @@ std::string Absences::missing_text(const Job& job, const std::vector<FormerPlace
     return count + missing_ranks_text(job);
 }
 
-// Nodes that miss for the same reason are named together: "h2 (it exited with code 2: no such file), h[3-5]".
+// Lists the nodes with the reasons for their absence. Nodes with the same reason are grouped, and the rest come last:
+// "h2 (it exited with code 2: no such file), h[3-5]".
 std::string Absences::why_missing(const std::vector<std::string>& names) const {
     constexpr std::size_t kReasonsShown = 3;
     std::vector<std::pair<std::string, std::vector<std::string>>> reasons;

@@ -1,4 +1,5 @@
-// Nodes that a forming round lacks: why each is not here, whether enough can still come, and the words for it.
+// Tracks the nodes that are missing while a round forms. It records why each node is absent, decides whether enough
+// nodes can still join, and builds the messages that list them.
 //
 // Part of the coordinator.
 #pragma once
@@ -14,18 +15,22 @@ namespace ddl::core {
 
 class Absences {
 public:
-    void note_left(const std::string& node, const std::string& how);  // it may come back
-    void note_unable(const Job& job, const std::string& node, const std::string& how, int exit_code);  // it will not
+    // Records why a node has left. The node may come back.
+    void note_left(const std::string& node, const std::string& how);
+    // Records why a node cannot take part. The node will not come back.
+    void note_unable(const Job& job, const std::string& node, const std::string& how, int exit_code);
     void note_present(const std::string& node);
 
-    // A scheduler starts no node again. The job's end, once too few of its nodes are left and these are here to hear
-    // it.
+    // Returns the verdict that ends the job if too few of the nodes that a scheduler started are left, because a
+    // scheduler does not restart nodes. It first waits up to 10 s for the remaining nodes to connect, so that they hear
+    // the verdict too.
     [[nodiscard]] std::optional<wire::JobOver> give_up(const Job& job);
     [[nodiscard]] std::optional<Instant> next_deadline() const {
         return give_up_at_;
     }
 
-    // "2 of 3 nodes present: h0, h1 (10.0.0.2); missing: h2 (it exited with code 2: no such file)"
+    // Returns a list of the present and the missing nodes for a message, for example
+    // "2 of 3 nodes present: h0, h1 (10.0.0.2); missing: h2 (it exited with code 2: no such file)".
     [[nodiscard]] std::string roster_text(const Job& job, const std::vector<FormerPlace>& last_round,
                                           bool mark_unready) const;
 
@@ -33,13 +38,17 @@ private:
     [[nodiscard]] std::string missing_text(const Job& job, const std::vector<FormerPlace>& last_round) const;
     [[nodiscard]] std::string why_missing(const std::vector<std::string>& names) const;
 
-    std::map<std::string, std::string> absent_;  // by name, and why
-    std::map<std::string, int> unable_;          // the exit codes of those that a scheduler has started
+    // Maps the name of each absent node to the reason for its absence.
+    std::map<std::string, std::string> absent_;
+    // Maps the name of each node that a scheduler started, but that cannot take part, to its exit code.
+    std::map<std::string, int> unable_;
     std::optional<Instant> give_up_at_;
 };
 
-[[nodiscard]] std::string count_text(const Job& job);  // "2 of 2 to 4 nodes present"
-// Those that have the property: few with their addresses, many by ranges of their names.
+// Returns the number of present nodes for a message, for example "2 of 4 nodes present (minimum 2)".
+[[nodiscard]] std::string count_text(const Job& job);
+// Lists the peers for which `property` is true. Up to eight peers are listed with their addresses, and more are
+// abbreviated as ranges of names.
 [[nodiscard]] std::string peers_text(const Job& job, bool (Peer::*property)() const, bool mark_unready = false);
 
 }  // namespace ddl::core

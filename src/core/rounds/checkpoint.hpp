@@ -1,7 +1,7 @@
-// Before a planned end of a round, all its ranks write a checkpoint after the same step.
+// Makes all ranks write a checkpoint after the same step, before a round ends as planned.
 //
-// Part of a running round. It carries the orders of a StepAgreement to the members, and tells them when it is over.
-// Requests that overlap share one checkpoint.
+// This class is part of a running round. It sends the orders of a StepAgreement to the round's nodes, and tells them
+// when the checkpoint has succeeded or failed. Requests that overlap share one checkpoint.
 #pragma once
 
 #include <cstdint>
@@ -16,13 +16,18 @@ class Checkpoint {
 public:
     enum class Outcome : std::uint8_t { kNone, kWritten, kFailed };
 
-    void request(Job& job, Instant until);  // the round ends then in any case
-    // The coordinator's own node has no workers in this round, and waits for the checkpoint before it leaves.
+    // Asks all ranks for a checkpoint. The round ends at `until` even if none has been written.
+    void request(Job& job, Instant until);
+    // Requests a checkpoint for the coordinator's own node, which has no workers in this round but waits for the
+    // checkpoint before it leaves.
     void request_for_idle_node(Job& job, Instant until);
-    void release_idle_node(Job& job);        // The checkpoint is over, or the round ends without it.
-    void rehearse(Job& job, Instant until);  // the same for `ddlaunch restart`; a further call moves its limit
+    // Tells the coordinator's idle node to stop waiting, because the checkpoint is over or the round ends without one.
+    void release_idle_node(Job& job);
+    // Requests a checkpoint for `ddlaunch restart`, which rehearses a stop. A further call replaces the time limit.
+    void rehearse(Job& job, Instant until);
     [[nodiscard]] Outcome on_report(Job& job, PeerId id, const wire::StepReport& report);
-    [[nodiscard]] Outcome on_written(Job& job);  // a worker says so, asked or not
+    // Handles a worker's report that it has written a checkpoint, whether or not one was requested.
+    [[nodiscard]] Outcome on_written(Job& job);
     [[nodiscard]] Outcome on_time(Job& job);
     [[nodiscard]] bool is_under_way() const {
         return steps_.has_value();

@@ -1,4 +1,5 @@
-// What core::Coordinator is told and what it does, as values.
+// Defines the settings of core::Coordinator, the events that it receives and the effects that it returns. All are plain
+// values.
 #pragma once
 
 #include <string>
@@ -17,42 +18,63 @@
 namespace ddl::core {
 
 struct CoordinatorSettings {
-    wire::JobConfig terms;        // job_id is set: typed, or made by the driver
-    std::string endpoint_host;    // MASTER_ADDR while this node is rank 0
-    std::string endpoint_text;    // "h0:29400", for messages
-    std::string local_name;       // this node, for messages
-    std::string line_for_others;  // what to type on the other nodes, said while none has come
+    // The job's configuration. Its job_id is always set, either by the user or by the driver.
+    wire::JobConfig terms;
+    // The value of MASTER_ADDR while this node has rank 0.
+    std::string endpoint_host;
+    // The endpoint as messages show it, for example "h0:29400".
+    std::string endpoint_text;
+    // This node's name as messages show it.
+    std::string local_name;
+    // The command to run on the other nodes. It is printed while no other node has joined.
+    std::string line_for_others;
     Duration join_timeout{};
-    Duration farewell_timeout{};            // how long agents may take to end a round's workers, or to leave at the end
-    Duration restart_grace{};               // part of how long survivors may take to come after an election
-    int announced_nodes = 0;                // how many a scheduler has started; 0: not known
-    std::vector<std::string> node_names{};  // their names; empty: not known
-    wire::Contact self;                     // this agent, as other agents reach it
-    bool is_authenticated = false;          // agents prove a token, or MUNGE their user: their own word is not asked
-    std::string inference{};                // see plan::RendezvousPlan
-    std::vector<std::string> own_addresses{};  // of this host's interfaces
+    // How long agents may take to end a round's workers, or to exit when the job is over.
+    Duration farewell_timeout{};
+    // After an election, this is part of the time that the last round's nodes get to reconnect.
+    Duration restart_grace{};
+    // The number of nodes that a scheduler has started, or 0 if it is unknown.
+    int announced_nodes = 0;
+    // The names of the nodes that a scheduler has started. The list is empty if they are unknown.
+    std::vector<std::string> node_names{};
+    // The address at which other agents reach this agent.
+    wire::Contact self;
+    // Whether agents authenticate with a token or with MUNGE. If so, the user that an agent claims is not checked.
+    bool is_authenticated = false;
+    // If the job's nodes were inferred from environment variables, this hint names the variables and says how to run on
+    // one node alone. Otherwise it is empty.
+    std::string inference{};
+    // The addresses of this host's network interfaces.
+    std::vector<std::string> own_addresses{};
 };
 
 struct PeerArrived {
     PeerId peer{};
-    std::string address;       // its end of the connection, numeric; empty for the local agent
-    std::string reached_at{};  // how others know this host, if not by the endpoint
+    // The numeric address of the peer's end of the connection. It is empty for the local agent.
+    std::string address;
+    // If not empty, other nodes reach this host at this address, which replaces the endpoint's host.
+    std::string reached_at{};
 };
 struct PeerSaid {
     PeerId peer{};
     wire::Message message;
 };
-struct PeerGone {  // also of PeerId::kLocal, when the local agent finishes
+// A peer has disconnected. This event is also sent for PeerId::kLocal, when the local agent finishes.
+struct PeerGone {
     PeerId peer{};
     std::string why;
 };
-struct Resized {  // by `ddlaunch resize`: rounds have so many nodes at most, between MIN and MAX
+// The user has run `ddlaunch resize`. From now on rounds have at most `nodes` nodes, a number within --nnodes=MIN:MAX.
+struct Resized {
     int nodes = 0;
 };
-struct RestartRequested {  // by `ddlaunch restart`
+// The user has run `ddlaunch restart`.
+struct RestartRequested {
     std::string why;
 };
-struct JobExamined {  // answers ExamineJob, or a witness's word that the work has stopped
+// The result of examining the job for a hang. An examination follows either an ExamineJob effect, or a report from the
+// node that watches for hangs (the witness) that its workers have stopped working.
+struct JobExamined {
     std::uint64_t generation = 0;
     bool was_inspected = false;
     HangVerdict verdict{};
@@ -70,10 +92,12 @@ struct SendTo {
 struct DropPeer {
     PeerId peer{};
 };
-// The job is over and every remote agent has left or was given up: the process may end.
+// The job is over, and every remote agent has left or has timed out. The coordinator's process may now exit.
 struct CoordinationEnded {};
-struct ExamineJob {         // Every node is to report whether its ranks work.
-    bool inspects = false;  // The nodes first find out what their ranks wait for.
+// Asks every node to report whether its ranks are doing any work.
+struct ExamineJob {
+    // If true, the nodes first find out what their ranks are waiting for.
+    bool inspects = false;
 };
 struct CoordinatorEffect
     : OneOf<SendTo, DropPeer, Say, ExamineJob, CoordinationEnded, CommitRound, TermLost, HandedOver> {

@@ -11,7 +11,8 @@
 namespace ddl::core {
 namespace {
 
-// Without steps, other numbers in the error are the only sign: "loss is nan at step 70".
+// Whether the program has come further than at the previous failure. If it reports no steps, the signs of progress are
+// a new checkpoint, a long round, or a changed error line, such as another number in "loss is nan at step 70".
 bool has_progressed(const wire::FailureStreak& before, const wire::FailureStreak& streak, const RoundWork& work) {
     if (before.step && streak.step) {
         return *streak.step > *before.step;
@@ -19,9 +20,11 @@ bool has_progressed(const wire::FailureStreak& before, const wire::FailureStreak
     return work.wrote_checkpoint || streak.error_line != before.error_line || streak.round_age > kSteadyRound;
 }
 
-// The new node has to fail about as soon as the old one did. Else it is a fault of its own.
+// Whether the same rank has failed again after moving to another node. It must fail about as soon as it did before,
+// because a much later failure is probably unrelated.
 bool follows_the_rank(const wire::FailureStreak& before, const wire::FailureStreak& streak) {
-    constexpr Duration kSlack = std::chrono::seconds(30);  // a spare has not imported the program before
+    // Allow extra time, because a spare node imports the program for the first time.
+    constexpr Duration kSlack = std::chrono::seconds(30);
     return streak.rank >= 0 && streak.rank == before.rank && streak.node != before.node && !before.node.empty() &&
            streak.round_age <= 3 * before.round_age + kSlack;
 }
@@ -59,8 +62,9 @@ bool was_killed_from_outside(const wire::Death& death) {
     return death.kind == wire::DeathKind::kSignalled && !death.told_to_end && is_sent_by_others(death.status);
 }
 
-// Chance decides which rank dies first of an error that several have, and whether the launcher was faster to end it.
-// Without an error of their own ranks are told apart: what survivors say is the same for every cause.
+// Whether two deaths show the same failure. If both have an error of their own, the ranks may differ, because chance
+// decides which rank hits a common error first, and whether the launcher ends that rank before it exits. Otherwise the
+// ranks must match, because a rank that only lost a peer prints the same message whatever the cause was.
 bool is_same_failure(const wire::Death& a, const wire::Death& b) {
     const LastWords words_a = last_words(a);
     const LastWords words_b = last_words(b);

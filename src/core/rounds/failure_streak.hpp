@@ -1,6 +1,7 @@
-// What a failure has in common with those before it: its node, its rank, or its error without progress.
+// Compares a failure with the failures before it. A streak is a series of failures on the same node, on the same rank,
+// or with the same error and no progress in between.
 //
-// Pure functions, called by RestartPolicy. What follows from a streak is decided there and in sick_nodes.hpp.
+// RestartPolicy calls these pure functions. RestartPolicy and sick_nodes.hpp decide what to do about a streak.
 #pragma once
 
 #include <cstdint>
@@ -14,24 +15,30 @@
 
 namespace ddl::core {
 
-inline constexpr Duration kSteadyRound = std::chrono::minutes(10);  // a longer one is taken to have made progress
+// A round that lasts longer than this is assumed to have made progress.
+inline constexpr Duration kSteadyRound = std::chrono::minutes(10);
 
 struct RoundWork {
-    std::optional<std::int64_t> last_step{};  // unset: the program does not report its steps
+    // The last step of the round. It is unset if the program does not report its steps.
+    std::optional<std::int64_t> last_step{};
     bool wrote_checkpoint = false;
-    std::optional<Instant> forked_at{};  // when workers last began as forks of a preloader with --preload=auto
-    bool fork_differs = false;           // as in wire::RoundProgress
+    // When workers were last started as forks of a preloader, with --preload=auto.
+    std::optional<Instant> forked_at{};
+    // Whether a forked worker has exited because a fresh process would have imported its modules differently.
+    bool fork_differs = false;
 };
 
 // Returns the text without the words that hold a digit, because times, pids, ports and addresses differ each time.
 [[nodiscard]] std::string lasting_part(std::string_view text);
 
-// Killed by an operator or another program, which tells nothing about the next try.
+// Whether the signal usually comes from an operator or another program. Such a kill does not suggest that the next
+// round will fail too.
 [[nodiscard]] bool is_sent_by_others(int signal);
 [[nodiscard]] bool was_killed_from_outside(const wire::Death& death);
 [[nodiscard]] bool is_same_failure(const wire::Death& a, const wire::Death& b);
 
-// `deaths`: the first cause first, not empty.
+// Returns the streak `before`, updated with a new failure. `deaths` must not be empty, and starts with the death that
+// caused the failure.
 [[nodiscard]] wire::FailureStreak next_streak(const wire::FailureStreak& before, const std::vector<wire::Death>& deaths,
                                               Duration round_age, const RoundWork& work);
 

@@ -28,7 +28,7 @@ void Farewell::tell(Job& job, PeerId id) const {
     const std::optional<wire::Hello>& hello = job.roster.at(id).hello;
     if (commands_run_.empty() || (hello && commands_run_.contains(hello->terms.command_digest))) {
         job.send(id, id == PeerId::kLocal ? verdict_ : for_others_);
-    } else if (hello) {  // else it is told when it has said what it runs
+    } else if (hello) {  // A peer without a hello gets the verdict later, once its hello names its command.
         wire::JobOver undone = launcher_verdict(
             kExitUsage, "the job has ended without " + hello->node.name +
                             ", and that node's command was not run anywhere; try a larger --nnodes, or "

@@ -1,8 +1,9 @@
-// The end of a job: tells every agent the verdict, and keeps the coordinator's process until all have heard it.
+// Ends a job. It sends every agent the job's verdict, and keeps the coordinator's process alive until all have heard
+// it.
 //
-// Part of the coordinator, from the moment at which the job is over. Agents that are known to be on their way are
-// waited for, briefly: they would otherwise wait for a job that is gone. Success is not told to a spare
-// whose command no member has run: that work was not done.
+// The coordinator uses this class from the moment when the job is over. It waits briefly for agents that are known to
+// be still connecting, because they would otherwise wait for a job that is gone. If the job has succeeded, a spare node
+// whose command no member has run gets an error instead, because its work was not done.
 #pragma once
 
 #include <optional>
@@ -15,13 +16,15 @@ namespace ddl::core {
 
 class Farewell {
 public:
-    // `patience`: with agents that are on their way.
+    // `patience` is how long to wait for agents that have not connected yet.
     Farewell(Job& job, wire::JobOver verdict, Duration patience);
 
     void tell(Job& job, PeerId id) const;
-    // Called after every change and at every deadline; says CoordinationEnded once.
+    // Drops the agents that have not left in time, and emits CoordinationEnded once when no agent is left to wait for.
+    // Call it after every event and at every deadline.
     void proceed(Job& job, bool some_are_on_their_way);
-    void extend(const Job& job);  // a node is interrupted, or its workers are still saving
+    // Restarts the time that agents have to leave, because a node is interrupted or its workers are still saving.
+    void extend(const Job& job);
     [[nodiscard]] bool is_success() const {
         return verdict_.exit_code == 0;
     }
@@ -30,7 +33,8 @@ public:
 private:
     wire::JobOver verdict_;
     wire::JobOver for_others_;
-    std::set<std::string> commands_run_;  // digests; empty unless the job has succeeded
+    // The digests of the commands that the members have run. The set is empty unless the job has succeeded.
+    std::set<std::string> commands_run_;
     std::optional<Instant> leave_by_;
     std::optional<Instant> come_by_;
     bool ended_ = false;

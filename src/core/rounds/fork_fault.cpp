@@ -9,11 +9,13 @@ namespace ddl::core {
 
 bool may_be_fault_of_forks(const std::vector<wire::Death>& deaths, const RoundWork& work, const JobSettings& rules,
                            Instant now) {
-    constexpr auto kEarly = std::chrono::minutes(2);  // as long as imports are recorded
+    // A failure is early if it comes within the time for which a worker's imports are recorded.
+    constexpr auto kEarly = std::chrono::minutes(2);
     const auto is_loss = [](const wire::Death& death) {
         return death.kind == wire::DeathKind::kNodeLost;
     };
-    if (!work.forked_at || std::ranges::any_of(deaths, is_loss)) {  // in a final round that node may still run
+    // Never retry after the loss of a node: if this was the job's final round, that node may still be running workers.
+    if (!work.forked_at || std::ranges::any_of(deaths, is_loss)) {
         return false;
     }
     const wire::Death& first = deaths.front();

@@ -1,7 +1,8 @@
-// Whether a round may have failed only because its workers were forks of a preloader.
+// Decides whether a round may have failed only because its workers were forked from a preloader, a process that has
+// imported the program's modules in advance.
 //
-// A pure function, called by RestartPolicy, which then tries fresh workers without counting a restart. Nobody can know
-// the answer, and a wrong yes costs only one slow start, so every early failure of the program counts.
+// RestartPolicy calls this pure function. If the answer is yes, it tries fresh workers without counting a restart. The
+// true cause cannot be known, and a wrong yes costs only one slow start, so any early failure of the program gives yes.
 #pragma once
 
 #include <vector>
@@ -11,7 +12,7 @@
 
 namespace ddl::core {
 
-// `deaths`: the first cause first, not empty. `now`: when the round was stopped.
+// `deaths` must not be empty, and starts with the death that caused the failure. `now` is when the round was stopped.
 [[nodiscard]] bool may_be_fault_of_forks(const std::vector<wire::Death>& deaths, const RoundWork& work,
                                          const JobSettings& rules, Instant now);
 

@@ -1,4 +1,6 @@
-// When a round that is forming has waited long enough. The coordinator has one Gathering for each such round.
+// Decides when a forming round stops waiting for nodes and opens. The coordinator has one Gathering for each forming
+// round. MIN and MAX are the job's limits on the number of nodes. The "last call" is a grace period for more nodes to
+// join once MIN are ready.
 //
 //   fewer than MIN are ready                        wait, until the time limit ends the job
 //   a survivor of the last round is missing         open when the last call is over
@@ -15,14 +17,19 @@ namespace ddl::core {
 
 struct Turnout {
     int ready = 0;
-    int present = 0;  // connected, ready or not
+    // The number of connected nodes, whether they are ready or not.
+    int present = 0;
     int min = 1;
     int max = 1;
-    bool survivors_missing = false;  // nodes that may still run the last round
-    bool more_expected = false;      // this coordinator cannot know who else will come
-    // Counted from when MIN are ready. nullopt: whoever is connected is waited for until the time limit.
+    // Whether nodes are missing that may still be running the last round.
+    bool survivors_missing = false;
+    // Whether more nodes may join that this coordinator does not know of.
+    bool more_expected = false;
+    // How long to wait for more nodes once `min` nodes are ready. If it is unset, the round waits for all connected
+    // nodes until the time limit.
     std::optional<Duration> last_call{};
-    std::optional<Duration> lull{};  // the last call ends early when nobody has got ready for so long
+    // The last call ends early if no further node has become ready for this long.
+    std::optional<Duration> lull{};
 };
 
 class Gathering {
@@ -30,7 +37,7 @@ public:
     explicit Gathering(Instant limit) : limit_(limit) {
     }
 
-    // No round opens before `until`, or before `unless_ready` nodes are ready.
+    // Keeps the round from opening before `until`. The hold ends earlier if `unless_ready` nodes are ready.
     void hold(Instant until, std::optional<int> unless_ready = std::nullopt);
     void extend(Instant limit) {
         limit_ = limit;
@@ -39,14 +46,18 @@ public:
         last_ready_at_ = now;
     }
 
-    // Asked after every change and at every deadline. `allowed`: nothing else stands in the way of a round.
+    // Returns whether the round should open now. Call it after every event and at every deadline. The caller passes
+    // false for `allowed` while something else prevents a round.
     [[nodiscard]] bool is_complete(const Turnout& turnout, bool allowed, Instant now);
-    [[nodiscard]] bool has_expired(Instant now);  // true once
+    // Returns true once, when the time limit has passed.
+    [[nodiscard]] bool has_expired(Instant now);
     [[nodiscard]] std::optional<Instant> next_deadline() const;
-    [[nodiscard]] std::optional<Instant> pause_end() const {  // of a hold that no node can shorten
+    // Returns the end of the current hold, unless ready nodes can shorten that hold.
+    [[nodiscard]] std::optional<Instant> pause_end() const {
         return hold_unless_ready_ ? std::nullopt : hold_until_;
     }
-    [[nodiscard]] std::string time_text(Instant now) const;  // "; 50 s left"
+    // Returns the remaining time as the end of a message, for example "; 50 s left".
+    [[nodiscard]] std::string time_text(Instant now) const;
 
 private:
     std::optional<Instant> limit_;

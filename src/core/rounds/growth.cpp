@@ -61,7 +61,7 @@ void Growth::tell_newcomer(Job& job, PeerId id) const {
     } else if (nodes_ < job.resized_to.value_or(settings.terms.max_nodes)) {
         tell("the job uses a multiple of " + std::to_string(sizes.multiple) +
              " nodes (--node-multiple): this node waits as a spare");
-    } else if (settings.terms.max_nodes == 1) {  // most often nobody has said how many there are
+    } else if (settings.terms.max_nodes == 1) {  // Most likely the user has forgotten --nnodes.
         const std::string advice = "; for a multi-node job, pass --nnodes 2 (or more) on every node";
         tell("the job has one node, " + settings.local_name + ": this node waits as a spare" + advice);
         job.say(Severity::kWarning,
@@ -99,7 +99,7 @@ bool Growth::on_time(Job& job, Checkpoint& checkpoint) {
     }
     const bool has_waited =
         std::exchange(awaits_snapshot_, false) || job.settings.terms.scale_up == ScaleUp::kAtCheckpoint;
-    if (!wants_change(job)) {  // the newcomers have left again
+    if (!wants_change(job)) {  // The new nodes have left again, so the round goes on.
         return false;
     }
     if (has_waited || !job.snapshot_needs.takes_snapshots) {

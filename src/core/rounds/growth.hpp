@@ -1,9 +1,11 @@
-// When a running round ends to take in nodes that came later (--scale-up), and what these nodes are told meanwhile.
+// Decides when a running round ends so that nodes that joined later can take part (--scale-up), and what those nodes
+// are told while they wait.
 //
-// Part of a running round. It ends only for another of the sizes that the job can take, and workers that take snapshots
-// take one first. Nodes that trickle in cost one change of round. A job that may not grow still fills the holes that
-// lost nodes have left. Once a worker has exited 0 nobody is taken in.
-// `ddlaunch resize` moves the limit: a round above it ends in the same way, and its last nodes become spares.
+// This class is part of a running round. It ends the round only if the job can then run at another allowed size, and
+// workers that take snapshots take one first. Nodes that arrive in quick succession are added with a single restart. A
+// job that may not grow still replaces the nodes that it has lost. No node is added once a worker has exited with 0.
+// `ddlaunch resize` changes the maximum size. A larger round then ends in the same way, and its last nodes become
+// spares.
 #pragma once
 
 #include <optional>
@@ -17,13 +19,14 @@ class Growth {
 public:
     Growth(int nodes, int largest_round);
 
-    // Plans a change or calls it off, after a node has come or the job's sizes have changed.
+    // Schedules or cancels a change of size. Call it when a node has joined or the job's allowed sizes have changed.
     void reconsider(Job& job, Checkpoint& checkpoint);
     void tell_newcomer(Job& job, PeerId id) const;
     void on_checkpoint(const Job& job, Checkpoint::Outcome outcome);
     void freeze();
 
-    [[nodiscard]] bool on_time(Job& job, Checkpoint& checkpoint);  // true: end the round now
+    // Returns true if the round must end now.
+    [[nodiscard]] bool on_time(Job& job, Checkpoint& checkpoint);
     [[nodiscard]] bool shrinks(const Job& job) const {
         return nodes_ > job.most_nodes();
     }
@@ -36,10 +39,13 @@ private:
     int nodes_;
     bool has_holes_;
     bool is_finishing_ = false;
-    bool awaits_snapshot_ = false;  // with --scale-up=now; `grow_at_` is then the limit of that wait
+    // Whether the change of size waits for a snapshot, as with --scale-up=now. `grow_at_` then limits that wait.
+    bool awaits_snapshot_ = false;
     std::optional<Instant> grow_at_;
-    Instant latest_{};                     // however many nodes still trickle in
-    std::optional<Instant> ask_again_at_;  // workers that could not write a checkpoint may be able to later
+    // Each new node postpones `grow_at_` a little, but never beyond this time.
+    Instant latest_{};
+    // When to request a checkpoint again, after the workers have failed to write one.
+    std::optional<Instant> ask_again_at_;
 };
 
 }  // namespace ddl::core

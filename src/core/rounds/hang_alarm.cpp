@@ -47,7 +47,8 @@ void HangAlarm::begin_standstill(const StepPause& pause, Instant now) {
     }
 }
 
-// If no node is the witness any more, a check appoints one.
+// Ends the pause. A job that was idle may have no witness (the node that reports when work stops) any more, so this
+// schedules a check, which appoints one.
 void HangAlarm::end_standstill(Job& job, bool steps_go_on) {
     if (pause_ && steps_go_on) {
         if (pause_->was_told || hung_since_) {
@@ -118,7 +119,8 @@ std::optional<Instant> HangAlarm::end_of_deadlock(Instant now) const {
     return std::max(std::max(now - verdict_.idle_for, limits_from_) + kEndDeadlockAfter, deadlock_->confirm_at);
 }
 
-// What a rank does in the first seconds of a pause is only the rest of its last step.
+// Returns when --hang-timeout=auto ends a wait that is not a proven deadlock. A pause gets the long limit if a rank has
+// worked during it. Work in its first seconds does not count, because that is only the rest of the rank's last step.
 std::optional<Instant> HangAlarm::end_of_open_wait(const History& history, Instant now) const {
     const Instant idle_since = now - verdict_.idle_for;
     if (pause_) {
@@ -166,8 +168,8 @@ void HangAlarm::tell_what_is_due(Job& job, std::optional<Instant> end_at) {
     }
 }
 
-// Anybody may read the job's history, so only the console gets the places in the code. A finding without advice is
-// no warning.
+// Reports a finding to all nodes, as a warning if there is advice. The source locations go only to the console and not
+// into the job's history, because any user may read the history.
 void HangAlarm::tell(Job& job, const std::string& finding, const std::string& advice) const {
     const std::vector<int>& ranks = verdict_.ranks;
     job.news.push_back(
@@ -175,7 +177,8 @@ void HangAlarm::tell(Job& job, const std::string& finding, const std::string& ad
     job.notify_all(as_notice({.what = finding, .outcome = verdict_.places, .remedy = advice}, !advice.empty()));
 }
 
-// A job that has worked within the last minute has a witness, who will speak when the work stops.
+// Schedules the next inspection and the next check. A job that has worked within the last minute needs no regular
+// check, because one of its nodes, the witness, will report when the work stops.
 void HangAlarm::plan_next_examination(std::optional<Instant> end_at, Instant now) {
     inspect_at_ = earliest({end_at, pause_ ? pause_->tell_at : std::nullopt});
     check_at_.reset();
@@ -190,7 +193,7 @@ void HangAlarm::plan_next_examination(std::optional<Instant> end_at, Instant now
 
 void HangAlarm::on_time(Job& job) {
     if (inspect_at_ &&
-        job.now - *inspect_at_ > kSuspension) {  // The workers were suspended too, and need time to go on.
+        job.now - *inspect_at_ > kSuspension) {  // This process was suspended, so let the workers resume first.
         inspect_at_ = job.now + kTellOfPauseAfter;
     }
     const bool inspects = take_if_due(inspect_at_, job.now);

@@ -1,9 +1,9 @@
 // Decides when the coordinator examines a job that may hang, when it warns, and when --hang-timeout=auto ends the
 // round.
 //
-// RoundStandstill owns this class, and tells it when the steps pause. The verdicts come from judge_hang(). While the
-// job works and its steps do not pause, there is no deadline: a node's witness starts the next examination. This class
-// does no I/O.
+// RoundStandstill owns this class, and tells it when the training steps pause. The verdicts come from judge_hang().
+// While the job works and its steps do not pause, this class has no deadline. Instead one node, the witness, starts the
+// next examination when its own workers stop working. This class does no I/O.
 #pragma once
 
 #include <optional>
@@ -15,16 +15,19 @@ namespace ddl::core {
 
 class HangAlarm {
 public:
-    // All nodes that report steps have paused for far longer than usual.
+    // Describes a period in which all nodes that report steps have made no step for far longer than usual.
     struct StepPause {
         Instant since{};
         Duration longest_before{};
-        Duration limit{};  // of --hang-timeout=auto, unless a rank works during the pause
+        // --hang-timeout=auto ends the round after a pause of this length. If a rank does work during the pause, the
+        // limit is at least 30 minutes.
+        Duration limit{};
     };
-    // What the job's past adds to a verdict.
+    // Facts from the job's past that are needed to choose a time limit for a hang.
     struct History {
         bool has_steps = false;
-        Duration ended_pause{};  // the last one that --hang-timeout=auto has ended without proof
+        // The length of the last pause after which --hang-timeout=auto ended a round without proof of a deadlock.
+        Duration ended_pause{};
     };
     struct Ending {
         std::string why;
@@ -60,16 +63,21 @@ private:
     void plan_next_examination(std::optional<Instant> end_at, Instant now);
     [[nodiscard]] bool is_hung() const;
 
-    HangVerdict verdict_;  // the last one
+    // The verdict of the latest examination.
+    HangVerdict verdict_;
     std::optional<Pause> pause_;
-    std::optional<Instant> hung_since_;  // is set once a warning has called the job hung
-    Instant next_look_at_{};             // at a job that stays idle
+    // When the hang began. It is set only once a warning has reported the job as hung.
+    std::optional<Instant> hung_since_;
+    // When to inspect the job again if it stays idle.
+    Instant next_look_at_{};
     bool has_told_of_debugger_ = false;
-    Instant limits_from_{};  // A debugger has suspended the limits until then.
+    // The last time that a rank was seen in a debugger. Time limits count from then at the earliest.
+    Instant limits_from_{};
     std::optional<Deadlock> deadlock_;
     Duration confirmation_delay_{};
     std::optional<Instant> inspect_at_;
-    std::optional<Instant> check_at_;  // whether the job works again, without stacks
+    // When to check whether the job works again. This check reads no stacks.
+    std::optional<Instant> check_at_;
 };
 
 }  // namespace ddl::core

@@ -16,7 +16,8 @@ JobSizes Job::sizes() const {
     if (size_waiver) {
         return job_sizes(terms.min_nodes, std::min(needed, terms.max_nodes), terms.node_multiple);
     }
-    // The user has asked for another size, and the program can reach it through its own checkpoint.
+    // `ddlaunch resize` has asked for a size at which the snapshot does not load. Allow that size, because the program
+    // can continue from its own checkpoint instead.
     if (snapshot_needs.has_own_checkpoint && resized_to && *resized_to != needed && sizes_by_flags().contains(needed)) {
         return job_sizes(std::min(*resized_to, needed), std::max(*resized_to, needed), terms.node_multiple);
     }
@@ -73,7 +74,8 @@ void Job::send_to_all(const wire::Message& message) {
     }
 }
 
-// A service mesh's sidecar passes connections on from a loopback address, or from this host's own.
+// A proxy on this host, such as a service mesh's sidecar, makes connections seem to come from a loopback address or
+// from this host's own address. In that case, use the address that the peer has reported for itself.
 const std::string& Job::address_of(const Peer& peer) const {
     if (!peer.hello || peer.address.empty() || is_loopback(peer.node().connection_address)) {
         return peer.address;
@@ -83,7 +85,7 @@ const std::string& Job::address_of(const Peer& peer) const {
     return is_of_this_host && !peer.node().connection_address.empty() ? peer.node().connection_address : peer.address;
 }
 
-// Containers and cloned machines may all be called the same.
+// The name alone may be ambiguous, because containers and cloned machines often share a host name.
 std::string Job::name_of(const Peer& peer) const {
     const wire::NodeFacts& node = peer.node();
     const std::set<PeerId>& namesakes = roster.named(node.name);

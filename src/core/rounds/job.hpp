@@ -1,7 +1,7 @@
-// What all parts of a coordinator work on: the job's settings, who is connected, the time, and the effects of this
-// step.
+// Holds the state that all parts of the coordinator share: the job's settings, the connected agents, the current time,
+// and the effects produced while handling the current event.
 //
-// The coordinator owns it and lends it to a part for the length of a call. No part keeps a reference to it.
+// The coordinator owns the Job, and passes it to a part for the length of a call. No part keeps a reference to it.
 #pragma once
 
 #include <cstddef>
@@ -15,45 +15,57 @@
 
 namespace ddl::core {
 
-inline constexpr std::size_t kNamesShown = 16;  // in one line; the other nodes are counted
+// A message names at most this many nodes, and gives only the number of the rest.
+inline constexpr std::size_t kNamesShown = 16;
 
 struct Job {
     CoordinatorSettings settings;
     Instant now{};
     Roster roster{};
-    Generation generation{};  // of this coordinator's current or last round
+    // The generation of this coordinator's current or last round.
+    Generation generation{};
     std::vector<CoordinatorEffect> effects{};
-    std::vector<wire::JobEvent> news{};  // of this step, for the node's chronicle
+    // The entries for the job's history that the current event has produced.
+    std::vector<wire::JobEvent> news{};
     std::optional<int> resized_to{};
     SnapshotNeeds snapshot_needs{};
     std::optional<SizeWaiver> size_waiver{};
 
     [[nodiscard]] JobSizes sizes() const;
-    [[nodiscard]] JobSizes sizes_by_flags() const;  // as if the job had no snapshot
-    [[nodiscard]] int most_nodes() const;           // in a round: the largest size that `ddlaunch resize` leaves
-    [[nodiscard]] int size_with(int nodes) const;   // of a round for which so many are there; 0: they are too few
+    // Returns the sizes that the command line allows, ignoring what the job's snapshots need.
+    [[nodiscard]] JobSizes sizes_by_flags() const;
+    // Returns the largest number of nodes that a round may have, taking `ddlaunch resize` into account.
+    [[nodiscard]] int most_nodes() const;
+    // Returns the size of the round that would open with `nodes` available nodes, or 0 if they are too few.
+    [[nodiscard]] int size_with(int nodes) const;
     [[nodiscard]] bool has_opened() const {
         return generation.counter > 0;
     }
 
     void emit(CoordinatorEffect effect);
     void send(PeerId peer, wire::Message message);
-    void send_to_all(const wire::Message& message);  // that were welcomed
-    void say(Severity severity, std::string text);   // on this node
+    // Sends the message to every peer whose hello has been accepted.
+    void send_to_all(const wire::Message& message);
+    // Prints a message on this node only.
+    void say(Severity severity, std::string text);
     void say(Severity severity, UserMessage message);
-    void notify_all(const std::string& text, bool warning = false);  // on every node
+    // Prints a message on every node.
+    void notify_all(const std::string& text, bool warning = false);
     void notify_all(const wire::Notice& notice);
     void note(wire::EventKind event, const Peer& about, const std::string& what);
 
-    // Where its connection comes from, also through a proxy on this host. Empty for the local agent.
+    // Returns the address from which the peer has connected, even if a proxy on this host forwards the connection. It
+    // is empty for the local agent.
     [[nodiscard]] const std::string& address_of(const Peer& peer) const;
-    [[nodiscard]] std::string name_of(const Peer& peer) const;  // with its address where others have the same name
+    // Returns the peer's node name, followed by its address if another node has the same name.
+    [[nodiscard]] std::string name_of(const Peer& peer) const;
     [[nodiscard]] std::string names_of(const std::vector<PeerId>& ids) const;
 };
 
-// An end of the job that no worker has decided.
+// Returns the verdict for a job that the launcher ends by itself, and not because of a worker's exit.
 [[nodiscard]] wire::JobOver launcher_verdict(int exit_code, std::string why);
 
-[[nodiscard]] std::string whole_seconds(Duration time);  // "12 s", rounded down
+// Formats the time in whole seconds, rounded down, for example "12 s".
+[[nodiscard]] std::string whole_seconds(Duration time);
 
 }  // namespace ddl::core

@@ -16,7 +16,8 @@ int JobSizes::largest_with(int nodes) const {
 }
 
 JobSizes job_sizes(int min_nodes, int max_nodes, int multiple, const SnapshotNeeds& needs) {
-    multiple = std::max(multiple, 1);  // it may come from a message
+    // The value may come from a network message, so guard against a division by zero.
+    multiple = std::max(multiple, 1);
     JobSizes sizes{(min_nodes + multiple - 1) / multiple * multiple, max_nodes - max_nodes % multiple, multiple};
     if (needs.lacks_parts() && needs.nodes <= sizes.max) {
         sizes.min = std::max(sizes.min, (needs.nodes + multiple - 1) / multiple * multiple);

@@ -58,7 +58,8 @@ void JobUsers::on_round_opened(Job& job) {
     }
 }
 
-// A list that is full admits everybody: a job of that many accounts is no mistake, and must keep all its nodes.
+// The last free entry of the list is filled with a wildcard that admits every user. A job with that many accounts is
+// surely intended, and must not lose any of its nodes.
 bool JobUsers::add(const User& user) {
     const auto is_listed = [&user](const User& one) {
         return is_same_user(one, user);

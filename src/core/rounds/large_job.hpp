@@ -1,8 +1,8 @@
-// What a job of very many nodes leaves unsaid.
+// Shortens the failure reports in a job of very many nodes.
 //
-// When one rank fails, all others fail with it, each with a traceback. Sent to the coordinator and back to every node,
-// these would hold up the leases. So in a large job a node tells only its first death, and only the coordinator's node
-// has the whole report. Pure; used by agents and the coordinator.
+// When one rank fails, all others fail with it, each with a traceback. Sending all of them to the coordinator and back
+// to every node would delay the renewal of leases. So in a large job a node reports only its first death, and only the
+// coordinator's node gets the whole report. Agents and the coordinator both use these pure functions.
 #pragma once
 
 #include <vector>
@@ -16,11 +16,12 @@ namespace ddl::core {
     return terms.max_nodes > kMostNodesOfASmallJob;
 }
 
-// Those of `deaths`, which are in causal order, that are sent to another node. The first cause is among them.
+// Selects the deaths that are sent to another node. `deaths` must be in causal order. The result always includes the
+// first cause, and the death that gives the job its exit code.
 [[nodiscard]] std::vector<wire::Death> deaths_to_tell(const wire::JobConfig& terms,
                                                       const std::vector<wire::Death>& deaths);
 
-// The verdict as the nodes hear it that do not coordinate.
+// Returns the shortened verdict that is sent to all nodes except the coordinator's own.
 [[nodiscard]] wire::JobOver verdict_to_tell(const wire::JobConfig& terms, wire::JobOver verdict);
 
 }  // namespace ddl::core

@@ -34,7 +34,8 @@ void Leases::excuse_all(Instant now) {
     }
 }
 
-// The local agent shares this process's fate, so it may run as long as the coordinator may act.
+// The local agent runs in the coordinator's process and cannot be cut off from it. So only the end of the coordinator's
+// mandate limits its lease.
 Duration Leases::grant(PeerId id, std::optional<Instant> mandate, Instant now) const {
     constexpr Duration kForEver = std::chrono::hours(24 * 365);
     const Duration margin = lease_margin(timeout_);

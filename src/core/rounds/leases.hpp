@@ -1,8 +1,9 @@
-// The coordinator's side of leases: how long each node may run its workers, and who has been silent for too long.
+// Implements the coordinator's side of leases. A lease is the time for which a node may run its workers without hearing
+// from the coordinator again. This file also finds the nodes that have been silent for too long.
 //
-// With a lease timeout L, a node is granted at most 0.8 L and may be replaced after L of silence. No lease outlasts the
-// coordinator's own mandate. So a node that is cut off has paused its workers before anybody goes on without it.
-// A job of one node has L = 0 and no leases.
+// With a lease timeout L, a node is granted at most 0.8 L, and may be replaced after L of silence. No lease outlasts
+// the coordinator's own right to lead (its mandate). So a node that is cut off has paused its workers before the job
+// goes on without it. A job of one node has L = 0 and no leases.
 #pragma once
 
 #include <algorithm>
@@ -16,19 +17,19 @@
 
 namespace ddl::core {
 
-// A lease ends this long before anybody else may act: killing takes time.
+// A node's lease ends this long before the job may go on without the node, because killing its workers takes time.
 [[nodiscard]] constexpr Duration lease_margin(Duration timeout) {
     return timeout / 5;
 }
-// The coordinator looks at its leases this often.
+// The coordinator checks for silent nodes at this interval.
 [[nodiscard]] constexpr Duration lease_tick(Duration timeout) {
     return timeout / 10;
 }
-// A process that is later than this was stopped or suspended.
+// If a timer fires later than this, the process is assumed to have been stopped or suspended.
 [[nodiscard]] constexpr Duration longest_pause(Duration timeout) {
     return 3 * lease_tick(timeout);
 }
-// How long an intact round waits for a node after L of silence.
+// Returns how much longer a round without failures waits for a node that has been silent for the whole lease timeout.
 [[nodiscard]] constexpr Duration interruption_limit(Duration interruption_timeout, bool final_round) {
     return final_round ? std::max<Duration>(interruption_timeout, std::chrono::minutes(10)) : interruption_timeout;
 }
@@ -38,22 +39,27 @@ public:
     Leases(Duration timeout, Instant now);
 
     void on_message(PeerId id, Instant now);
-    // The beat is answered now. Returns when the lease was sent whose arrival it confirms.
+    // Records a heartbeat, which the caller answers now with a new lease. A heartbeat that directly follows the
+    // previous one confirms that the previous lease has arrived. In that case, returns when the previous lease was
+    // sent.
     std::optional<Instant> on_beat(PeerId id, std::uint64_t number, Instant now);
     void forget(PeerId id);
-    // This process was stopped for a while: the silence was its own.
+    // Treats all nodes as just heard. Call it after this process was suspended, which made the nodes only seem silent.
     void excuse_all(Instant now);
 
-    // `mandate`: until when the coordinator may act; nullopt: for ever.
+    // Returns the length of the lease to grant to this node now. `mandate` is when the coordinator's right to lead
+    // ends, or nullopt if it never ends.
     [[nodiscard]] Duration grant(PeerId id, std::optional<Instant> mandate, Instant now) const;
     [[nodiscard]] std::uint64_t last_beat(PeerId id) const;
     [[nodiscard]] std::vector<PeerId> silent(Instant now) const;
-    [[nodiscard]] bool are_fresh(Instant now) const;  // no last beat can be older than half of the timeout
+    // Whether no node's last heartbeat is known to be possibly older than half of the lease timeout.
+    [[nodiscard]] bool are_fresh(Instant now) const;
     [[nodiscard]] bool are_excused(Instant now) const {
         return now < excused_until_;
     }
 
-    [[nodiscard]] bool tick(Instant now);  // whether it is time to look
+    // Returns true if it is time to check for silent nodes, and then schedules the next check.
+    [[nodiscard]] bool tick(Instant now);
     [[nodiscard]] std::optional<Instant> next_deadline() const {
         return tick_at_;
     }
@@ -63,7 +69,8 @@ private:
         Instant heard_at{};
         std::uint64_t beat = 0;
         Instant answered_at{};
-        std::optional<Instant> sent_after{};  // that beat, however long it has waited to be read
+        // The last heartbeat was sent after this time, however long it then waited to be read. It is unset if unknown.
+        std::optional<Instant> sent_after{};
     };
 
     Duration timeout_;

@@ -38,7 +38,8 @@ void Ledger::note_progress(const wire::RoundProgress& progress, Instant now) {
         return;
     }
     book(now);
-    if (progress.start_time && *progress.start_time > round_.start_time) {  // again after a late node
+    // A node that starts late may report a longer start-up time, so this can happen several times in a round.
+    if (progress.start_time && *progress.start_time > round_.start_time) {
         move_from_round(&JobAccount::starting, *progress.start_time - round_.start_time);
         round_.start_time = *progress.start_time;
         book_failed_start();
@@ -102,9 +103,12 @@ void Ledger::end_round(Instant now) {
     }
     constexpr auto kCauseIsAwaited = std::chrono::seconds(3);
     if (round_.step_due_told_at > Instant() && round_.step_due_told_at + kCauseIsAwaited >= round_.stopped_at) {
-        lose_time_since(round_.step_due_at, now);  // an earlier report is of a worker that the others have outlived
+        // Count the time since the next step was due as lost. The condition above ignores reports from over 3 s before
+        // the stop, because the other workers went on after that worker ended.
+        lose_time_since(round_.step_due_at, now);
     }
-    // If an earlier round has numbered its steps, the start of this one lasts until it does so, too.
+    // Treat a round that reported no step as one that never finished starting. This applies if it reported no start-up
+    // time either, or if an earlier round did report steps.
     if (!round_.first_step && (round_.start_time == Duration::zero() || record_.reached_step)) {
         record_.unstarted += std::exchange(round_.training, {});
         book_failed_start();
@@ -173,7 +177,8 @@ Duration Ledger::move_from_round(Column to, Duration time) {
     return moved;
 }
 
-// Several signs may tell of the same pause, which is booked once.
+// Moves the time since `since` from training to the time lost in detecting a fault, and returns the amount. Several
+// reports may describe the same pause, so time that was already moved is not moved again.
 Duration Ledger::lose_time_since(Instant since, Instant now) {
     const Instant until = round_.trained_until.value_or(now);
     const Instant from = std::min(std::max(since, round_.resumed_at), until);
@@ -181,7 +186,8 @@ Duration Ledger::lose_time_since(Instant since, Instant now) {
     return move_from_round(&JobAccount::detecting, until - from);
 }
 
-// That a round has ended in its start is known only of a program whose start can be seen.
+// Moves the time of rounds that ended while still starting from training to start-up. This is done only once the
+// program has reported a start-up time, because otherwise a failed start cannot be told from training.
 void Ledger::book_failed_start() {
     JobAccount& account = record_.account;
     if (account.starting > Duration::zero()) {
@@ -191,7 +197,8 @@ void Ledger::book_failed_start() {
     }
 }
 
-// The time that is lost is that of the earlier rounds, whose results were not saved.
+// Counts the steps that a round repeats because it resumes at `first_step`, before the step that the job had reached.
+// Their time is taken from the training time of the earlier rounds, whose results were not saved.
 void Ledger::count_repeated_steps(std::int64_t first_step) {
     JobAccount& account = record_.account;
     const std::int64_t reached = std::exchange(record_.reached_step, std::nullopt).value_or(first_step);
@@ -205,7 +212,8 @@ void Ledger::count_repeated_steps(std::int64_t first_step) {
     account.repeating += lost;
 }
 
-// When the list is full, the node with the fewest failures makes room; one that is excluded only as a last resort.
+// Returns the node's entry, and adds one if needed. If the list is full, the node with the fewest failures is removed
+// first. An excluded node is removed only if all listed nodes are excluded.
 wire::NodeFailures& Ledger::entry(const std::string& node) {
     std::vector<wire::NodeFailures>& nodes = record_.account.nodes;
     if (const auto found = std::ranges::find(nodes, node, &wire::NodeFailures::name); found != nodes.end()) {

@@ -1,9 +1,12 @@
-// Books every moment of a job to training or to a cause of loss, and every failure to a node.
+// Accounts for a job's time and failures. Every moment counts either as training or as one kind of lost time, and every
+// failure is attributed to a node.
 //
-// The coordinator's ledger counts. It sends its record with each round and each restart; every agent carries that on in
-// a ledger of its own, and offers it to the next coordinator. Only durations travel, so clocks need not agree. Pure.
+// The coordinator's ledger is the authoritative one. The coordinator sends its record with each round and each restart.
+// Every agent continues that record in its own ledger, and offers it to the next coordinator. Records contain only
+// durations, so the nodes' clocks need not agree. This class does no I/O.
 //
-// A running round is booked as training. What turns out to be start-up, a hang or repeated work is moved afterwards.
+// The time of a running round first counts as training. Time that turns out to be start-up, a hang or repeated work is
+// moved to that category afterwards.
 #pragma once
 
 #include <cstdint>
@@ -20,31 +23,42 @@ public:
         record_.account.steps_reported = false;
     }
 
-    void follow_round(const wire::JobRecord& record, Instant now);    // of a round that runs
-    bool adopt_if_later(const wire::JobRecord& record, Instant now);  // between rounds
+    // Replaces this ledger with the record of a running round, and counts the time from now on as training.
+    void follow_round(const wire::JobRecord& record, Instant now);
+    // Replaces this ledger with `record` if that is more recent, and returns whether it did. Call it between rounds.
+    bool adopt_if_later(const wire::JobRecord& record, Instant now);
 
     void open_round(Instant now);
     void note_progress(const wire::RoundProgress& progress, Instant now);
-    void note_stall(Duration lasted, Instant now);  // the running round has made no progress for so long
-    void note_steps() {                             // the program reports them
+    // Records that the running round has made no progress for the time `lasted`.
+    void note_stall(Duration lasted, Instant now);
+    // Records that the program reports its steps.
+    void note_steps() {
         record_.account.steps_reported = true;
     }
     void begin_standstill(Duration lasted, Instant now);
     void end_standstill(Instant now);
-    void note_ended_pause(Duration lasted, std::optional<std::int64_t> step);  // by --hang-timeout=auto
+    // Records that --hang-timeout=auto has ended the round after a pause of the length `lasted` at `step`.
+    void note_ended_pause(Duration lasted, std::optional<std::int64_t> step);
     void stop_round(Instant now);
-    void end_round(Instant now);  // no worker is left
+    // Records that all workers of the round have exited.
+    void end_round(Instant now);
 
-    void note_failure(const wire::FailureStreak& streak, bool is_in_streak = true);  // If false, no node is counted.
+    // Records a failure. If `is_in_streak` is false, the failure is not added to any node's total.
+    void note_failure(const wire::FailureStreak& streak, bool is_in_streak = true);
     void add_node(const std::string& node) {
         static_cast<void>(entry(node));
     }
-    bool set_excluded(const std::string& node, bool excluded);  // whether that is a change
+    // Returns whether the call has changed the node's state.
+    bool set_excluded(const std::string& node, bool excluded);
 
     [[nodiscard]] wire::JobRecord record(Instant now) const;
-    // To be shown. `has_outcome`: the program has ended, well or badly, so it is not in a hang that nobody sees.
+    // Returns the account to show to the user. If the program reports no steps, its training time is marked as unknown,
+    // because it might include an unnoticed hang. `has_outcome` says that the program has ended, which rules out such a
+    // hang.
     [[nodiscard]] wire::JobAccount account(Instant now, bool has_outcome = false) const;
-    [[nodiscard]] std::optional<std::int64_t> last_step() const {  // of the latest round
+    // Returns the last step that was reported in the latest round.
+    [[nodiscard]] std::optional<std::int64_t> last_step() const {
         return round_.last_step;
     }
 
@@ -55,10 +69,13 @@ private:
         Duration training{};
         Duration start_time{};
         std::optional<Instant> stalled_at{};
-        Instant resumed_at{};                    // after a standstill, which is booked already
-        std::optional<Instant> trained_until{};  // what follows is not booked as training
+        // When the last standstill ended. The time lost before then has already been counted.
+        Instant resumed_at{};
+        // If set, the time after this point has already been counted as lost, and not as training.
+        std::optional<Instant> trained_until{};
         Instant stopped_at{};
-        Instant step_due_at{};  // as workers that have ended tell it
+        // When the next training step was due, according to the reports about workers that have ended.
+        Instant step_due_at{};
         Instant step_due_told_at{};
         std::optional<std::int64_t> first_step{};
         std::optional<std::int64_t> last_step{};

@@ -1,6 +1,6 @@
-// The job as its coordinator sees it, without asking anybody: who is there, and in which part.
+// Builds the job's status from what the coordinator already knows: which nodes are connected, and the role of each.
 //
-// A pure function of the roster. core/live adds what only the nodes know.
+// This is a pure function of the roster, and asks no node. core/live adds the facts that only the nodes know.
 #pragma once
 
 #include <string>
@@ -17,13 +17,16 @@ struct FormerPlace;
 
 struct Overview {
     wire::JobStatus status;
-    std::vector<PeerId> peers;  // of the first of status.nodes; the rest are gone
+    // peers[i] is the peer of status.nodes[i]. Any further entries of status.nodes are nodes that have left.
+    std::vector<PeerId> peers;
     bool can_hand_over = false;
-    JobSizes sizes{};          // those that `resize` and `drain` may lead to
-    std::string older_node{};  // a member that does not know `ddlaunch restart`; empty: all do
+    // The sizes to which `ddlaunch resize` and `ddlaunch drain` may change the job.
+    JobSizes sizes{};
+    // The name of a member whose release does not support `ddlaunch restart`. It is empty if all members support it.
+    std::string older_node{};
 };
 
-// `places`: of the current or last round.
+// `places` lists the nodes of the current or last round, in the order of their group ranks.
 [[nodiscard]] Overview overview_of(const Job& job, const std::vector<FormerPlace>& places, wire::JobState state);
 
 }  // namespace ddl::core

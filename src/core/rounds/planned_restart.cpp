@@ -15,7 +15,8 @@ void PlannedRestart::request(Job& job, Checkpoint& checkpoint, std::string why,
 }
 
 void PlannedRestart::on_report(Job& job, Checkpoint& checkpoint, const wire::StepReport& report) {
-    constexpr int kNeededSteps = 6;  // two lead to the snapshot and two follow it, and either pair may need a third
+    // The ranks need two steps before the snapshot and two after it, and each of these pairs may need a third step.
+    constexpr int kNeededSteps = 6;
     if (expects_steps_ && !report.passed) {
         const Duration pause = std::clamp<Duration>(report.longest_pause, Duration::zero(), std::chrono::hours(1));
         limit_ = std::max(*limit_, job.now + job.settings.farewell_timeout + kNeededSteps * pause);

@@ -1,8 +1,9 @@
-// Decides when a running round ends for `ddlaunch restart`. Part of a running round. Pure.
+// Decides when a running round ends for `ddlaunch restart`. This class is part of a running round, and does no I/O.
 //
-// The round ends when the ranks have passed a planned stop, or cannot agree on one. The wait for that has the limit of
-// a shutdown, plus the time for the steps that are needed. In a standstill no steps are expected, and the limit counts
-// from the last one. A second request ends the wait.
+// The ranks are asked to agree on a step and to save there. The round ends when they have passed that step, or cannot
+// agree on one. The wait is limited to the shutdown timeout plus the time for the steps that the ranks still need. If
+// the steps have already stalled, no further steps are expected, and the limit counts from the last step. A second
+// request ends the wait at once.
 #pragma once
 
 #include <optional>

@@ -9,13 +9,15 @@
 namespace ddl::core {
 namespace {
 
-// An agent beside this one may have come by 127.0.0.1, which leads others to themselves.
+// Returns an address for a node that all other nodes can use. An agent on the coordinator's host may have connected
+// from 127.0.0.1, which other hosts cannot use to reach it, so a loopback address is replaced by this host's own.
 std::string seen_by_all(const Job& job, const std::string& address) {
     const std::string& own = job.settings.self.address;
     return is_loopback(address) && !is_loopback(own) && !own.empty() ? own : address;
 }
 
-// It has dialled its own loopback address, but is on another host: a port is forwarded from there, as by ssh -L.
+// Whether the node reaches the coordinator through a forwarded port, as with ssh -L. Such a node has connected to its
+// own loopback address, although it is on another host.
 bool is_forwarded(const Job& job, const wire::NodeFacts& node) {
     const std::vector<std::string>& own = job.settings.own_addresses;
     return is_loopback(node.connection_address) && !own.empty() &&
@@ -45,7 +47,8 @@ std::vector<std::string> store_clients(const Job& job, const std::vector<Candida
 }
 
 std::vector<Candidate> ready_candidates(const Job& job, const std::set<PeerId>& left_out) {
-    // Workers that have sat out a round as spares hold an old state: nobody is to copy it.
+    // If any node of the last round is here, ignore the workers that other nodes have kept alive. Those workers missed
+    // the last round as spares, so their state is outdated and must not be copied to other ranks.
     const bool survivors = std::any_of(job.roster.begin(), job.roster.end(),
                                        [](const auto& entry) { return entry.second.survivor_of >= 0; });
     std::vector<Candidate> all;
@@ -58,7 +61,7 @@ std::vector<Candidate> ready_candidates(const Job& job, const std::set<PeerId>& 
         all.push_back({id, node, local, local || is_reachable(job, peer), peer.survivor_of,
                        survivors && peer.survivor_of < 0 ? std::nullopt : peer.kept, peer.kept_rounds});
         if (job.settings.terms.backend == "static" && (local || node.requested_rank == 0)) {
-            // The workers' store is at the endpoint's own port.
+            // With the static backend the workers' store is at the endpoint, so the coordinator's node must get rank 0.
             all.back().facts.requested_rank = local ? std::optional(0) : std::nullopt;
         }
     }
@@ -92,18 +95,21 @@ std::vector<wire::Assignment> assignments_of(const Job& job, const Proposal& rou
     assignments.front().serves_store = true;
     assignments.front().store_clients = store_clients(job, round.order);
     for (std::size_t i = 1; i < assignments.size(); ++i) {
-        if (round.order[i].peer == PeerId::kLocal) {  // for the store on its rendezvous port
+        // The coordinator's node needs the list of clients too, because it serves a store on its rendezvous port.
+        if (round.order[i].peer == PeerId::kLocal) {
             assignments[i].store_clients = assignments.front().store_clients;
         }
     }
     return assignments;
 }
 
-// Several nodes may list one address, as a container bridge's; the one that was seen there comes first.
+// Maps each address of the round's nodes to its peer. Several nodes may list the same address, such as that of a
+// container bridge. The node that has actually connected from the address then takes precedence.
 std::unordered_map<std::string, PeerId> members_by_address(const Job& job, const Proposal& round) {
     std::unordered_map<std::string, PeerId> members;
     for (const Candidate& node : round.order) {
-        if (node.facts.user.is_known()) {  // else its release does not check clients
+        // Skip a node that reports no user. It runs an older release, which does not check the store's clients.
+        if (node.facts.user.is_known()) {
             members[job.roster.at(node.peer).address] = node.peer;
             for (const std::string& address : node.facts.addresses) {
                 members.try_emplace(address, node.peer);

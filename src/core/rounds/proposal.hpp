@@ -1,6 +1,7 @@
-// A round as the coordinator drafts it from the nodes that are ready, and what each of them is told when it opens.
+// Drafts the next round from the nodes that are ready, and builds the assignment that each node gets when the round
+// opens.
 //
-// Pure functions of the roster. The order of the nodes is core/rounds/placement.hpp's.
+// These are pure functions of the roster. core/rounds/placement.hpp decides the order of the nodes.
 #pragma once
 
 #include <set>
@@ -14,21 +15,23 @@
 namespace ddl::core {
 
 struct Proposal {
-    wire::RoundConfig config;      // its voters are the mandate's to choose
-    std::vector<Candidate> order;  // by group rank
+    // The round's configuration. Its list of voters is left empty here, and the coordinator's Mandate fills it in.
+    wire::RoundConfig config;
+    std::vector<Candidate> order;  // The round's nodes, in the order of their group ranks.
     int restart_count = 0;
     Instant made_at{};
-    std::set<PeerId> left_out{};  // as sick
+    std::set<PeerId> left_out{};  // The ready nodes that are left out because they seem faulty.
 };
 
 [[nodiscard]] Proposal draft_round(const Job& job, const RoundHistory& history, Generation generation,
                                    int restart_count, const std::set<PeerId>& left_out = {});
 
-// By group rank; without leases and the ages of restarts.
+// Returns the assignment of each node, in the order of group ranks. The caller still has to fill in the leases and the
+// ages of earlier restarts.
 [[nodiscard]] std::vector<wire::Assignment> assignments_of(const Job& job, const Proposal& round);
 [[nodiscard]] std::unordered_map<std::string, PeerId> members_by_address(const Job& job, const Proposal& round);
 
-// Where other agents reach a remote node.
+// Returns the address and port at which other agents reach the remote node `id`.
 [[nodiscard]] wire::Contact contact_of(const Job& job, PeerId id);
 // Tells whether other nodes can connect to this remote agent.
 [[nodiscard]] bool is_reachable(const Job& job, const Peer& peer);

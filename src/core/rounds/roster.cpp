@@ -78,7 +78,7 @@ void Roster::count(const Peer& peer, int sign) {
     counts_.ending_workers += peer.is_ending_workers() ? sign : 0;
 }
 
-// Takes it out of the counts and the indexes.
+// Removes the peer from the counts and the indexes, but leaves it in `peers_`.
 void Roster::forget(PeerId id) {
     const auto erase_from = [id](Index& index, const std::string& key) {
         const auto found = index.find(key);

@@ -1,10 +1,11 @@
-// The agents that are connected to a coordinator: what each has said of itself, and its part in the current round.
+// Lists the agents that are connected to a coordinator, with what each has reported about itself and its role in the
+// current round.
 //
-// Owned by the coordinator. Agents are passed around by PeerId, never by reference: any call that removes one may
-// remove others, too. Decides nothing.
+// The coordinator owns the roster, which makes no decisions. Code refers to agents by PeerId and never by reference,
+// because any call that removes one agent may remove others too.
 //
-// What is asked after every event is counted and indexed, so that no event has to walk all nodes. For that reason a
-// peer changes only through greet() and update().
+// The roster keeps counts and indexes for the queries that follow every event, so that no event has to walk all nodes.
+// To keep these correct, a peer may be changed only through greet() and update().
 #pragma once
 
 #include <cstdint>
@@ -19,24 +20,37 @@
 
 namespace ddl::core {
 
-// All that changes while an agent is connected.
+// The fields of a peer that can change while its agent is connected.
 struct PeerState {
-    bool ready = false;            // no worker runs there, and it could take part in a round
-    std::uint16_t store_port = 0;  // where it would serve that round's store
-    std::optional<int> kept;       // the local rank whose worker has stayed longest
-    int kept_rounds = 0;           // as in wire::Ready
-    std::optional<int> member;     // its group rank in the current round
-    int survivor_of = -1;          // its group rank in the job's last round
-    bool finished = false;         // all its ranks of the current round have exited 0
-    bool leaving = false;          // it was told to stop
-    bool excluded = false;         // see core/rounds/sick_nodes.hpp
-    std::string why_unable;        // why its launcher is about to end
-    wire::HardwareFault hardware;  // as in its last Ready
+    // Whether the node runs no workers and could take part in the next round.
+    bool ready = false;
+    // The port on which the node would serve the workers' store in the next round.
+    std::uint16_t store_port = 0;
+    // Of the node's workers that are kept alive between rounds, the local rank of the oldest.
+    std::optional<int> kept;
+    // The number of consecutive rounds that the worker `kept` had been in before the last round.
+    int kept_rounds = 0;
+    // The node's group rank in the current round. It is unset if the node is not a member.
+    std::optional<int> member;
+    // The node's group rank in the job's last round, or -1 if it was not in that round.
+    int survivor_of = -1;
+    // Whether all of the node's ranks in the current round have exited with 0.
+    bool finished = false;
+    // Whether the node was told to stop.
+    bool leaving = false;
+    // Whether the node is kept out of rounds because it seems faulty (see core/rounds/sick_nodes.hpp).
+    bool excluded = false;
+    // If not empty, the node's launcher is about to exit for this reason.
+    std::string why_unable;
+    // The hardware fault that the node reported in its last Ready message, if any.
+    wire::HardwareFault hardware;
 };
 
 struct Peer : PeerState {
-    std::string address;               // its end of the connection; empty for the local agent
-    std::optional<wire::Hello> hello;  // empty until it is welcomed
+    // The address of the peer's end of the connection. It is empty for the local agent.
+    std::string address;
+    // The peer's first message. It is unset until the coordinator has accepted the peer.
+    std::optional<wire::Hello> hello;
 
     [[nodiscard]] bool is_present() const {
         return hello && !leaving;
@@ -93,8 +107,9 @@ public:
         return peers_.end();
     }
 
-    [[nodiscard]] std::optional<PeerId> find(const std::string& incarnation) const;  // among those that were welcomed
-    [[nodiscard]] const std::set<PeerId>& named(const std::string& name) const;      // likewise
+    // These two look up peers by incarnation and by node name. They find only peers whose hello has been accepted.
+    [[nodiscard]] std::optional<PeerId> find(const std::string& incarnation) const;
+    [[nodiscard]] const std::set<PeerId>& named(const std::string& name) const;
     [[nodiscard]] std::vector<PeerId> remote() const;
     [[nodiscard]] std::vector<PeerId> members() const;
     [[nodiscard]] const Counts& counts() const {

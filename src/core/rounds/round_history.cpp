@@ -15,7 +15,8 @@ RoundHistory::RoundHistory(const std::vector<wire::RoundConfig>& known)
 
 void RoundHistory::adopt(Job& job, PeerId id, bool trusted) {
     const wire::Hello& hello = *job.roster.at(id).hello;
-    // A voter would refuse a number that is not later than all that it has accepted.
+    // Number the next round after every round that this agent has seen, because a voting agent refuses a round number
+    // unless it is higher than all that it has accepted.
     last_counter_ = std::max(last_counter_, hello.latest().counter);
     if (!trusted) {
         return;

@@ -1,6 +1,7 @@
-// What a job's rounds have come to: the last number given, who stood where, and how large the job has been.
+// Remembers the job's past rounds: the last round number used, which node had which rank, and the largest size so far.
 //
-// Part of the coordinator. Nothing of it is stored: a new coordinator rebuilds it from the agents' hellos.
+// This class is part of the coordinator. It stores nothing on disk, so a new coordinator rebuilds the history from the
+// agents' hellos.
 #pragma once
 
 #include <cstdint>
@@ -12,11 +13,12 @@ namespace ddl::core {
 
 class RoundHistory {
 public:
-    // `known`: the rounds that the election has named as the last ones, the oldest first.
+    // `known` lists the job's most recent rounds as the election has reported them, the oldest first.
     explicit RoundHistory(const std::vector<wire::RoundConfig>& known);
 
-    // Learns from this agent's hello, and marks it as a survivor if it was in the last round.
-    // `trusted`: its own last round may be the job's; else only its numbers are avoided.
+    // Updates the history from the hello of agent `id`, and marks the agent as a survivor if it was in the last round.
+    // If `trusted` is true, the agent's last round may be taken as the job's last round. Otherwise the hello only
+    // ensures that the agent's round numbers are not used again.
     void adopt(Job& job, PeerId id, bool trusted);
     [[nodiscard]] Generation next_generation(Term term) {
         return {term, ++last_counter_};
@@ -37,10 +39,14 @@ public:
     }
 
 private:
-    std::uint32_t last_counter_ = 0;   // of any round that was proposed
-    Generation last_run_;              // the last round that an agent here has taken part in
-    std::vector<FormerPlace> places_;  // of that round, by group rank
-    int largest_round_ = 0;            // in nodes: a round with fewer has a hole
+    // The highest number of any round that was proposed, even if it never opened.
+    std::uint32_t last_counter_ = 0;
+    // The last round in which an agent known to this coordinator has taken part.
+    Generation last_run_;
+    // The nodes of the round `last_run_`, indexed by group rank.
+    std::vector<FormerPlace> places_;
+    // The number of nodes in the job's largest round. A smaller round has lost nodes that may be replaced.
+    int largest_round_ = 0;
 };
 
 }  // namespace ddl::core

@@ -11,8 +11,9 @@ namespace {
 
 using std::chrono::minutes;
 
-// The first evaluation or save has no precedent, but seldom takes longer than the training before it. If the last
-// limit has ended one all the same, the job pauses at that step again.
+// Returns how long the steps may pause before --hang-timeout=auto ends the round. The length of the first evaluation or
+// save is unknown, but it seldom exceeds the training time before it. If the limit has wrongly ended such a pause, the
+// job will pause at the same step again, so twice that pause is allowed until the job has passed the step.
 Duration automatic_limit(const wire::JobRecord& record, Duration longest_pause, std::optional<std::int64_t> step) {
     constexpr int kTimesTheLongestPause = 5;
     const bool is_further = step && record.ended_step && *step > *record.ended_step;
@@ -24,7 +25,8 @@ Duration plausible(Duration time) {
     return std::clamp<Duration>(time, Duration::zero(), std::chrono::days(365));
 }
 
-// The hang names no rank, because the stacks that are taken next tell more.
+// Returns the Death that reports a hang of the whole job. It names no rank, because the stack traces that are taken
+// next show better which rank is at fault.
 wire::Death hang_of_the_job(std::string message, Duration learned_limit = {}) {
     wire::Death hang;
     hang.kind = wire::DeathKind::kHung;
@@ -39,8 +41,8 @@ wire::Death hang_of_the_job(std::string message, Duration learned_limit = {}) {
 RoundStandstill::RoundStandstill(const Job& job) : opened_at_(job.now) {
 }
 
-// Most jobs write on one rank only, so it counts for how long all nodes were silent at the same time. A node that has
-// written since is known by its report growing old.
+// Most jobs print on one rank only, so only the time during which all nodes were silent together counts. A node does
+// not report that it prints again. Its silent span simply ends at its last report.
 std::optional<wire::Death> RoundStandstill::on_silent(const Job& job, PeerId id, Duration lasted) {
     if (silent_.empty()) {
         for (const PeerId member : job.roster.members()) {

@@ -1,9 +1,9 @@
-// Combines the nodes' reports of paused steps and output (core/agent/progress_judge.hpp). Part of a running round.
-// Pure.
+// Combines the nodes' reports that their training steps or their output have paused (core/agent/progress_judge.hpp).
+// This class is part of a running round, and does no I/O.
 //
-// In a standstill, every node that reports steps has paused for far longer than usual. This class keeps it out of the
-// training time, and leaves warnings and --hang-timeout=auto to its HangAlarm. Silence on all nodes for the duration of
-// --hang-timeout is a hang.
+// A standstill is a period in which every node that reports steps has paused for far longer than usual. This class
+// keeps standstills out of the training time, and its HangAlarm handles the warnings and --hang-timeout=auto. If no
+// node prints anything for the duration of --hang-timeout, this class reports a hang.
 #pragma once
 
 #include <map>
@@ -21,7 +21,8 @@ class RoundStandstill {
 public:
     explicit RoundStandstill(const Job& job);
 
-    // Returns the hang, if the round has one now.
+    // Records that the workers of node `id` have printed nothing for `lasted`. Returns a Death that describes the hang
+    // if all nodes have now been silent together for --hang-timeout.
     [[nodiscard]] std::optional<wire::Death> on_silent(const Job& job, PeerId id, Duration lasted);
     void on_pace(Job& job, Ledger& ledger, PeerId id, const wire::StepPace& pace);
     [[nodiscard]] std::optional<wire::Death> on_examined(Job& job, Ledger& ledger, const JobExamined& examined);
@@ -47,15 +48,18 @@ private:
 
     std::unordered_set<PeerId> stepping_;
     std::unordered_set<PeerId> paused_;
-    Instant stepped_at_{};  // the latest that any node has told of
+    // The time of the latest step that any node has reported.
+    Instant stepped_at_{};
     Duration longest_pause_{};
-    Duration allowed_{};  // by the paused nodes
+    // The longest pause that any of the paused nodes has reported as allowed.
+    Duration allowed_{};
     std::optional<std::int64_t> step_;
     HangAlarm alarm_;
 
     Instant opened_at_;
     std::map<PeerId, Span> silent_;
-    std::set<std::pair<Instant, PeerId>> beginnings_;  // of those spans
+    // These two sets hold the start and end times of the spans in `silent_`, in sorted order.
+    std::set<std::pair<Instant, PeerId>> beginnings_;
     std::set<std::pair<Instant, PeerId>> ends_;
 };
 

@@ -28,7 +28,8 @@ bool are_all_ranks(std::size_t count, const std::vector<FormerPlace>& places) {
            count >= std::accumulate(places.begin(), places.end(), std::size_t{0}, add_workers);
 }
 
-// The traceback of a rank that has only lost a peer tells nothing. Thousands of them make judging the round slow.
+// Keeps only the error line of a rank that died because it lost its connection to another rank. Such a traceback says
+// nothing about the cause, and thousands of them would make judging the round slow.
 void drop_survivors_traceback(wire::Death& death) {
     const auto [kind, line, is_logged, has_own_error_too] = last_words(death);
     if (kind == Words::kPeerLost && !has_own_error_too && death.kind == wire::DeathKind::kExited &&
@@ -40,7 +41,8 @@ void drop_survivors_traceback(wire::Death& death) {
 
 }  // namespace
 
-// A death may be told twice, by Failed and by Ready, delayed differently: the earlier date is nearer to the truth.
+// A node may report a death twice, in a Failed and in a Ready message, with different network delays. The earlier of
+// the two resulting times is kept, because it is more accurate.
 void Settlement::note(wire::Death death, Instant now) {
     const Instant at = now - std::clamp<Duration>(death.age, Duration::zero(), std::chrono::hours(24));
     const auto [known, is_new] = death_of_rank_.try_emplace(death.rank, deaths_.size());
@@ -53,7 +55,8 @@ void Settlement::note(wire::Death death, Instant now) {
     } else {
         DatedDeath& first = deaths_[known->second];
         first.at = std::min(first.at, at);
-        if (first.death.lingers && death.kind != wire::DeathKind::kHung) {  // the exit code may have come since
+        // The first report came before the process had exited. Use the new report, which may have the exit code.
+        if (first.death.lingers && death.kind != wire::DeathKind::kHung) {
             first.death = std::move(death);
         }
     }
@@ -70,7 +73,8 @@ void Settlement::note(const Job& job, PeerId id, const wire::Ready& ready) {
 }
 
 bool Settlement::awaits_cause(const wire::Death& death, const std::vector<FormerPlace>& places, Instant now) {
-    constexpr auto kCauseIsSaid = std::chrono::seconds(2);  // exit handlers may close connections long before the end
+    // Wait this long for the real error. A failing rank's exit handlers may close its connections well before it exits.
+    constexpr auto kCauseIsSaid = std::chrono::seconds(2);
     if (!has_lost_a_peer(death) || are_all_ranks(deaths_.size(), places)) {
         return false;
     }
@@ -81,13 +85,15 @@ bool Settlement::awaits_cause(const wire::Death& death, const std::vector<Former
 void Settlement::stop(Job& job, const RestartPolicy& policy, wire::StopReason reason, const std::string& why,
                       bool trace, int signal, bool ends_processes, bool is_requested) {
     constexpr auto kEarlierDeathsAreTold = std::chrono::milliseconds(200);
-    // If a signal has stopped a node, the other ranks' connection errors are no failures.
+    // Ranks that have lost a peer turn the stop into a failure, unless a signal has stopped a node. In that case the
+    // other ranks' connection errors are expected.
     const bool has_lost_peers = std::exchange(cause_until_, std::nullopt).has_value();
     reason_ = has_lost_peers && signal == 0 ? wire::StopReason::kFailure : reason;
     const bool is_unexplained = std::exchange(is_unexplained_, false);
     stopped_at_ = job.now;
-    // Ranks of a job that hangs have nothing more to say. Without a death (a lease was lost) another round follows,
-    // whatever the budget.
+    // Only a failure with a known death can be announced as the job's last round, which gives the workers more time to
+    // exit. Hung ranks have nothing more to print, so they need no extra time. If no rank has died (a lease was lost),
+    // another round follows even when the restarts are used up.
     const bool may_be_last = reason_ == wire::StopReason::kFailure && !trace && !deaths_.empty();
     last_ = may_be_last && policy.is_used_up(job.now) && !policy.has_forks();
     if (may_be_last && !last_ && policy.cause_matters()) {
@@ -100,7 +106,8 @@ void Settlement::stop(Job& job, const RestartPolicy& policy, wire::StopReason re
 std::vector<wire::Death> Settlement::deaths(Instant now, const std::vector<NodeEvidence>& nodes) const {
     std::vector<DatedDeath> all = deaths_;
     for (DatedDeath& dated : all) {
-        dated.death.age = now - dated.at;  // they came with messages of different times
+        // Recompute each age relative to `now`, because the deaths were reported at different times.
+        dated.death.age = now - dated.at;
     }
     return first_cause(std::move(all), traces_, nodes);
 }
@@ -108,7 +115,8 @@ std::vector<wire::Death> Settlement::deaths(Instant now, const std::vector<NodeE
 std::optional<RestartPolicy::Decision> Settlement::judge(const Job& job, RestartPolicy& policy,
                                                          const std::vector<FormerPlace>& places) {
     const std::vector<wire::Death> ordered = deaths(job.now, evidence_of_nodes(job, places));
-    // What dies while a round changes its membership dies of that change.
+    // The round has failed only if a worker died by itself. Deaths while a round stops for a change of membership are
+    // caused by that change, and are not failures either.
     const bool failed = std::any_of(ordered.begin(), ordered.end(),
                                     [](const wire::Death& death) { return !death.told_to_end && !left_early(death); });
     if (reason_ != wire::StopReason::kFailure || !failed) {
@@ -122,7 +130,8 @@ std::optional<RestartPolicy::Decision> Settlement::judge(const Job& job, Restart
     return decision;
 }
 
-// Whether an exit code or a crash loop ends the job depends on the first cause. If so, workers get the longer grace.
+// The first cause decides whether the job ends, through its exit code or because it repeats. Once that cause is known
+// and would end the job, the stop is sent again and marked as the last, which gives workers the longer grace period.
 bool Settlement::on_time(Job& job, const RestartPolicy& policy) {
     if (take_if_due(first_cause_known_at_, job.now)) {
         const std::vector<wire::Death> ordered = deaths(job.now);

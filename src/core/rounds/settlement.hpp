@@ -1,8 +1,9 @@
-// The deaths of one round: stops the round, collects what every node has seen, and finds the first cause.
+// Handles the failure of one round. It stops the round, collects the worker deaths that the nodes report, and finds the
+// death that caused the others (the first cause).
 //
-// Part of the coordinator, one for each round. A failure stops the round at once, but is judged only when no worker is
-// left anywhere: so all nodes hear the same cause and the same exit code. What follows from the cause is
-// core/rounds/restart_policy.hpp's decision.
+// The coordinator has one Settlement for each round. A failure stops the round at once, but is judged only when no
+// worker is left on any node, so that all nodes get the same cause and the same exit code.
+// core/rounds/restart_policy.hpp then decides whether the job restarts.
 #pragma once
 
 #include <map>
@@ -23,40 +24,47 @@ public:
 
     void note(wire::Death death, Instant now);
     void note(const Job& job, PeerId id, const wire::Ready& ready);
-    // A rank that has only lost a peer does not stop the round yet: that peer may be about to say what it ends of.
+    // Returns true if the round should not be stopped yet, because the dead rank has only lost its connection to
+    // another rank. That other rank may be about to report the real error.
     [[nodiscard]] bool awaits_cause(const wire::Death& death, const std::vector<FormerPlace>& places, Instant now);
 
-    // Tells the members to end their workers. `trace`: the round hangs; they find out first what the workers do.
+    // Tells the round's nodes to end their workers. Pass true for `trace` if the round hangs, so that the nodes first
+    // take the workers' stack traces.
     void stop(Job& job, const RestartPolicy& policy, wire::StopReason reason, const std::string& why, bool trace,
               int signal = 0, bool ends_processes = false, bool is_requested = false);
     [[nodiscard]] bool ends_the_job() const {
         return last_;
     }
-    [[nodiscard]] bool is_failure() const {  // why the round was stopped
+    // Whether the round was stopped because of a failure, and not for a planned change.
+    [[nodiscard]] bool is_failure() const {
         return reason_ == wire::StopReason::kFailure;
     }
     void turn_into_failure() {
         reason_ = wire::StopReason::kFailure;
     }
 
-    // nullopt: nothing has failed.
+    // Finds the first cause, and returns the restart policy's decision on it. Returns nullopt if nothing has failed.
     [[nodiscard]] std::optional<RestartPolicy::Decision> judge(const Job& job, RestartPolicy& policy,
                                                                const std::vector<FormerPlace>& places);
-    // As first_cause() returns them.
+    // Returns the round's deaths in causal order, with the first cause at the front.
     [[nodiscard]] std::vector<wire::Death> deaths(Instant now, const std::vector<NodeEvidence>& nodes = {}) const;
 
-    [[nodiscard]] bool on_time(Job& job, const RestartPolicy& policy);  // true: the cause did not come; stop the round
+    // Returns true if the wait that awaits_cause() began has timed out. The caller must then stop the round.
+    [[nodiscard]] bool on_time(Job& job, const RestartPolicy& policy);
     [[nodiscard]] std::optional<Instant> next_deadline() const;
 
 private:
     Instant opened_at_;
     Instant stopped_at_{};
     std::vector<DatedDeath> deaths_;
-    std::map<int, std::size_t> death_of_rank_;  // its place in deaths_
+    // Maps each dead rank to its index in `deaths_`.
+    std::map<int, std::size_t> death_of_rank_;
     std::vector<wire::Trace> traces_;
     wire::StopReason reason_ = wire::StopReason::kFailure;
-    bool last_ = false;            // no round follows, whatever the first cause turns out to be
-    bool is_unexplained_ = false;  // ranks have lost a peer, and none has said why: their stacks may show it
+    // Whether this is the job's last round, whatever the first cause turns out to be.
+    bool last_ = false;
+    // Whether ranks have lost a peer, but no rank has reported why. The stop then asks for stack traces.
+    bool is_unexplained_ = false;
     std::optional<Instant> cause_until_;
     std::optional<Instant> first_cause_known_at_;
 };
@@ -64,7 +72,8 @@ private:
 [[nodiscard]] std::vector<NodeEvidence> evidence_of_nodes(const Job& job, const std::vector<FormerPlace>& places);
 [[nodiscard]] wire::Death loss_of_node(std::string node, std::string why);
 
-// The policy's decision, with the deaths in its verdict and the first cause in its text.
+// Asks the policy whether to restart. The decision that is returned also lists `deaths` in the job's final verdict, if
+// there is one, and describes the first cause in its message.
 [[nodiscard]] RestartPolicy::Decision judge_deaths(RestartPolicy& policy, const std::vector<wire::Death>& deaths,
                                                    Duration round_age, Instant at);
 

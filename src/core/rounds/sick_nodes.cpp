@@ -8,10 +8,12 @@
 namespace ddl::core {
 namespace {
 
-// Trying an equal spare costs no more than trying the same node again.
+// If an equivalent spare is ready, a node is replaced after only this many failures in a row, because trying the spare
+// costs no more than trying the same node again.
 constexpr int kFailureLimitWithEqualSpare = 2;
 
-// `name` is as Job::name_of() gives it. Several agents on one machine share theirs, and their health.
+// Returns the ready agents whose Job::name_of() is `name`. Several agents on one machine have the same name, and are
+// treated as healthy or faulty together.
 std::vector<PeerId> ready_agents_of(const Job& job, const std::string& name) {
     std::vector<PeerId> agents;
     for (const PeerId id : job.roster.named(name.substr(0, name.rfind(" (")))) {
@@ -22,7 +24,8 @@ std::vector<PeerId> ready_agents_of(const Job& job, const std::string& name) {
     return agents;
 }
 
-// A spare with other arguments or another number of workers would change what the job computes.
+// Whether a healthy spare is ready that can replace `sick`. The spare must have the same command, role and number of
+// workers, because it would otherwise change what the job computes.
 bool has_equal_spare(const Job& job, const Peer& sick, const std::set<PeerId>& left_out) {
     return std::any_of(job.roster.begin(), job.roster.end(), [&sick, &left_out](const auto& entry) {
         const Peer& spare = entry.second;
@@ -59,7 +62,7 @@ std::set<PeerId> nodes_to_leave_out(const Job& job, const wire::JobRecord& recor
     const int fewest = job.sizes().min;
     std::set<PeerId> left_out;
     const auto leave_out = [&job, &left_out](const std::vector<PeerId>& agents, int needed) {
-        // The static backend has rank 0 at the endpoint.
+        // The static backend needs rank 0 at the endpoint, so the coordinator's node can never be left out.
         const bool is_fixed = job.settings.terms.backend == "static" && std::ranges::count(agents, PeerId::kLocal) > 0;
         if (!is_fixed && job.roster.counts().ready - std::ssize(left_out) - std::ssize(agents) >= needed) {
             left_out.insert(agents.begin(), agents.end());
@@ -93,7 +96,8 @@ std::set<PeerId> nodes_to_leave_out(const Job& job, const wire::JobRecord& recor
             replace(suspects, false);
         }
     }
-    for (const auto& [id, peer] : job.roster) {  // a broken spare is the last choice
+    // Leave out spares with broken hardware too, unless the round would then be smaller.
+    for (const auto& [id, peer] : job.roster) {
         if (peer.ready && peer.survivor_of < 0 && !peer.hardware.text.empty() && !left_out.contains(id) &&
             rules.node_failure_limit > 0) {
             leave_out({id}, job.size_with(job.roster.counts().ready - static_cast<int>(left_out.size())));
@@ -104,7 +108,8 @@ std::set<PeerId> nodes_to_leave_out(const Job& job, const wire::JobRecord& recor
 
 void update_exclusions(Job& job, Ledger& ledger, const std::set<PeerId>& left_out,
                        const std::vector<Candidate>& members) {
-    for (const PeerId id : left_out) {  // one with broken hardware may have caused no failure yet
+    // Give each left-out node an entry in the ledger. A node with broken hardware may have no failure recorded yet.
+    for (const PeerId id : left_out) {
         if (job.roster.contains(id)) {
             ledger.add_node(job.name_of(job.roster.at(id)));
         }

@@ -1,7 +1,8 @@
 // Keeps a node out of the rounds when its hardware is broken, or it has caused failure after failure.
 //
-// Part of the coordinator; the state is in its Ledger. An excluded node stays connected, and goes on coordinating if it
-// did. It is used again when the job would otherwise have too few nodes, so an exclusion never ends a job.
+// These functions are part of the coordinator, and keep their state in its Ledger. An excluded node stays connected,
+// and remains the coordinator if it was. It is used again when the job would otherwise have too few nodes, so an
+// exclusion never ends a job.
 #pragma once
 
 #include <set>
@@ -12,23 +13,28 @@
 
 namespace ddl::core {
 
-// There is a spare, or the job may shrink. `size`: nodes of the current round.
+// Whether the job could go on without one of its nodes, because it has a spare or may shrink. `size` is the number of
+// nodes in the current round.
 [[nodiscard]] bool can_do_without_a_node(const Job& job, int size);
 
-// The ready nodes that the next round does without. `former_size`: nodes of the last round.
+// Returns the ready nodes that the next round should leave out because they seem faulty. `former_size` is the number of
+// nodes in the last round.
 [[nodiscard]] std::set<PeerId> nodes_to_leave_out(const Job& job, const wire::JobRecord& record, int former_size);
 
-// A round opens with `members`: notes and announces who is excluded from now on, and who is used again.
+// Call this when a round opens with `members`. It records and announces which nodes are newly excluded, and which
+// excluded nodes are used again.
 void update_exclusions(Job& job, Ledger& ledger, const std::set<PeerId>& left_out,
                        const std::vector<Candidate>& members);
 
-// Sets Peer::excluded, so that the job does not grow by such a node.
+// Copies the account's exclusions to Peer::excluded, so that the job does not restart to add an excluded node.
 void mark_excluded(Job& job, const wire::JobAccount& account);
 
-// A round stops, and a spare's --node-check may be days old: it is not ready until it has passed another.
+// Makes the spare nodes run their --node-check again when a round stops, because their last check may be days old. A
+// spare does not count as ready until it has passed the new check.
 void repeat_checks_of_spares(Job& job);
 
-// Tells all nodes when a restart's failure shows a pattern that the one before did not.
+// Warns all nodes when the latest failure reveals a new pattern: the failure has followed a rank to another node, or
+// the same error has ended three rounds in a row.
 void announce_pattern(Job& job, const wire::FailureStreak& before, const wire::FailureStreak& streak);
 
 }  // namespace ddl::core

@@ -1,7 +1,8 @@
-// The nodes that have been silent for longer than a lease, and are waited for because the round is intact.
+// Tracks the nodes that have been silent for longer than a lease, but that the job still waits for because no worker
+// has failed.
 //
-// Part of the coordinator, which asks at each look at its leases. It tells the user who is silent and who is back, and
-// names those whose time is over. It drops nobody.
+// The coordinator calls this class whenever it checks its leases. The class tells the user which nodes are silent and
+// which are back, and returns the nodes whose waiting time is over. It never drops a node itself.
 #pragma once
 
 #include <map>
@@ -16,13 +17,14 @@ public:
     void on_message(PeerId id);
     void forget(PeerId id);
 
-    // Of the `silent` nodes, those that have been waited for as long as `limit`.
+    // Returns those of the `silent` nodes for which the job has already waited for `limit` or longer.
     [[nodiscard]] std::vector<PeerId> overdue(Job& job, const std::vector<PeerId>& silent, Duration limit);
     [[nodiscard]] Duration waited_for(PeerId id, Instant now) const;
 
 private:
     std::map<PeerId, Instant> since_;
-    std::vector<PeerId> back_;  // since the last look; one line tells of a whole rack
+    // The nodes that have come back since the last check. They are collected so that one message can name them all.
+    std::vector<PeerId> back_;
 };
 
 }  // namespace ddl::core

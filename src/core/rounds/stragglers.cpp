@@ -12,9 +12,11 @@
 namespace ddl::core {
 namespace {
 
-constexpr Duration kFirstQuestion = std::chrono::seconds(60);  // after the others have finished
+// The nodes are first asked which ranks still run this long after the last worker has exited with 0.
+constexpr Duration kFirstQuestion = std::chrono::seconds(60);
 
-// "rank 3 on h1 (pid 4711)", "ranks 3, 4 on h1 (pids 4711, 4712)", "12 ranks on h1"
+// Describes the ranks that still run on a node, for example "rank 3 on h1 (pid 4711)", "ranks 3, 4 on h1 (pids 4711,
+// 4712)" or "12 ranks on h1".
 std::string running_text(const std::string& node, const wire::StillRunning& running) {
     const auto all = static_cast<std::size_t>(running.count);
     if (running.first.size() != all) {
@@ -74,10 +76,11 @@ std::optional<Instant> Stragglers::next_deadline() const {
     return earliest({ask_at_, answers_until_});
 }
 
-// A program may have ranks that end early by design: it is worth a line once most have ended, then ever more seldom.
+// Prints which ranks still run. A program may let some ranks end early by design, so the message appears only once at
+// least half of the ranks have ended, and is repeated at growing intervals.
 void Stragglers::name_them(Job& job) {
     constexpr std::size_t kNodesWithRanks = 4;
-    if (last_success_ + kFirstQuestion > job.now) {  // they are just finishing
+    if (last_success_ + kFirstQuestion > job.now) {  // A worker has exited recently, so the rest may follow soon.
         ask_at_ = last_success_ + kFirstQuestion;
         return;
     }
@@ -110,8 +113,9 @@ void Stragglers::name_them(Job& job) {
     job.notify_all("waiting for " + who + ", " + whole_seconds(job.now - last_success_) + " after the others finished");
 }
 
-// Only where some worker uses the store: then all are expected there. An address that was translated on its way says
-// nothing about who it is.
+// Warns of nodes from which no worker has connected to the store. It warns only if some worker has connected, because
+// only then are all expected to. Nodes behind address translation are skipped, because the store cannot recognize them
+// by their address.
 void name_those_not_at_the_store(Job& job, PeerId server, const wire::StoreClients& clients) {
     const std::set<std::string> seen(clients.addresses.begin(), clients.addresses.end());
     const auto was_seen = [&seen](const std::string& address) {
@@ -132,7 +136,8 @@ void name_those_not_at_the_store(Job& job, PeerId server, const wire::StoreClien
     if (seen.empty() || absent.empty()) {
         return;
     }
-    const bool own_port = job.settings.terms.backend != "static";  // else agents have come by it
+    // With the static backend the store uses the port that the agents have connected to, so that port is not blocked.
+    const bool own_port = job.settings.terms.backend != "static";
     job.notify_all("after " + whole_seconds(clients.lasted) + " no worker of " + job.names_of(absent) +
                        " has connected to the workers' store " + clients.store + ": " +
                        (own_port ? "still starting, or is the port blocked? (choose open ports with --store-port A-B)"

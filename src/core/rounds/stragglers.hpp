@@ -1,5 +1,6 @@
-// Names those whom a running round waits for: ranks that go on long after the others have finished, and nodes whose
-// workers do not reach the store. Part of a running round. It only speaks; it ends nothing.
+// Tells the user what a running round is waiting for: ranks that still run long after the others have finished, and
+// nodes whose workers have not connected to the store. This code is part of a running round. It only prints messages,
+// and never ends a worker or a round.
 #pragma once
 
 #include <map>
@@ -11,7 +12,8 @@ namespace ddl::core {
 
 class Stragglers {
 public:
-    void on_success(Instant now);  // a worker has exited 0
+    // Records that a worker has exited with 0.
+    void on_success(Instant now);
     void on_answer(Job& job, PeerId id, wire::StillRunning running);
     void on_time(Job& job);
     [[nodiscard]] std::optional<Instant> next_deadline() const;
@@ -20,7 +22,8 @@ private:
     void name_them(Job& job);
 
     Instant last_success_{};
-    Duration pause_{};  // between two questions; doubles
+    // The interval at which the nodes are asked which ranks still run. It doubles each time, up to an hour.
+    Duration pause_{};
     std::optional<Instant> ask_at_;
     std::optional<Instant> answers_until_;
     std::size_t asked_ = 0;
