@@ -1,6 +1,7 @@
-// One piece of work in a directory of snapshots, and the files that it removes.
+// Describes one disk operation in a snapshot directory, such as a write or a removal, and decides which files it
+// removes.
 //
-// Pure. SnapshotKeeper makes the jobs, and run::run_disk_job() carries them out.
+// This file does no I/O. SnapshotKeeper creates the jobs, and run::run_disk_job() carries them out.
 #pragma once
 
 #include <algorithm>
@@ -15,17 +16,17 @@ namespace ddl::core {
 
 struct DiskJob {
     enum class Kind : std::uint8_t {
-        kFlush,   // first removes what is older than `subject`, except `keep` and `older`
-        kLast,    // first removes what is older than `keep`, except `older`
-        kReject,  // moves `subject` into wire::kRejectedFolder
-        kRemove,  // all snapshots of the training of `subject`, whose record then says that it has finished
-        kNote,    // only writes `small_files`
-        kMark,    // the same, and marks `subject` as the one preserved snapshot of its training
-        kFree,    // nothing on disk: the process is the last to close the parts, which takes long
+        kFlush,   // Removes snapshots older than `subject`, except `keep` and `older`, and then writes `parts`.
+        kLast,    // Removes snapshots older than `keep`, except `older`, and then writes `parts`.
+        kReject,  // Moves `subject` into wire::kRejectedFolder.
+        kRemove,  // Removes all snapshots of the training of `subject`, and records the training as finished.
+        kNote,    // Writes only `small_files`.
+        kMark,    // Writes `small_files`, and marks `subject` as the one preserved snapshot of its training.
+        kFree,    // Frees the memory of `parts` in the job's process, as that is slow. It writes nothing.
 
-        kRemoveUnkept,     // what is older than `keep`, except `older`
-        kRemoveCancelled,  // this node's claims and unfinished files of the parts in `cancelled`
-        kRemoveFragments,  // see replaced_fragments()
+        kRemoveUnkept,     // Removes snapshots older than `keep`, except `older`.
+        kRemoveCancelled,  // Removes this node's claims and unfinished files of the parts in `cancelled`.
+        kRemoveFragments,  // Removes incomplete snapshots that a later complete snapshot replaces.
     };
     struct Part {
         wire::PartName name;
@@ -39,18 +40,25 @@ struct DiskJob {
     Kind kind = Kind::kFlush;
     std::string directory{};
     wire::SnapshotId subject{};
-    wire::SnapshotId keep{};  // complete on disk; without one nothing is old
+    // A snapshot that is complete on disk and must stay. If it is unset, no snapshot is removed as outdated.
+    wire::SnapshotId keep{};
     std::vector<Part> parts{};
-    std::vector<SmallFile> small_files{};   // counts of failed loads, and observations
-    std::vector<wire::PartName> earlier{};  // what this node's earlier jobs were to write, and may still be there
-    std::vector<wire::SnapshotId> older{};  // stay beside `keep` while the disk has room; the newest first
+    // Small files to write, which hold the counts of failed loads and the ranks' observations.
+    std::vector<SmallFile> small_files{};
+    // The parts that this node's earlier jobs were told to write, and whose files may still exist.
+    std::vector<wire::PartName> earlier{};
+    // Older snapshots that stay in addition to `keep` as long as the disk has room, the newest first.
+    std::vector<wire::SnapshotId> older{};
     // The step that the ranks know to be complete on disk. Earlier runs may have completed later steps, so those files
     // stay until a lack of room has emptied `older`. Only kFlush needs it.
     std::uint64_t complete_step = UINT64_MAX;
-    std::vector<DiskJob> further_removals{};  // for kRemove: those of other trainings, which share its process
+    // For kRemove, the removal jobs of other trainings, which run in the same process as this job.
+    std::vector<DiskJob> further_removals{};
     std::vector<wire::PartName> cancelled{};
-    std::uint64_t first_rank = UINT64_MAX;  // of this node; it tells a job without parts whether to list the directory
-    std::uint64_t agent = 0;  // a random number by which an agent recognises its claims; the keeper leaves it unset
+    // This node's first rank. A job without parts uses it to decide whether this node lists the directory.
+    std::uint64_t first_rank = UINT64_MAX;
+    // A random number by which an agent recognises its own claims on files. SnapshotKeeper leaves it unset.
+    std::uint64_t agent = 0;
 
     [[nodiscard]] bool is_cleanup() const {
         return kind == Kind::kRemoveUnkept || kind == Kind::kRemoveCancelled || kind == Kind::kRemoveFragments;
@@ -71,8 +79,8 @@ struct DiskJob {
     return job.kind == DiskJob::Kind::kRemove || (job.keep && !is_kept && file < own && file.step <= own.step);
 }
 
-// Returns the snapshots that lack parts in this directory, while a later one is complete there. Those that the ranks
-// keep are left out, because their other parts are on other nodes' disks.
+// Returns the snapshots that are incomplete in this directory, and that a later complete snapshot there replaces.
+// `job.keep` and `job.older` are never returned, because their missing parts are on other nodes' disks.
 [[nodiscard]] inline std::set<wire::SnapshotId> replaced_fragments(const DiskJob& job, const wire::StoredParts& parts) {
     std::map<wire::SnapshotId, std::uint64_t> missing = parts.missing();
     std::erase_if(missing, [&job](const auto& entry) {

@@ -11,15 +11,18 @@ namespace {
 using wire::DiskOrder;
 using wire::SnapshotId;
 
-constexpr int kIdleTimesPerWrite = 9;  // the disk is written a tenth of the time at most
+// After a write the disk rests nine times as long, so that periodic writes take at most a tenth of the time.
+constexpr int kIdleTimesPerWrite = 9;
 // Abandoning a write for a newer snapshot is cheap until the write has run for a twentieth of the notice period.
 constexpr int kCheapSwitchesPerNotice = 20;
-constexpr auto kHungWrite = std::chrono::seconds(60);  // without progress
+// A write that makes no progress for this long counts as hung.
+constexpr auto kHungWrite = std::chrono::seconds(60);
 constexpr auto kSpeedIsKnownAfter = std::chrono::seconds(5);
 // The first snapshot whose share is at least this large is written at once. That measures the disk's speed, so the user
 // is warned early if the notice period is too short for a write.
 constexpr std::uint64_t kLargeShareBytes = std::uint64_t{1} << 30U;
-// Without a limit, rescued snapshots would fill this disk while another node's disk keeps failing.
+// A retried write keeps at most this many rescued snapshots, which are older snapshots that newer ones do not replace.
+// Without a limit they would fill this disk while another node's disk keeps failing.
 constexpr std::size_t kMaxRescuesKeptByRetry = 3;
 
 bool is_write(const DiskJob& job) {
@@ -76,7 +79,8 @@ bool SnapshotKeeper::drop(const wire::PartName& name, bool is_forced, Instant no
 void SnapshotKeeper::commit(const SnapshotId& id, const wire::CommitTerms& terms) {
     const SnapshotId before = std::exchange(committed_, id);
     rescue_what_is_not_replaced(before, terms.is_less_safe);
-    if (id == before) {  // another rank of this node has said so, or a round has resumed from it
+    // The commit is a repeat: another rank of this node has sent it, or a round has resumed from this snapshot.
+    if (id == before) {
         return;
     }
     for (auto& [older, held] : held_) {
@@ -103,7 +107,8 @@ void SnapshotKeeper::commit(const SnapshotId& id, const wire::CommitTerms& terms
     }
 }
 
-// A job that has gone back, or that runs at another size, may need the older snapshot again.
+// Queues the older snapshots that the newly committed one does not replace. A job that has gone back to an earlier
+// step, or that runs at another world size, may need such a snapshot again.
 void SnapshotKeeper::rescue_what_is_not_replaced(const SnapshotId& before, bool is_less_safe) {
     const SnapshotId& successor = committed_;
     for (const auto& [id, held] : held_) {
@@ -121,11 +126,12 @@ void SnapshotKeeper::rescue_what_is_not_replaced(const SnapshotId& before, bool 
     }
 }
 
-// Only a library of 0.3.0 sends a flush. Its ranks do not vote on the disk order, so this node decides alone.
+// Only a worker library of release 0.3.0 sends a flush. Its ranks do not vote on which snapshot to write, so this node
+// decides alone.
 void SnapshotKeeper::flush(const SnapshotId& id, Instant now) {
     const DiskOrder order = notice_ ? wire::order_before_stop(outlook(now)) : DiskOrder::kPeriodicWrite;
     commit(id, {.order = order});
-    // That library does not report later commits, so this value would become stale.
+    // A library of 0.3.0 does not report later commits, so `committed_` would become stale if it stayed set.
     committed_ = {};
 }
 
@@ -138,7 +144,8 @@ void SnapshotKeeper::reject(const SnapshotId& id) {
     chores_.push_back({DiskJob::Kind::kReject, directory_, id});
 }
 
-// The mark precedes the parts, so that a node which shares the directory does not remove them meanwhile.
+// The snapshot is marked as preserved before its parts are written, so that another node that shares the directory does
+// not remove the parts meanwhile.
 void SnapshotKeeper::preserve(const SnapshotId& id) {
     if (id && !std::exchange(has_preserved_in_round_, true)) {
         preserved_ = id;
@@ -148,13 +155,15 @@ void SnapshotKeeper::preserve(const SnapshotId& id) {
 }
 
 void SnapshotKeeper::keep_on_disk(const SnapshotId& newest, std::vector<SnapshotId> older) {
-    // Without older snapshots, none can have been thinned out.
+    // Schedule the removal of snapshots that are no longer kept. If `older` is empty, the ranks keep no series of older
+    // snapshots from which one could have been dropped, so no removal is needed.
     is_prune_due_ = !older.empty() && (is_prune_due_ || newest != keep_);
     keep_ = newest;
     older_ = std::move(older);
 }
 
-// Ranks observe the steps after a snapshot when its write has already begun, so a later job writes the observations.
+// The ranks send their observations of the steps after a snapshot when its write has already begun. So a separate,
+// later job has to write the observations.
 void SnapshotKeeper::on_observed(const SnapshotId& id) {
     for (const wire::PartName& file : files_) {
         if (file.snapshot.run == id.run && file.snapshot.step == id.step) {
@@ -170,7 +179,8 @@ void SnapshotKeeper::begin_round(Round round) {
     has_preserved_in_round_ = false;
     loads_.begin_round();
     notice_.reset();
-    // The resume restores the second copies, and a write would hold up the round's snapshots.
+    // Cancel the writes that were queued during the wait for this round. Resuming restores the backup copies in memory,
+    // and a running write would delay the new round's snapshots.
     for (const auto& [id, held] : held_) {
         if (held.queued == Reason::kWait) {
             unqueue(id);
@@ -213,7 +223,8 @@ void SnapshotKeeper::write_all_and_end() {
     is_tidy_due_ = !held_.empty();
     // Report a repeated error again, because a failed write now loses the snapshot.
     last_error_.clear();
-    // A periodic write may be long ago, and somebody may have removed its files. A job skips those that are there.
+    // Mark the newest snapshot's parts as unwritten, because somebody may have removed their files since the last
+    // periodic write. The disk job skips the files that still exist.
     const bool is_writing = running_ && !running_->job.is_cleanup();
     if (const auto newest = held_.find(newest_that_counts()); newest != held_.end() && !is_leaving_ && !is_writing) {
         for (auto& [index, part] : newest->second.parts) {
@@ -247,7 +258,8 @@ void SnapshotKeeper::stop_writing() {
 
 // ---- the queue ----------------------------------------------------------------------------------------------------
 
-// If the ranks have not said which counts, the oldest is the one most likely to be whole.
+// Returns the committed snapshot. If this node holds none, it returns the oldest held snapshot that was not rejected,
+// because that one is the most likely to be complete.
 SnapshotId SnapshotKeeper::newest_that_counts() const {
     if (held_.contains(committed_) && !rejected_.contains(committed_)) {
         return committed_;
@@ -261,7 +273,8 @@ bool SnapshotKeeper::is_in_share(const wire::PartName& name, const Held& held) {
     return name.index == name.snapshot.replicated_index() || (name.index >= first && name.index < first + count);
 }
 
-// A draft may lack parts, and so may a snapshot that had to give up memory.
+// Whether this node holds every part of its share. Parts may be missing if the snapshot is still being taken, or if
+// some were dropped to free memory.
 bool SnapshotKeeper::has_whole_share(const SnapshotId& id) const {
     const Held& held = held_.at(id);
     const std::uint64_t end = std::min(held.round.first_rank + held.round.ranks, id.world_size);
@@ -293,7 +306,8 @@ std::uint64_t SnapshotKeeper::bytes_of(const std::vector<DiskJob::Part>& parts) 
 }
 
 std::uint64_t SnapshotKeeper::share_bytes() const {
-    std::uint64_t largest = 0;  // the newest snapshot may still lack parts
+    // Use the largest share of all held snapshots, because the newest snapshot may still lack parts.
+    std::uint64_t largest = 0;
     for (const auto& [id, held] : held_) {
         std::uint64_t bytes = 0;
         for (const auto& [index, part] : held.parts) {
@@ -311,20 +325,22 @@ void SnapshotKeeper::queue(const SnapshotId& id, Reason reason) {
     if (Held& held = held_.at(id); !held.queued || held.queued == Reason::kWait || reason == Reason::kRescue) {
         held.queued = reason;
     }
-    // A write that is less urgent makes way for a share, and stays queued.
+    // Cancel a less urgent running write, so that this node's share of `id` is written first. The snapshot of the
+    // cancelled write stays queued.
     if (running_ && is_write(running_->job) && (!running_->writes_share || can_wait(running_->job.subject)) &&
         !can_wait(id) && !unwritten(id, true).empty()) {
         running_->is_cancelled = true;
     }
 }
 
-// True if the next launch would most likely not go on from this queued snapshot.
+// Whether writing this queued snapshot has low priority, because the next launch will most likely not resume from it.
 bool SnapshotKeeper::can_wait(const SnapshotId& id) const {
     const bool is_overtaken = id.world_size != committed_.world_size && id.step <= committed_.step;
     return is_overtaken || (held_.contains(id) && held_.at(id).queued == Reason::kLeftover);
 }
 
-// A newer snapshot may count although this node has not heard so, and other nodes may hold nothing else.
+// Queues the committed snapshot and the newer ones. The ranks may have committed a newer snapshot without this node
+// hearing of it, and it may be the only one that the other nodes still hold.
 void SnapshotKeeper::queue_all() {
     const SnapshotId newest = newest_that_counts();
     for (const auto& [id, held] : held_) {
@@ -345,12 +361,14 @@ void SnapshotKeeper::unqueue(const SnapshotId& id) {
     }
 }
 
-// Only the scheduler's limit is certain. After a mere signal a write is always tried, since SIGKILL may never come.
+// Gives up the writes that cannot finish before the scheduler's time limit. That limit is the only certain deadline.
+// After a mere stop signal every write is tried, because SIGKILL may never follow.
 void SnapshotKeeper::skip_what_misses_the_time_limit(Instant now) {
     if (!is_leaving_ || !share_written_ || !limits_.ends_at || *limits_.ends_at < now) {
         return;
     }
-    const Duration left = *limits_.ends_at + limits_.shutdown_timeout - now;  // the limit itself brings SIGTERM
+    // At the time limit the scheduler only sends SIGTERM, so the shutdown timeout is available too.
+    const Duration left = *limits_.ends_at + limits_.shutdown_timeout - now;
     for (auto& [id, held] : held_) {
         if (held.queued && speed_.time_for(bytes_of(unwritten(id, true))) > left) {
             held.queued.reset();
@@ -361,9 +379,10 @@ void SnapshotKeeper::skip_what_misses_the_time_limit(Instant now) {
 
 // ---- jobs ---------------------------------------------------------------------------------------------------------
 
-// Files that are newer than `keep_` may be a whole snapshot of which the ranks have not heard, so they stay. But if a
-// node's disk always fails, no snapshot is ever complete, and a retry removes all but the last so that this disk does
-// not fill up. It keeps rescued snapshots and those of earlier runs, which may be the only complete ones.
+// Builds the job that writes `parts`, and chooses which files it keeps. Files newer than `keep_` normally stay, because
+// they may form a complete snapshot that the ranks have not heard of. But if another node's disk always fails, no
+// snapshot ever becomes complete, so a retry removes all but the last attempt to keep this disk from filling up. A
+// retry still keeps rescued snapshots and those of earlier runs, which may be the only complete ones.
 DiskJob SnapshotKeeper::write_job(const SnapshotId& id, std::vector<DiskJob::Part> parts) const {
     DiskJob job{DiskJob::Kind::kLast, directory_, id, loads_.is_in_doubt(keep_) ? SnapshotId() : keep_};
     job.parts = std::move(parts);
@@ -413,7 +432,8 @@ std::optional<SnapshotKeeper::Running> SnapshotKeeper::next_job() {
         return Running{std::move(job)};
     }
     std::optional<Running> write = next_write();
-    // A write is more urgent than the clean-up, unless it would have to wait for this node's own stale claims.
+    // A write goes before the clean-up of cancelled writes, unless a cancelled write was for the same snapshot. The new
+    // write would then have to wait for the claims on files that the cancelled one has left behind.
     const bool is_urgent = write && std::ranges::count(cancelled_, write->job.subject, &wire::PartName::snapshot) == 0;
     if (!cancelled_.empty() && !is_urgent) {
         DiskJob job{DiskJob::Kind::kRemoveCancelled, directory_, cancelled_.front().snapshot};
@@ -434,12 +454,14 @@ std::optional<SnapshotKeeper::Running> SnapshotKeeper::next_job() {
     return next_cleanup();
 }
 
-// A snapshot that is no longer kept goes at once, or a user could pick it from the list and lose it at the stop.
+// Returns the next job that only removes files, if one is due. A snapshot that is no longer kept is removed at once.
+// Otherwise a user could choose it from the list of snapshots, only to see it deleted when the job stops.
 std::optional<SnapshotKeeper::Running> SnapshotKeeper::next_cleanup() {
     if (held_.empty() || loads_.is_in_doubt(keep_)) {
         return std::nullopt;
     }
-    // Before its first snapshot, a round may still read an older snapshot, or be refused.
+    // Remove nothing until this round has committed a snapshot. Until then the round may still read an older snapshot,
+    // or its resume may be refused.
     const bool has_round_committed = committed_ > keep_ && committed_.generation == round_.generation;
     if (has_round_committed && !is_ending_ && std::exchange(is_prune_due_, false)) {
         DiskJob job{.kind = DiskJob::Kind::kRemoveUnkept,
@@ -560,7 +582,8 @@ void SnapshotKeeper::on_written(const Running& write) {
     }
 }
 
-// A snapshot that stayed queued would keep the training from taking further ones.
+// Takes the snapshot of a failed job out of the queue, and warns. A queued snapshot cannot be dropped from memory, so
+// leaving it queued would keep the training from taking further snapshots.
 void SnapshotKeeper::on_failed(const DiskJob& job, const std::string& error) {
     const bool was_rescue = held_.contains(job.subject) && held_.at(job.subject).queued == Reason::kRescue;
     unqueue(job.subject);
@@ -594,7 +617,8 @@ bool SnapshotKeeper::is_write_due(Duration interval, Instant now) const {
     return needs_measuring || now - idle_since_ >= std::max(interval, kIdleTimesPerWrite * busy_time_);
 }
 
-// A node that has no notice answers as if it got one now.
+// Estimates which writes would fit before a stop. If this node has no notice of a stop, it assumes one that arrives
+// now.
 wire::StopOutlook SnapshotKeeper::outlook(Instant now) const {
     std::uint64_t pending = 0;
     for (const auto& [id, held] : held_) {

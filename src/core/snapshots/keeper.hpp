@@ -1,23 +1,25 @@
-// What an agent does with the parts of one training's snapshots: which it writes, in which order, which it lets go of,
-// and which files it removes.
+// Decides what an agent does with the parts of one training's snapshots: which parts it writes to disk and in which
+// order, which it releases from memory, and which files it removes.
 //
-// Pure. SeriesTable reports each event, and then asks for the next job and for warnings. One job runs at a time.
-// A snapshot is *queued* while it waits for the disk or is being written, and its parts cannot be dropped meanwhile.
-// A node's *share* of a snapshot is its own ranks' parts and the replicated part. Shares go before copies.
+// This class does no I/O. SeriesTable reports each event, and then asks for the next disk job and for warnings. One job
+// runs at a time. A snapshot is *queued* while it waits for the disk or is being written, and its parts cannot be
+// dropped meanwhile. A node's *share* of a snapshot is its own ranks' parts and the replicated part. A node writes its
+// share before its copies of other nodes' parts. A snapshot *counts* once the ranks have committed it.
 //
 //   event                      effect on the queue
 //   notice of a stop           adds the newest snapshot that counts
 //   long wait for a round      adds that snapshot too, until a round begins
-//   commit                     does as the order says; adds older snapshots that the new one does not replace
+//   commit                     follows the ranks' DiskOrder; adds older snapshots that the new one does not replace
 //   a write has failed         removes that snapshot, with a warning
 //   drop while the disk hangs  removes that snapshot, and cancels its write
 //   reject                     removes that snapshot; a job moves it out of the way
 //   preserve                   adds that snapshot; a job marks it first
-//   retire, end                adds all that is held; after retire the memory is then freed
+//   retire, end                adds the snapshots in memory; retiring then frees that memory
 //   end of a finished training removes all but the preserved snapshot; a job removes the files
 //   stop writing               empties the queue for good
 //
-// Further jobs only remove files: of a cancelled write, of snapshots that are no longer kept, and fragments at the end.
+// Other jobs only remove files: the remains of a cancelled write, snapshots that are no longer kept, and incomplete
+// snapshots when the training ends.
 #pragma once
 
 #include <cstdint>
@@ -48,44 +50,57 @@ public:
     };
     struct Warning {
         std::string text;
-        bool is_about_job = false;                         // the other nodes are likely to have the same warning
-        wire::EventKind kind = wire::EventKind::kWarning;  // kSaid stays out of the job's history
+        // Whether the other nodes are likely to have the same warning.
+        bool is_about_job = false;
+        // The kind under which the warning enters the job's history. A warning of kind kSaid is only printed.
+        wire::EventKind kind = wire::EventKind::kWarning;
     };
 
     SnapshotKeeper(std::string directory, const StopLimits& limits, Round round, Instant now);
 
-    // Requests of the workers.
+    // The following functions handle requests from the workers.
     void hold(const wire::PartName& name, std::uint64_t bytes);
-    // False: the part is still needed for a write. `is_forced`: the memory is needed more than that write.
+    // Releases a part from memory. Returns false, and keeps the part, if it is still needed for a write. With
+    // `is_forced`, the part is released anyway, because the worker needs the memory more than the write.
     [[nodiscard]] bool drop(const wire::PartName& name, bool is_forced, Instant now);
     void commit(const wire::SnapshotId& id, const wire::CommitTerms& terms);
-    void flush(const wire::SnapshotId& id, Instant now);  // a library of 0.3.0 sends this, and no commit
+    // Handles the request that a worker library of release 0.3.0 sends in place of a commit.
+    void flush(const wire::SnapshotId& id, Instant now);
     void reject(const wire::SnapshotId& id);
-    void preserve(const wire::SnapshotId& id);  // its resume has differed; each round tries the write once
+    // Marks the snapshot to be kept on disk, because the steps after resuming from it differed from the original steps.
+    // Only the first call in each round has an effect.
+    void preserve(const wire::SnapshotId& id);
     // Records that `newest` is complete on disk. The next job removes all earlier snapshots except those in `older`.
     void keep_on_disk(const wire::SnapshotId& newest, std::vector<wire::SnapshotId> older);
-    void on_observed(const wire::SnapshotId& id);  // a rank has noted a step after the snapshot of this run and step
+    // Records that a rank has sent an observation of a step after the snapshot with the run and step of `id`.
+    void on_observed(const wire::SnapshotId& id);
     [[nodiscard]] LoadFailures& loads() {
         return loads_;
     }
 
-    // Events of the agent.
+    // The following functions handle events of the agent.
     void begin_round(Round round);
-    void on_long_wait();                          // no round runs, so nothing replaces the copies of a lost node
-    void on_notice(Duration left, Instant now);   // the job may be stopped when that time is over
-    void on_leaving(Duration left, Instant now);  // the same, and this node will not stay
-    void set_retiring(bool is_retiring);          // while true, all parts are written and then leave the memory
+    // Queues the newest snapshot when no round has run for a while. Copies lost with a node are not replaced meanwhile,
+    // so the snapshot is not safe in memory alone.
+    void on_long_wait();
+    // Handles a notice that the job may be stopped after the time `left`.
+    void on_notice(Duration left, Instant now);
+    // Handles the news that this node will certainly leave the job within the time `left`.
+    void on_leaving(Duration left, Instant now);
+    // While `is_retiring` is true, all parts are written to disk and then released from memory.
+    void set_retiring(bool is_retiring);
     void write_all_and_end();
     void remove_all_and_end(const wire::SnapshotId& finished);
     void stop_writing();
 
-    // The disk. A job's parts have no descriptors yet. A cancelled job is to be killed, and ends as any other.
+    // Returns the next disk job, if one can start now. The caller must fill in the file descriptors of its parts. If
+    // is_job_cancelled() becomes true, the caller must kill the job, and then call on_job_ended() as usual.
     [[nodiscard]] std::optional<DiskJob> start_job(Instant now);
     [[nodiscard]] bool is_job_cancelled() const {
         return running_ && running_->is_cancelled;
     }
     void on_progress(std::uint64_t bytes_done, Instant now);
-    void on_job_ended(const std::string& error, Instant now);  // the error is empty on success
+    void on_job_ended(const std::string& error, Instant now);  // `error` is empty if the job has succeeded.
     void check_for_hang(Instant now);
     [[nodiscard]] std::vector<Warning> take_warnings() {
         return std::exchange(warnings_, {});
@@ -99,7 +114,7 @@ public:
     }
     [[nodiscard]] bool is_write_due(Duration interval, Instant now) const;
     [[nodiscard]] wire::StopOutlook outlook(Instant now) const;
-    // The newest snapshot of which this node has written all that it held.
+    // Returns the newest snapshot for which this node has written all the parts that it held.
     [[nodiscard]] const wire::SnapshotId& written() const {
         return written_;
     }
@@ -113,36 +128,38 @@ public:
     [[nodiscard]] bool has_committed() const {
         return static_cast<bool>(committed_);
     }
-    // The newest snapshot of this round of which this node has written its share. It is on disk if all nodes have.
+    // Returns the newest snapshot of this round for which this node has written its share. That snapshot is complete on
+    // disk only if all other nodes have written their shares too.
     [[nodiscard]] wire::SnapshotId share_on_disk() const {
         return share_written_.generation == round_.generation ? share_written_ : wire::SnapshotId();
     }
-    [[nodiscard]] std::optional<Duration> write_time() const;  // for the share of the newest snapshot
+    // Estimates how long this node needs to write its share of a snapshot. Returns nullopt if no write was measured.
+    [[nodiscard]] std::optional<Duration> write_time() const;
     [[nodiscard]] Duration disk_age(Instant now) const {
         return now - share_written_at_;
     }
     [[nodiscard]] SavedWork saved_work() const;
-    // A line on what a new launch will find; it is empty if nothing was written. It promises a whole snapshot only
-    // if this node has seen to every part.
+    // Returns a message that tells the user which snapshot a new launch will find, or "" if nothing was written. The
+    // message promises a complete snapshot only if this node knows that every part is on disk.
     [[nodiscard]] std::string closing_line() const;
 
 private:
     enum class Reason : std::uint8_t {
         kPeriodic,
-        kRetry,     // the periodic write before this one has not become complete on all nodes
-        kNotice,    // this node has queued it by itself, when it got a notice
-        kStop,      // all nodes have queued it before a stop
-        kRescue,    // the snapshot after it does not replace it, or it is preserved
-        kWait,      // the job waits for its next round
-        kLeftover,  // it is not known to count, so it comes last
+        kRetry,     // The previous periodic write has not become complete on all nodes.
+        kNotice,    // This node has queued the snapshot by itself, when it got notice of a stop.
+        kStop,      // All nodes have queued the snapshot before a stop.
+        kRescue,    // The next snapshot does not replace this snapshot, or this snapshot is preserved.
+        kWait,      // The job has been waiting a while for its next round.
+        kLeftover,  // The snapshot is not known to be committed, so it is written last.
     };
     struct Part {
         std::uint64_t bytes = 0;
         bool is_written = false;
     };
     struct Held {
-        std::map<std::uint64_t, Part> parts;  // by index
-        Round round;                          // the last one in which a part came
+        std::map<std::uint64_t, Part> parts;  // The key is the part's index.
+        Round round;                          // The last round in which a part of this snapshot arrived.
         std::optional<Reason> queued;
     };
     struct Running {
@@ -150,16 +167,21 @@ private:
         Instant started_at{};
         Instant progress_at{};
         bool writes_share = false;
-        bool is_during_wait = false;  // it may be cut short, so it must not postpone the periodic write
+        // Whether the write began while the job waited for a round. The next round may cancel such a write, so it must
+        // not postpone the next periodic write.
+        bool is_during_wait = false;
         std::uint64_t bytes = 0;
         std::uint64_t bytes_done = 0;
         bool is_cancelled = false;
-        bool has_moved_part = false;  // the job reads memory that a worker may give back; a failure is then retried
+        // Whether a worker has replaced a part that this job reads. The worker may then free the old memory, so the job
+        // is retried if it fails.
+        bool has_moved_part = false;
         bool was_called_hung = false;
     };
     struct Notice {
         Instant deadline;
-        Instant cheap_switch_until;  // giving up the writes until then wastes little time
+        // Until this time, abandoning the current write for a newer snapshot wastes little time.
+        Instant cheap_switch_until;
     };
 
     [[nodiscard]] wire::SnapshotId newest_that_counts() const;
@@ -190,38 +212,47 @@ private:
     LoadFailures loads_;
     std::vector<Warning> warnings_;
 
-    // The memory.
+    // These members describe the snapshots in memory.
     std::map<wire::SnapshotId, Held> held_;
     std::set<wire::SnapshotId> rejected_;
     wire::SnapshotId committed_;
 
-    // The disk.
+    // These members describe the snapshots on disk, and the disk jobs.
     wire::SnapshotId keep_;
     std::vector<wire::SnapshotId> older_;
-    std::set<wire::PartName> files_;         // this node's jobs were to write these, and they may still be there
-    std::vector<wire::PartName> cancelled_;  // writes of these were killed, and may have left files
+    // The parts that this node's jobs were told to write, and whose files may still exist.
+    std::set<wire::PartName> files_;
+    // The parts whose writes were killed, and may have left unfinished files.
+    std::vector<wire::PartName> cancelled_;
     bool is_prune_due_ = false;
     bool is_tidy_due_ = false;
     wire::SnapshotId last_periodic_;
     wire::SnapshotId periodic_before_last_;
-    wire::SnapshotId share_before_periodic_;  // share_written_ when the last periodic write was ordered
-    std::set<wire::SnapshotId> rescued_;      // the newest few that were queued with kRescue
+    // The value that `share_written_` had when the last periodic write was ordered.
+    wire::SnapshotId share_before_periodic_;
+    // The newest few snapshots that were queued with Reason::kRescue.
+    std::set<wire::SnapshotId> rescued_;
     wire::SnapshotId preserved_;
     bool has_preserved_in_round_ = false;
     wire::SnapshotId share_written_;
-    std::set<std::uint64_t> parts_written_;  // of that snapshot, with the copies
-    Instant share_written_at_;               // when its write began; before any, when the training did
+    // The indexes of the parts of `share_written_` that this node has written, including copies of other nodes' parts.
+    std::set<std::uint64_t> parts_written_;
+    // When the write of `share_written_` began. Before the first write, this is when the training began.
+    Instant share_written_at_;
     wire::SnapshotId written_;
-    wire::SnapshotId note_due_;   // this snapshot has observations that are not on disk yet
-    std::deque<DiskJob> chores_;  // marks, rejections and the final removal, which go before any write
+    // A snapshot whose observations have not been written to disk yet.
+    wire::SnapshotId note_due_;
+    // The pending jobs that mark, reject or finally remove snapshots. They run before any write.
+    std::deque<DiskJob> chores_;
     std::optional<Running> running_;
     Instant idle_since_;
-    Duration busy_time_{};  // spent on writes since the last periodic one was ordered
+    // The time spent on writes since the last periodic write was ordered.
+    Duration busy_time_{};
     WriteSpeed speed_;
     std::string last_error_;
     bool has_warned_of_notice_ = false;
 
-    // The end.
+    // These members describe how the training stops or ends.
     std::optional<Notice> notice_;
     bool is_leaving_ = false;
     bool is_retiring_ = false;

@@ -1,7 +1,7 @@
-// Counts the rounds that have failed while they loaded a snapshot, so that a resume can pass that snapshot over.
+// Counts the rounds that have failed while they loaded a snapshot, so that a later resume can skip that snapshot.
 //
-// Pure, and a part of SnapshotKeeper. A load is open from the moment when a rank fetches its parts until the program
-// goes on from them.
+// This class is part of SnapshotKeeper, and does no I/O. A load is *open* from the moment when a rank fetches the
+// snapshot's parts until the program continues training from them.
 #pragma once
 
 #include <algorithm>
@@ -15,7 +15,8 @@ namespace ddl::core {
 
 class LoadFailures {
 public:
-    // `earlier_failures` are those that earlier launches have noted on disk.
+    // Records that a rank begins to load `id`. `earlier_failures` counts the failed loads that earlier launches have
+    // recorded on disk.
     void on_loading(const wire::SnapshotId& id, std::uint64_t earlier_failures) {
         Loads& loads = loads_[id];
         ++loads.open;
@@ -40,11 +41,11 @@ public:
         }
     }
 
-    // True if a load of this snapshot has begun, and the program has not gone on from it.
+    // Whether a load of this snapshot has begun, but the program has not yet continued training from it.
     [[nodiscard]] bool is_in_doubt(const wire::SnapshotId& id) const {
         return loads_.contains(id);
     }
-    // Each count lies between 1 and wire::kMaxFailedLoads.
+    // Returns the number of failed rounds for each snapshot that has any, capped at wire::kMaxFailedLoads.
     [[nodiscard]] std::map<wire::SnapshotId, std::uint64_t> failed_rounds() const {
         std::map<wire::SnapshotId, std::uint64_t> counts;
         for (const auto& [id, loads] : loads_) {
@@ -57,7 +58,7 @@ public:
 
 private:
     struct Loads {
-        int open = 0;  // counts the ranks of this round
+        int open = 0;  // The number of ranks that are loading the snapshot in this round.
         std::uint64_t failed_rounds = 0;
     };
 

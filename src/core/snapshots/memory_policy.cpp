@@ -7,13 +7,15 @@
 namespace ddl::core {
 namespace {
 
-// A memory limit is divided by these: the reserve is at least a tenth of it, and a fiftieth is negligible.
+// These are divisors of a memory limit. The reserve is at least a tenth of the limit, and a fiftieth is negligible.
 constexpr std::int64_t kSmallestReserveShare = 10;
 constexpr std::int64_t kNegligibleMemoryShare = 50;
-// The time for which the free memory must last at the present growth.
+// If the program's growth would use up the free memory within these times, the snapshots' parts are moved out of
+// memory, or are dropped at once.
 constexpr double kSecondsToMoveParts = 2;
 constexpr double kSecondsToDropParts = 0.1;
-// The workers ask again before a program that grows at this speed has used up the free memory.
+// This is the fastest growth of memory use that is assumed. The polling interval is chosen so that the workers ask for
+// advice again before such growth has used up the free memory.
 constexpr std::int64_t kFastestBytesPerMillisecond = 20'000'000;
 
 bool can_snapshots_cause_kill(const MemoryLimit& limit) {
@@ -30,7 +32,8 @@ std::uint64_t present_memory_room(std::span<const MemoryLimit> limits) {
     return static_cast<std::uint64_t>(std::max<std::int64_t>(room, 0));
 }
 
-// Several ranks may ask at nearly the same time, which is too short to measure a growth.
+// Records a sample of the program's memory use. Several ranks may poll at nearly the same time, so the growth rate is
+// updated only after an interval that is long enough to measure it.
 void MemoryPolicy::History::add(std::int64_t program_bytes, Instant now) {
     peak = std::max(peak, program_bytes);
     if (now - measured_at >= wire::kShortestMemoryPoll) {
@@ -40,8 +43,9 @@ void MemoryPolicy::History::add(std::int64_t program_bytes, Instant now) {
     }
 }
 
-// A single peak, which may be another user's, must not keep snapshots on disk for the rest of the job. Each further
-// peak is remembered ten times as long, so that regular ones, such as evaluations, soon have their room.
+// Forgets a peak that the program has not come near for `peak_lifetime`. A single peak, which another user may have
+// caused, must not keep snapshots out of memory for the rest of the job. Each further peak is remembered ten times as
+// long, so that memory soon stays reserved for regular peaks, such as evaluations.
 void MemoryPolicy::History::forget_old_peak(std::int64_t program_bytes, std::int64_t negligible_bytes, Instant now) {
     if (program_bytes >= peak - negligible_bytes) {
         near_peak_at = now;
@@ -51,7 +55,8 @@ void MemoryPolicy::History::forget_old_peak(std::int64_t program_bytes, std::int
     }
 }
 
-// `count` misses snapshots that are being freed. So `shared_bytes` may change only as far as all shared memory has.
+// Updates `shared_bytes`, the program's own shared memory, as all shared memory minus the snapshots. `count` misses
+// snapshots that are being freed, so the result may change only by as much as the total shared memory has changed.
 void MemoryPolicy::Use::update_shared_bytes(const MemoryLimit& limit, const CountSnapshots& count) {
     const std::int64_t change = limit.shared - all_shared_at_count;
     if (std::abs(change) <= limit.total / kNegligibleMemoryShare) {
@@ -65,7 +70,8 @@ void MemoryPolicy::Use::update_shared_bytes(const MemoryLimit& limit, const Coun
     all_shared_at_count = limit.shared;
 }
 
-// Memory is given back only when a quarter of the reserve has gone, so that small changes move nothing.
+// Computes the advice for one memory limit. Snapshots must give memory back only when a quarter of the reserve is used
+// up, so that small changes in memory use do not move them to disk.
 wire::MemoryAdvice MemoryPolicy::advice_for(const MemoryLimit& limit, const Use& use) {
     const History& history = use.private_memory;
     const auto growth_in = [&history](double time) {
@@ -80,7 +86,8 @@ wire::MemoryAdvice MemoryPolicy::advice_for(const MemoryLimit& limit, const Use&
     if (is_dangerous && free < limit.total / kNegligibleMemoryShare + growth_in(kSecondsToDropParts)) {
         return {0, wire::MemoryPressure::kCritical, wire::kShortestMemoryPoll};
     }
-    // A program that is still far from the limit may well stop growing.
+    // Fast growth counts only once half of the limit is used, because a program that is far from the limit may well
+    // stop growing.
     const bool runs_out_soon = is_dangerous && free < std::min(growth_in(kSecondsToMoveParts), limit.total / 2);
     if (runs_out_soon || free_at_peak < reserve - reserve / 4) {
         return {0, wire::MemoryPressure::kShort, pause};

@@ -1,8 +1,9 @@
-// Decides how much of a node's memory snapshots may take, and when they must give it back. Pure.
+// Decides how much of a node's memory snapshots may take, and when they must give it back. It does no I/O.
 //
-// The agent owns it, so it remembers the program's peak from round to round. That peak includes the program's
-// shared memory, such as pinned buffers. Snapshots leave room for it and a reserve: a quarter of what the private peak
-// leaves, and at least a tenth of the limit. The tightest limit decides.
+// The agent owns the policy, so the program's peak memory use is remembered from round to round. That peak includes the
+// program's shared memory, such as pinned buffers. Snapshots must leave room for the peak and for a reserve. The
+// reserve is a quarter of the difference between the memory limit and the peak of the program's private memory, and at
+// least a tenth of the limit. If several limits apply, the tightest decides.
 #pragma once
 
 #include <cstdint>
@@ -18,26 +19,28 @@
 
 namespace ddl::core {
 
-// What is free now, less a tenth of the limit. For state that has no disk to go to, such as that of keep().
+// Returns the bytes that are free now under the tightest limit, less a tenth of that limit. This is the budget for
+// state that cannot be moved to disk, such as the state that a worker passes to keep().
 [[nodiscard]] std::uint64_t present_memory_room(std::span<const MemoryLimit> limits);
 
 class MemoryPolicy {
 public:
-    // Returns the bytes that snapshots take, if that is known. It is slow, and so is called rarely.
+    // A callback that returns how many bytes the snapshots take, if that is known. It is slow, so it is called rarely.
     using CountSnapshots = std::function<std::optional<std::int64_t>()>;
 
     [[nodiscard]] wire::MemoryAdvice advise(
         std::span<const MemoryLimit> limits, Instant now, const CountSnapshots& count = [] { return std::nullopt; });
-    // A worker was killed for lack of memory, so its peak is unknown. If snapshots may have had a share in that, they
-    // get no more memory.
+    // Records that a worker was killed for lack of memory, which means that its real peak is unknown. If snapshots were
+    // large enough to have contributed, they get no memory from now on.
     void on_out_of_memory();
 
 private:
     struct History {
         std::int64_t peak = 0;
-        std::int64_t earlier_peak = 0;  // at `measured_at`
+        std::int64_t earlier_peak = 0;  // The value that `peak` had at `measured_at`.
         Instant measured_at;
-        double growth = 0;  // of the peak, in bytes per second; a use that only returns to its peak has none
+        // How fast `peak` grows, in bytes per second. Memory use that only climbs back to an earlier peak is no growth.
+        double growth = 0;
 
         Instant near_peak_at = measured_at;
         Duration peak_lifetime = std::chrono::minutes(2);
@@ -46,12 +49,14 @@ private:
         void forget_old_peak(std::int64_t program_bytes, std::int64_t negligible_bytes, Instant now);
     };
 
-    // The program's use of one limit.
+    // The program's memory use, as counted against one memory limit.
     struct Use {
         History private_memory;
-        History all_memory;  // includes shared memory, which is counted rarely, so only its peak is used
+        // The history of private plus shared memory. Shared memory is measured rarely, so only the peak is used.
+        History all_memory;
         std::int64_t shared_bytes = 0;
-        std::int64_t all_shared_at_count = 0;  // includes the snapshots' memory
+        // The total shared memory, including the snapshots, when `shared_bytes` was last updated.
+        std::int64_t all_shared_at_count = 0;
 
         void update_shared_bytes(const MemoryLimit& limit, const CountSnapshots& count);
     };

@@ -1,7 +1,8 @@
-// What this node's ranks have seen in the steps after their snapshots, for a resume to check itself against.
+// Stores what this node's ranks have observed in the steps after each snapshot. A round that resumes from the snapshot
+// compares its own steps with these notes, to check that the state was restored correctly.
 //
-// Owned by SeriesTable, which never reads the notes. Pure. A rank reports before its snapshot has a full name, so
-// snapshots are told apart by their run and step alone.
+// SeriesTable owns this class, and never interprets the notes. The class does no I/O. A rank sends notes before its
+// snapshot has a full name, so snapshots are identified by their run and step alone.
 #pragma once
 
 #include <algorithm>
@@ -21,7 +22,8 @@ class Observations {
 public:
     using ByRank = std::map<std::uint64_t, std::string>;
 
-    // The part's index is the rank. Forgets the observations of earlier snapshots that are not `wanted`.
+    // Appends a note for the snapshot of `part`, from the rank `part.index`. It also forgets the notes of earlier
+    // snapshots that are not in `wanted`.
     void add(const wire::PartName& part, std::string_view note, const std::set<wire::SnapshotId>& wanted) {
         const Key key = key_of(part.snapshot);
         std::erase_if(snapshots_, [&key, &wanted](const auto& entry) {

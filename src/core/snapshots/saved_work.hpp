@@ -1,7 +1,7 @@
-// How far a training has come, and what of it this node knows to be on disk.
+// Describes how far a training has come, and which of its snapshots this node knows to be on disk.
 //
-// SnapshotKeeper fills it for the result file, and run::Driver adds the last step. Nodes write their last snapshot
-// after they have parted, so each may know only of its own share.
+// SnapshotKeeper fills in this struct for the result file, and run::Driver adds the last step. Nodes write their last
+// snapshot after they have disconnected from each other, so each node may know only of the parts that it wrote itself.
 #pragma once
 
 #include <cstdint>
@@ -14,9 +14,11 @@
 namespace ddl::core {
 
 struct SavedWork {
-    std::string directory{};  // it is empty if no snapshots outlive the job
+    // The directory of the snapshots. It is empty if no snapshots outlive the job.
+    std::string directory{};
     wire::SnapshotId complete{};
-    wire::SnapshotId partial{};  // a newer snapshot, of which this node has written `parts`
+    // A snapshot newer than `complete`, of which this node has written only the parts listed in `parts`.
+    wire::SnapshotId partial{};
     std::set<std::uint64_t> parts{};
     std::optional<std::int64_t> last_step{};
 };

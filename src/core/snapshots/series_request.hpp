@@ -1,7 +1,8 @@
-// The requests of wire/part_request.hpp as types, which is how SeriesTable takes them.
+// Defines a type for each request of wire/part_request.hpp. SeriesTable takes the workers' requests in this form.
 //
-// Pure. run::SnapshotService decodes each request, and keeps the descriptor that has come with it. A damaged request
-// decodes too, because it still shows that a worker uses the series.
+// This file does no I/O. run::SnapshotService decodes each request, and keeps the file descriptor that came with it. A
+// malformed request is decoded as request::Damaged, because it still shows that a worker uses the series (the snapshots
+// of one training).
 #pragma once
 
 #include <cstdint>
@@ -33,11 +34,11 @@ struct Poll {};
 struct Open {
     wire::SeriesId series{};
 };
-// The name of the owner file is empty if the request was damaged.
+// A worker asks the agent to hold the training's owner file. `owner_file` is empty if the request was malformed.
 struct Own {
     std::string owner_file;
 };
-// A round is about to resume the training, and lists the held parts.
+// A worker is about to resume the training, and asks which parts the agent holds in memory.
 struct List {};
 struct Hold {
     wire::PartName part;
@@ -80,7 +81,8 @@ struct Preserve {
 struct Finish {
     wire::SnapshotId snapshot;
 };
-// In these two, the index of the part is the rank. An empty note is ignored.
+// Observe stores a rank's note on the steps after a snapshot, and Observed fetches such notes. In both, `part.index` is
+// the rank. An empty note is ignored.
 struct Observe {
     wire::PartName part;
     std::string note;
@@ -104,8 +106,8 @@ struct SeriesRequest {
     Action action;
 };
 
-// `file_bytes` is the size of the file that has come with the request, if one has. If that file contains the note of
-// an Observe, the note is left empty for the caller to fill.
+// Converts a request from its wire form. `file_bytes` is the size of the file that came with the request, if any. If
+// that file contains the note of an Observe request, the note is left empty for the caller to fill in.
 [[nodiscard]] SeriesRequest decode_series_request(const wire::PartRequest& sent,
                                                   std::optional<std::uint64_t> file_bytes);
 

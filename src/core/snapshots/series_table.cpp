@@ -17,9 +17,10 @@ namespace {
 
 using PartCode = wire::PartAnswer::Code;
 
-// A series retires when only others have polled for so many times wire::kLongestMemoryPoll.
+// A series is written to disk and freed when only other trainings have polled for this many intervals of
+// wire::kLongestMemoryPoll.
 constexpr int kPollsUntilLeft = 4;
-// This limit holds instead if the round has not opened the series.
+// This limit applies in place of kPollsUntilLeft if the present round has not used the series.
 constexpr int kPollsUntilPassedOver = 30;
 
 }  // namespace
@@ -54,8 +55,9 @@ SeriesTable::Reply SeriesTable::on_request(const SeriesRequest& request, Instant
     return {std::move(answer), take_effects()};
 }
 
-// An open training keeps asking for memory advice, so one that falls silent while others ask has been left. A library
-// of 0.3.0, which sends no Open, does not poll.
+// A training that is in use keeps polling for memory advice. If one stops polling while others go on, the program has
+// abandoned it, so it is retired. This is skipped for a worker library of release 0.3.0, which sends no Open request
+// and does not poll.
 void SeriesTable::on_poll(const SeriesKey& key, Instant now) {
     if (const auto own = series_.find(key); own != series_.end() && own->second.has_resumed) {
         own->second.missed_polls = 0;
@@ -137,7 +139,8 @@ wire::PartAnswer SeriesTable::resume(Series& series, Instant now) {
     tell_job_of(series);
     last_resumed_ = series.key;
     last_resumed_at_ = now;
-    // A script may train one model after the other, and each round may name another directory.
+    // Retire the other series that have finished or that two rounds have not used. They would otherwise pile up in
+    // memory, because a script may train several models in turn, and each round may name another directory.
     for (auto& [key, other] : series_) {
         if ((other.has_owner_file || !other.parts.empty()) && (other.finished || other.unused_rounds > 1)) {
             other.keeper.set_retiring(true);
@@ -199,8 +202,10 @@ void SeriesTable::finish(Series& series, const wire::SnapshotId& last) {
     }
 }
 
-// A library of 0.3.0 gives its training no SeriesId, and only the nodes that finish it delete it.
-// A training in a temporary directory gets a note without it, so that no spare takes an earlier one for the last.
+// On the node of rank 0, publishes a job note that says whether this training has finished. A worker library of release
+// 0.3.0 gives its training no SeriesId, so there is no note, and only the nodes that finish it delete it. A training in
+// a temporary directory gets a note without the directory. It still needs a note, so that a spare does not mistake an
+// earlier training for the job's last one.
 void SeriesTable::tell_job_of(const Series& series) {
     const auto named =
         std::ranges::find(first_series_, series.key, &std::pair<const wire::SeriesId, SeriesKey>::second);
@@ -293,8 +298,8 @@ SeriesEffects SeriesTable::on_stopping(Instant now) {
     return take_effects();
 }
 
-// An owner file would keep the new launch from its own training. If that launch has already removed the file, the
-// series can never be written again, so it makes way for a new one.
+// Releases the owner files, which would lock the new launch out of its own training. If the new launch has already
+// taken a training over, the old series can never be written again, so it is forgotten and a new one can be created.
 SeriesEffects SeriesTable::on_other_launch() {
     first_series_.clear();
     last_resumed_.reset();
@@ -357,7 +362,8 @@ SeriesEffects SeriesTable::on_taken_over(const SeriesKey& key, Instant now) {
 
 // ---- the end ------------------------------------------------------------------------------------------------------
 
-// What this node's own workers have said in a round counts more than a note of that round.
+// A note overrides what this node knows of a training only if it is from a later round than the last one in which this
+// node's own workers used that training.
 void SeriesTable::on_job_succeeded(std::vector<wire::JobNote> notes, Instant now) {
     std::ranges::sort(notes, {}, &wire::JobNote::time);
     for (const wire::JobNote& note : notes) {
@@ -380,13 +386,15 @@ void SeriesTable::on_job_succeeded(std::vector<wire::JobNote> notes, Instant now
     }
 }
 
-// If the job has succeeded without this node, its parts are from the middle of the training. If the program
-// has left its last training unfinished, the next launch has to get past the earlier ones, so those stay too.
+// Deletes the snapshots of finished trainings only if the job has succeeded and its last training has finished. If that
+// training is unfinished, the next launch needs the earlier trainings' snapshots to get past them. If the job has
+// succeeded without this node, the node's parts are from the middle of the training, so they are not written.
 SeriesEffects SeriesTable::end(bool has_job_succeeded, Instant now) {
     announce_end();
     const bool is_last_finished = last_series() == nullptr || last_series()->finished;
     has_program_finished_ = has_job_succeeded && has_job_finished_last_.value_or(is_last_finished);
-    Series* remover = nullptr;  // its job removes the files of all trainings that have no job running
+    // This series' disk job also removes the files of all other finished trainings that have no job running.
+    Series* remover = nullptr;
     DiskJob removal;
     for (auto& [key, series] : series_) {
         if (has_program_finished_ && series.finished) {

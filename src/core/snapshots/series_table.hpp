@@ -1,15 +1,16 @@
-// Decides for all trainings of one agent which are held in memory, which are written and freed, and which are deleted.
+// Manages the snapshots of all trainings of one agent. It decides which stay in memory, which are written to disk and
+// freed, and which are deleted.
 //
-// Pure. run::SnapshotService owns it, reports each event with the time, and performs the effects in their order. A
-// *series* is the snapshots of one training in one directory, and has a SnapshotKeeper that orders its writes. A series
-// that *retires* is written to disk and then freed. Any request for the series ends its retirement.
+// This class does no I/O. run::SnapshotService owns it, reports each event with the time, and performs the returned
+// effects in order. A *series* is the snapshots of one training in one directory, and has a SnapshotKeeper that orders
+// its writes. A series that *retires* is written to disk and then freed. Any request for the series cancels that.
 //
 //   event                       effect on the series
-//   a training resumes          those that have finished retire, and those that two rounds have not used
-//   only other trainings poll   one that has been silent for long retires
-//   memory is short             those that the round has not used yet retire, one after the other
-//   another launch is joined    all keep their parts, but none stays owned or finished
-//   the job ends                finished ones are deleted if the job has succeeded; the others are written
+//   a training resumes          series that have finished, or that two rounds have not used, retire
+//   only other trainings poll   a series whose training has long stopped polling retires
+//   memory is short             series that the round has not used yet retire, one after the other
+//   another launch is joined    all series keep their parts, but none stays owned or finished
+//   the job ends                finished series are deleted if the job has succeeded; the others are written
 #pragma once
 
 #include <cstdint>
@@ -29,13 +30,15 @@
 
 namespace ddl::core {
 
-// The agent of rank 0 keeps a job note for each training, whose key ends with its SeriesId. The text is empty while the
-// training runs. After finish() it has two lines: the name of the last snapshot, and the directory.
+// The agent of rank 0 publishes a job note for each training, under a key that is this prefix plus the SeriesId. The
+// note's text is empty while the training runs. After the program has called finish(), the text has two lines: the name
+// of the last snapshot, and the directory.
 inline constexpr std::string_view kSeriesNotePrefix = "series/";
 
 namespace series_effect {
 
-// Keep the descriptor that has come with the request. The one that it replaces goes back with the answer.
+// Keep the file descriptor that came with the request. If it replaces an earlier descriptor of the same part, send the
+// earlier one back with the answer.
 struct HoldPart {
     SeriesKey series;
     wire::PartName part;
@@ -51,11 +54,12 @@ struct StartJob {
     SeriesKey series;
     DiskJob job;
 };
-// Kill the series' job, and call on_job_ended() when it is gone. This effect may be repeated until then.
+// Kill the series' disk job, and call on_job_ended() when it has exited. This effect may be repeated until then.
 struct KillJob {
     SeriesKey series;
 };
-// Keep this owner file alive, with the lock that has come with the request.
+// Hold the lock that came with the request, and keep the owner file fresh, so that other jobs see that this job owns
+// the training.
 struct TakeOwnership {
     SeriesKey series;
     std::string owner_file;
@@ -63,7 +67,7 @@ struct TakeOwnership {
 struct ReleaseOwnership {
     SeriesKey series;
 };
-// Close the parts, and end the job and the ownership, without any further call about them.
+// Close the series' parts, kill its disk job and release its owner file. Do not report any of this back to SeriesTable.
 struct ForgetSeries {
     SeriesKey series;
 };
@@ -71,7 +75,8 @@ struct ForgetSeries {
 struct AnnounceEnd {
     SeriesKey series;
 };
-// The first snapshot counts that will outlive the job, so it now matters whether a stop signal reaches this agent.
+// Check that a stop signal would reach this agent. This is emitted at the first commit of a snapshot that is meant to
+// outlive the job, because the agent must write such snapshots when the job is stopped.
 struct CheckSignalPath {};
 // Give this note to all agents of the job.
 struct TellJob {
@@ -90,12 +95,13 @@ class SeriesTable {
 public:
     struct Settings {
         StopLimits limits{};
-        // The user has passed --resume.
+        // Whether the user has chosen a snapshot with --resume.
         bool chooses_snapshot = false;
         // The agent removes this directory when it ends, so snapshots below it do not outlive the job.
         std::string temporary_directory{};
     };
-    // The answer is sent after the effects, so that a cancelled write ends before its memory is reused.
+    // The caller must perform `effects` before it sends `answer`, so that a cancelled write has ended before the worker
+    // reuses its memory.
     struct Reply {
         wire::PartAnswer answer;
         SeriesEffects effects;
@@ -103,37 +109,41 @@ public:
 
     explicit SeriesTable(Settings settings);
 
-    // The answer to a Poll is empty, because the caller knows the memory.
+    // Handles a worker's request. The answer to a Poll is left empty, because only the caller knows how much memory is
+    // free.
     [[nodiscard]] Reply on_request(const SeriesRequest& request, Instant now);
 
-    // Events of the agent.
+    // The following functions handle events of the agent.
     [[nodiscard]] SeriesEffects begin_round(SnapshotKeeper::Round round);
-    // No round has begun for some seconds, so the newest snapshots go to disk.
+    // Writes the newest snapshots to disk. Call it when the job has waited some seconds for its next round.
     [[nodiscard]] SeriesEffects on_long_wait(Instant now);
-    // A load counts as failed only if a worker here fails by itself meanwhile: not if it is killed from outside, or if
-    // the round ends otherwise.
+    // These two count a failure against each snapshot that is being loaded. Only a worker of this node that fails by
+    // itself counts. A worker that is killed from outside, or a round that ends for another reason, does not.
     void on_worker_ended(const WorkerEnded& ended);
     void on_worker_failed();
-    // The job asks its workers for a last snapshot within the time `left`.
+    // Call it when the job asks its workers to take a last snapshot within the time `left`.
     [[nodiscard]] SeriesEffects on_notice(Duration left, Instant now);
-    // This node is about to leave the job.
+    // Call it when this node is about to leave the job.
     [[nodiscard]] SeriesEffects on_stopping(Instant now);
-    // This node has outlived its launch, and has joined another.
+    // Call it when the launch that this node belonged to has ended, and the node has joined a new launch.
     [[nodiscard]] SeriesEffects on_other_launch();
-    // Returns the series whose memory no worker of this round can give back. The caller retires them if it is short.
+    // Returns the series that take memory but that no worker of this round has used, so no worker can free them. The
+    // caller retires them if memory is short.
     [[nodiscard]] std::vector<SeriesKey> unused_series_in_memory() const;
     [[nodiscard]] SeriesEffects retire(const SeriesKey& key, Instant now);
 
-    // Events of the disk. The error is empty on success.
+    // These two report the progress and the end of a disk job. `error` is empty if the job has succeeded.
     [[nodiscard]] SeriesEffects on_progress(const SeriesKey& key, std::uint64_t bytes_done, Instant now);
     [[nodiscard]] SeriesEffects on_job_ended(const SeriesKey& key, const std::string& error, Instant now);
-    // Another job has taken this one for dead, and has removed its owner file.
+    // Call it when another job has taken over the training, because it considered this job dead and removed its owner
+    // file. The series is then never written again.
     [[nodiscard]] SeriesEffects on_taken_over(const SeriesKey& key, Instant now);
 
-    // Call it before end(), with the job's notes of kSeriesNotePrefix. They tell this node which trainings have
-    // finished in rounds that it has missed, so that a spare deletes its parts too.
+    // Call it before end() if the job has succeeded, with the job notes whose keys start with kSeriesNotePrefix. The
+    // notes say which trainings have finished in rounds that this node missed, so that a spare deletes its parts too.
     void on_job_succeeded(std::vector<wire::JobNote> notes, Instant now);
-    // The job is over for this node. The caller waits for the disk jobs as long as it likes, and then calls close().
+    // Starts the last writes or removals, when the job is over for this node. The caller waits for these disk jobs as
+    // long as it likes, and then calls close().
     [[nodiscard]] SeriesEffects end(bool has_job_succeeded, Instant now);
     [[nodiscard]] SeriesEffects close(Instant now);
     // Returns a line that tells the user where a new launch will find snapshots, or "" if there are none.
@@ -145,9 +155,9 @@ public:
     // Returns null if no worker has used that series.
     [[nodiscard]] const SnapshotKeeper* keeper_of(const SeriesKey& key) const;
 
-    // These describe the training that has resumed last.
+    // Returns the keeper of the training that has resumed most recently, or null if none has.
     [[nodiscard]] const SnapshotKeeper* last_resumed() const;
-    // Returns nothing if that training is not running.
+    // Returns the time since the most recent resume, or nullopt if the resumed training is not running.
     [[nodiscard]] std::optional<Duration> time_since_resume(Instant now) const;
     [[nodiscard]] SavedWork saved_work(bool has_job_succeeded) const;
 
@@ -160,15 +170,17 @@ private:
         wire::SnapshotId finished{};
         Observations observations{};
         bool has_owner_file = false;
-        // Another job owns the training now.
+        // Whether another job has taken over the training.
         bool is_taken_over = false;
         // The generation of the last round whose workers have asked for this series.
         std::uint64_t last_generation = 0;
-        // The present round counts too, until a worker asks for this series.
+        // The number of rounds that have begun since a worker last used this series, including the present round.
         int unused_rounds = 0;
-        // The present round has resumed the training.
+        // Whether the present round has resumed the training.
         bool has_resumed = false;
-        // No polls are counted from an opening until the first poll after its resume.
+        // The number of polling intervals in which only other trainings have polled. It is unset from when a worker
+        // opens this training until the first poll after it has resumed, so that a slow resume does not retire the
+        // series.
         std::optional<int> missed_polls{};
     };
 
@@ -198,20 +210,21 @@ private:
     Settings settings_;
     SnapshotKeeper::Round round_;
     std::map<SeriesKey, Series> series_;
-    // The series that each training had first on this node, although later rounds may name other directories.
+    // Maps each training to the first series that it used on this node. Later rounds keep using that series, even if
+    // they name another directory.
     std::map<wire::SeriesId, SeriesKey> first_series_;
     std::optional<SeriesKey> last_resumed_;
     Instant last_resumed_at_;
     Instant next_poll_count_;
-    // The user has passed --resume, and no worker has shown yet that it knows the flag.
+    // Whether the user has passed --resume, but no worker has shown yet that its library supports the flag.
     bool awaits_choice_;
     bool has_checked_signal_path_ = false;
-    // The workers of this node's last round have failed or were stopped.
+    // Whether the workers of this node's last round have failed or were stopped.
     bool was_round_cut_short_ = false;
     bool has_announced_end_ = false;
     // Whether the job's last training has finished. It is set only if this node has missed that training's last resume.
     std::optional<bool> has_job_finished_last_;
-    // The job has succeeded, and its program has finished its last training.
+    // Whether the job has succeeded and its program has finished its last training.
     bool has_program_finished_ = false;
     SeriesEffects effects_;
 };

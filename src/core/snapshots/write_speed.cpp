@@ -21,7 +21,7 @@ void WriteSpeed::measure(std::uint64_t bytes, Duration elapsed) {
 }
 
 std::optional<Duration> WriteSpeed::time_for(std::uint64_t bytes) const {
-    constexpr double kLongestSeconds = 1e8;  // keeps the result far from overflowing
+    constexpr double kLongestSeconds = 1e8;  // This cap keeps the result from overflowing.
     if (!seconds_per_byte_) {
         return std::nullopt;
     }
@@ -35,7 +35,8 @@ bool WriteSpeed::surely_fits(std::uint64_t bytes, Duration time) const {
     return needed && *needed * 3 / 2 <= time;
 }
 
-// The advice is the time of two writes: one that is under way at the notice, and that of the last snapshot.
+// The warning recommends twice the write time, because one write may be under way when the notice arrives, and the last
+// snapshot needs another.
 std::string short_notice_warning(const std::string& directory, Duration write_time, const StopLimits& limits) {
     const std::string advice = whole_seconds_text(2 * write_time);
     std::string remedies;

@@ -1,6 +1,7 @@
-// How fast this node writes its share of a snapshot, and whether that fits into the notice of a stop.
+// Measures how fast this node writes its parts of a snapshot, and predicts whether a write fits into the time between
+// the notice of a stop and the stop itself.
 //
-// Pure, and a part of SnapshotKeeper. The speed is that of the latest write, which need not have finished.
+// This class is part of SnapshotKeeper, and does no I/O. It uses the speed of the latest write, finished or not.
 #pragma once
 
 #include <cstdint>
@@ -11,26 +12,32 @@
 
 namespace ddl::core {
 
-// The time that a job has when it is stopped.
+// The time limits that apply when a job is stopped.
 struct StopLimits {
-    Duration shutdown_timeout = std::chrono::seconds(30);  // taken to be the scheduler's time from SIGTERM to SIGKILL
-    std::optional<Instant> ends_at{};                      // the scheduler's time limit
-    Duration end_notice{};                                 // the last snapshot is asked for so long before that limit
+    // The value of --shutdown-timeout, which is assumed to be the scheduler's time from SIGTERM to SIGKILL.
+    Duration shutdown_timeout = std::chrono::seconds(30);
+    // When the job reaches the scheduler's time limit, if it has one.
+    std::optional<Instant> ends_at{};
+    // The workers are asked for their last snapshot this long before `ends_at`.
+    Duration end_notice{};
 };
 
 class WriteSpeed {
 public:
     void measure(std::uint64_t bytes, Duration elapsed);
 
-    [[nodiscard]] std::optional<Duration> time_for(std::uint64_t bytes) const;  // nullopt: nothing was measured yet
-    // True only if the speed is known, and the write would also fit on a disk that has become a third slower.
+    // Estimates the time to write `bytes`. Returns nullopt if no write has been measured yet.
+    [[nodiscard]] std::optional<Duration> time_for(std::uint64_t bytes) const;
+    // Whether `bytes` can be written within `time` even if the disk becomes a third slower. Returns false if the speed
+    // is unknown.
     [[nodiscard]] bool surely_fits(std::uint64_t bytes, Duration time) const;
 
 private:
     std::optional<double> seconds_per_byte_;
 };
 
-// A line with the settings to change. It is empty if each notice is long enough for `write_time`.
+// Returns a warning that names the settings to raise if a stop leaves less time than `write_time`. Returns "" if every
+// kind of stop leaves enough time.
 [[nodiscard]] std::string short_notice_warning(const std::string& directory, Duration write_time,
                                                const StopLimits& limits);
 
