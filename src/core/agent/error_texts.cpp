@@ -8,30 +8,34 @@ namespace ddl::core {
 namespace {
 
 struct ErrorText {
-    std::string_view library;  // empty: the system's text, which counts only in an error of a communication library
+    // The library that prints the text. If empty, the text is generic, and it matches only if the error is known to
+    // come from a communication library.
+    std::string_view library;
     std::string_view versions;
     Words kind;
-    std::string_view text;   // in lower case, with 0 for any digit; it may be anywhere in the error
-    bool is_common = false;  // Database clients print this text too, so the exception's type is checked.
+    // The text to search for anywhere in the error. It is in lower case, and "0" stands for any digit.
+    std::string_view text;
+    // Whether database clients print this text too. If so, the exception's type is checked as well.
+    bool is_common = false;
 };
 
 constexpr Words kLost = Words::kPeerLost;
 constexpr Words kTimeout = Words::kTimedOut;
 
-// The first row that fits counts, so timeouts come first: their texts often go on to a closed connection.
+// The first matching row wins. Timeouts are listed first, because their messages often mention a closed connection too.
 constexpr auto kErrorTexts = std::to_array<ErrorText>({
     {"Gloo", "all", kTimeout, "timed out waiting 0", true},
     {"Gloo", "all", kTimeout, "application timeout caused"},
     {"Gloo", "all", kTimeout, "read timeout ["},
     {"Gloo", "all", kTimeout, "write timeout ["},
     {"Gloo", "all", kTimeout, "connect timeout ["},
-    {"PyTorch", "all", kTimeout, "collective operation timeout"},  // the watchdog of the older NCCL backend
+    {"PyTorch", "all", kTimeout, "collective operation timeout"},  // From the older NCCL backend's watchdog.
     {"PyTorch", "all", kTimeout, "nccl operation timed out"},
     {"PyTorch", "all", kTimeout, "nccl timeout"},
     {"PyTorch", "all", kTimeout, "monitoredbarrier"},
-    {"PyTorch", "2.9", kTimeout, "checktimeout"},  // where it throws
+    {"PyTorch", "2.9", kTimeout, "checktimeout"},  // The name of the function that throws.
     {"PyTorch", "2.9", kTimeout, "timed out in blocking wait"},
-    // The heartbeat monitor. Its watchdog is mostly stuck behind a kernel that waits for a peer.
+    // The next two report a stuck NCCL watchdog, which is usually blocked by a kernel that waits for another rank.
     {"PyTorch", "2.9", kTimeout, "due to collective timeout or exception"},
     {"PyTorch", "2.9", kTimeout, "due to processgroupnccl watchdog hang"},
     {"PyTorch", "2.16", kTimeout, "] operation timed out after"},
@@ -47,7 +51,8 @@ constexpr auto kErrorTexts = std::to_array<ErrorText>({
     {"TCPStore", "all", kTimeout, "client socket has timed out"},
     {"DeepEP", "1", kTimeout, "deepep error: cpu recv timeout"},
     {"DeepEP", "1", kTimeout, "deepep error: timeout"},
-    {"ddlaunch", "all", kTimeout, "not made within"},  // contexts, communicators and process groups
+    // ddlaunch prints the next three when creating a context, a communicator or a process group times out.
+    {"ddlaunch", "all", kTimeout, "not made within"},
     {"ddlaunch", "all", kTimeout, "not taken it within"},
     {"ddlaunch", "all", kTimeout, "not done within"},
     {"", "", kTimeout, "timed out waiting"},
@@ -66,7 +71,7 @@ constexpr auto kErrorTexts = std::to_array<ErrorText>({
     {"NCCL", "2.18 to 2.32", kLost, "ncclremoteerror"},
     {"NCCL", "2.18 to 2.32", kLost, "remote process exited"},
     {"NCCL", "2.18 to 2.32", kLost, "remote process error"},
-    {"PyTorch", "all", kLost, "communicator was aborted"},  // by the watchdog, for one of the above
+    {"PyTorch", "all", kLost, "communicator was aborted"},  // The watchdog does this after an NCCL error above.
     {"PyTorch", "2.16", kLost, "watchdog detected operation error"},
     {"TCPStore", "2.9, 2.16", kLost, "connection was likely closed"},
     {"TensorPipe", "all", kLost, "eof: end of file"},
@@ -89,7 +94,8 @@ constexpr auto kErrorTexts = std::to_array<ErrorText>({
     {"", "", kLost, "destination is unreachable"},
 });
 
-// What shows that an error is a communication library's: in its text, or in the path of the code that raised it.
+// An error comes from a communication library if its text contains one of kLibraryNames, or if the path of the code
+// that raised it contains one of kLibraryPaths.
 constexpr auto kLibraryNames = std::to_array<std::string_view>(
     {"gloo", "nccl", "c10d", "tcpstore", "torch.distributed.dist", "tensorpipe", "ucx", "mpi_", "mpich", "mpi4py",
      "mca_btl", "horovod", "ddlaunch.", "ddlaunch::", "the store at "});
@@ -129,7 +135,8 @@ std::string last_logged_error(const std::vector<std::string>& lines) {
     const auto found = std::find_if(lines.rbegin(), end, [&kLevels](const std::string& line) {
         return std::ranges::any_of(kLevels, [&line](std::string_view level) {
             const std::size_t at = line.find(level);
-            return at != std::string::npos && (at == 0 || line[at - 1] != '_');  // not NCCL_ASYNC_ERROR_HANDLING
+            // Ignore a level that is part of a longer name, such as NCCL_ASYNC_ERROR_HANDLING.
+            return at != std::string::npos && (at == 0 || line[at - 1] != '_');
         });
     });
     return found == end ? "" : *found;

@@ -1,7 +1,7 @@
-// The texts by which communication libraries say that another rank is gone or never came: one table.
+// Recognizes the error messages by which communication libraries report that another rank is gone or never arrived.
 //
-// Each text was read in that library's source or binary, in the versions that its row names. Used by last_words(),
-// which finds the error among a worker's lines. Pure.
+// The messages are listed in one table. Each was read in the library's source or binary, in the versions that its row
+// names. last_words() uses these pure functions when it looks for the error in a worker's output.
 #pragma once
 
 #include <string_view>
@@ -10,11 +10,13 @@
 
 namespace ddl::core {
 
-// Never kNoError. `place`: the innermost line of its traceback that names a file, if there is one.
+// Classifies a worker's error message. It never returns kNoError. `place` is the innermost line of the error's
+// traceback that names a file, if there is one.
 [[nodiscard]] Words kind_of_error(std::string_view error, std::string_view place = {});
 
-// Returns the last of a stream's final few lines that a logger has marked as an error, such as "ERROR bad shard", or
-// an empty text. That is only a hint, because programs also log errors that they get over.
+// Searches the last few lines of a worker's output for lines that a logger has marked as an error, such as "ERROR bad
+// shard". Returns the last such line, or "". It is only a hint, because programs also log errors from which they
+// recover.
 [[nodiscard]] std::string last_logged_error(const std::vector<std::string>& lines);
 
 }  // namespace ddl::core

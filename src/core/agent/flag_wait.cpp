@@ -10,7 +10,8 @@ namespace ddl::core {
 namespace {
 
 constexpr std::chrono::minutes kFlagLookInterval(1);
-constexpr std::chrono::minutes kFlagTimeout(10);  // most programs have loaded their model and data by then
+// An unused flag is reported after this time, by which most programs have loaded their model and data.
+constexpr std::chrono::minutes kFlagTimeout(10);
 
 std::string given_value(const plan::LaunchPlan& plan, const char* flag) {
     const auto found = std::ranges::find(plan.given_flags, flag, &plan::Variable::name);
@@ -61,7 +62,7 @@ std::vector<Say> FlagWait::on_deadline(const ProgramSigns& signs, Instant now) {
 
 std::vector<Say> FlagWait::on_job_end(const ProgramSigns& signs, bool was_cut_short) {
     std::erase_if(flags_, [was_cut_short](const WaitingFlag& flag) { return was_cut_short && !flag.warns_after_stop; });
-    if (!std::exchange(look_at_, std::nullopt)) {  // no worker has run here
+    if (!std::exchange(look_at_, std::nullopt)) {  // No worker has run on this node, so there is nothing to report.
         flags_.clear();
     }
     return look(signs, std::nullopt);

@@ -1,8 +1,9 @@
-// Decides when the user is told that a flag which needs the program's help has had no effect.
+// Warns the user when a flag that needs the program's cooperation, such as --snapshots, has had no effect.
 //
-// Owned by run::Driver. Pure. The agent decides this, because the library may not have reached the program. A program
-// that prepares its data looks like one that will never help, so a line during the job only says "yet", and a later
-// line takes it back. Only the node of rank 0 speaks.
+// run::Driver owns this class, which does no I/O. The agent has to give the warning, because ddlaunch's library may
+// never have been loaded into the program. A program that is still preparing its data looks like one that ignores the
+// flag. So a warning during the job says "no effect yet", and a later message withdraws it if the program does use the
+// flag. Only the node of rank 0 warns.
 #pragma once
 
 #include <optional>
@@ -15,12 +16,14 @@
 
 namespace ddl::core {
 
-// The key of the job note that the hook puts when rank 0 calls a trainer. An unsupported one then gives its own reason.
+// The key of the job note that ddlaunch's Python hook publishes when rank 0 starts a trainer. The agent then gives no
+// warning for --snapshots, because the hook itself explains why if the trainer is unsupported.
 inline constexpr std::string_view kTrainerNote = "trainer";
 
-// What the program has done so far, as this node knows it.
+// Which features the program has used so far, as far as this node knows.
 struct ProgramSigns {
-    bool has_trainer = false;  // a program that takes its own snapshots counts too
+    // Whether the program has started a trainer, or takes snapshots by itself.
+    bool has_trainer = false;
     bool uses_snapshots = false;
     bool asks_for_checkpoints = false;
 };
@@ -29,15 +32,17 @@ class FlagWait {
 public:
     explicit FlagWait(const plan::LaunchPlan& plan);
 
-    void begin_round(bool has_rank_0, Instant now);  // a restart does not move the deadlines
+    // The first round starts the timer for the warnings. Later rounds do not reset it.
+    void begin_round(bool has_rank_0, Instant now);
     [[nodiscard]] std::optional<Instant> next_deadline() const {
         return flags_.empty() ? std::nullopt : look_at_;
     }
     [[nodiscard]] std::vector<Say> on_deadline(const ProgramSigns& signs, Instant now);
-    // The caller skips this if a worker has failed, because the program may not have got as far as its training.
+    // Returns the warnings for flags that had no effect during the whole job. The caller skips this if a worker has
+    // failed, because the program may not have reached its training.
     [[nodiscard]] std::vector<Say> on_job_end(const ProgramSigns& signs, bool was_cut_short = false);
-    // After on_job_end(), returns why --strict fails the job, or "" if it does not. Only an unread --resume=STEP does,
-    // because the job has then computed something else than it was asked to.
+    // After on_job_end(), returns why --strict fails the job, or "" if it does not. Only a --resume=STEP that the
+    // program never used fails the job, because the job has then computed something other than what was asked for.
     [[nodiscard]] std::string strict_error() const;
 
 private:
@@ -46,18 +51,22 @@ private:
         bool ProgramSigns::*sign = nullptr;
         std::string_view explanation;
         std::string_view remedy{};
-        bool warns_after_stop = false;  // the user would otherwise misjudge what the next launch starts from
+        // Whether to warn even if the job was stopped early. This is set if the user would otherwise be wrong about the
+        // state from which the next launch starts.
+        bool warns_after_stop = false;
         bool has_warned = false;
         bool is_required = false;
     };
 
-    // `elapsed` is the time since the first round began. It is empty for the last look, at the end of the job.
+    // Checks each flag, and returns the messages that are due. `elapsed` is the time since the first round began, or
+    // nullopt for the final check at the end of the job.
     [[nodiscard]] std::vector<Say> look(const ProgramSigns& signs, std::optional<Duration> elapsed);
 
     std::vector<WaitingFlag> flags_;
     bool has_rank_0_ = false;
     Instant began_{};
-    std::optional<Instant> look_at_;  // unset before the first round and after the end
+    // When to check the flags next. It is unset before the first round and after the end of the job.
+    std::optional<Instant> look_at_;
 };
 
 }  // namespace ddl::core

@@ -12,8 +12,9 @@
 namespace ddl::core {
 namespace {
 
-// Those for which NVIDIA's Xid catalog prescribes a reset or a reboot. It prescribes a restart of the program for 13,
-// 31, 43 and 94, among others. If a memory error is behind 94, the ECC counter shows it.
+// These are the GPU error codes (Xids) for which NVIDIA's Xid catalog prescribes a reset or a reboot. Codes such as 13,
+// 31, 43 and 94 are left out, because it prescribes only a restart of the program for them. If a memory error has
+// caused Xid 94, the ECC counter reveals that.
 constexpr auto kDeviceXids = std::to_array<std::pair<int, const char*>>({{48, "double-bit ECC error"},
                                                                          {62, "microcontroller halted"},
                                                                          {64, "memory could not be remapped"},
@@ -28,17 +29,19 @@ constexpr auto kDeviceXids = std::to_array<std::pair<int, const char*>>({{48, "d
                                                                          {143, "initialisation failed"},
                                                                          {158, "fatal timeout"}});
 constexpr int kXidOffTheBus = 79;
-// Values of nvmlDeviceGpuRecoveryAction_t. 5 is left out: it concerns the whole NVLink domain, not this node.
+// The values of nvmlDeviceGpuRecoveryAction_t that ask for a reset or a reboot. The value 5 is left out, because it
+// concerns the whole NVLink domain and not this node.
 constexpr std::array kResetActions = {1U, 4U, 6U};
 constexpr std::array kRebootActions = {2U, 7U};
-// The driver sets this on healthy GPUs when the NVLink fabric changes, and clears it once their traffic has ended.
+// The driver sets this recovery action on healthy GPUs when the NVLink fabric changes, and clears it once their traffic
+// to other GPUs has ended.
 constexpr unsigned kDrainPeerTraffic = 3;
 
 bool has_new_xid(const GpuHealth& before, const GpuHealth& now, int xid) {
     return now.xids.contains(xid) && (!before.xids.contains(xid) || now.xids.at(xid) > before.xids.at(xid));
 }
 
-// What is wrong with the GPU and what to do, if anything.
+// Describes what is wrong with the GPU and how to repair it. The finding's text is empty if the GPU is healthy.
 HardwareFinding gpu_fault(int index, const GpuHealth& before, const GpuHealth& now) {
     std::vector<std::string> signs;
     if (now.is_lost) {
@@ -72,7 +75,8 @@ HardwareFinding gpu_fault(int index, const GpuHealth& before, const GpuHealth& n
     return {.text = text, .may_pass = signs.size() == transient_signs};
 }
 
-// The places in `gpus` that CUDA_VISIBLE_DEVICES names. A lost GPU has no UUID to be found by.
+// Returns the indexes in `gpus` of the GPUs that CUDA_VISIBLE_DEVICES selects. A lost GPU no longer reports its UUID,
+// so if a UUID in the variable matches no GPU, all lost GPUs are included.
 std::vector<int> visible_gpus(const std::optional<std::string>& variable, const std::vector<GpuHealth>& gpus) {
     GpuInventory inventory{true};
     for (const GpuHealth& one : gpus) {
@@ -95,7 +99,8 @@ std::vector<int> visible_gpus(const std::optional<std::string>& variable, const 
     return places;
 }
 
-// NCCL reads the number with strtoll(), and compares the name in any case.
+// Whether NCCL is told not to use InfiniBand. Like NCCL, this parses NCCL_IB_DISABLE with strtoll(), and compares
+// NCCL_NET without regard to case.
 bool is_infiniband_off(const HardwareUse& use) {
     const auto lower = [](unsigned char letter) {
         return std::tolower(letter);
@@ -132,7 +137,8 @@ void HardwareJudge::add_devices(const std::vector<GpuHealth>& gpus) {
 }
 
 void HardwareJudge::update(Device& device, const HardwareReading& reading) {
-    const std::string& uuid = device.now.gpu.uuid;  // empty if the calls of the first reading have failed
+    // The UUID is empty if NVML failed in the first reading. The GPU is then matched by its index.
+    const std::string& uuid = device.now.gpu.uuid;
     const auto found = std::ranges::find_if(reading.gpus, [&device, &reading, &uuid](const GpuHealth& one) {
         return !one.is_lost && (uuid.empty() ? &one - reading.gpus.data() == device.index : one.gpu.uuid == uuid);
     });
@@ -142,7 +148,8 @@ void HardwareJudge::update(Device& device, const HardwareReading& reading) {
     }
     device.now = *found;
     if (found->recovery_action == kDrainPeerTraffic && !living_.empty()) {
-        device.now.recovery_action = 0;  // the traffic need not end before the workers do
+        // This is no fault yet, because the GPU's peer traffic may go on as long as workers run.
+        device.now.recovery_action = 0;
     }
     std::map<int, int> ranks_by_pid = reading.children;
     for (const auto& [local_rank, pid] : living_) {
@@ -154,7 +161,8 @@ void HardwareJudge::update(Device& device, const HardwareReading& reading) {
             located_.insert(local_rank);
         }
     }
-    // While all workers live and the driver lists processes, the rest is a desktop's or another container's.
+    // While no worker has exited and the driver lists processes, memory that no listed process holds must belong to
+    // somebody else, such as a desktop or another container.
     if (ended_.empty() && !found->process_bytes.empty()) {
         device.others_bytes = unowned_bytes(*found).value_or(device.others_bytes);
     }
@@ -167,13 +175,14 @@ void HardwareJudge::on_reading(const HardwareReading& reading) {
     for (Device& device : devices_) {
         update(device, reading);
     }
-    // NCCL opens adapters also in a job of one node, and MPI may open those that NCCL is told to leave alone.
+    // Ignore the ports if the job does not need them, even if they are open. NCCL opens adapters in a single-node job
+    // too, and MPI may open the adapters that NCCL is told not to use.
     if (nodes_ == 1 || is_infiniband_off(use_)) {
         ports_.clear();
         return;
     }
     for (auto& [name, port] : ports_) {
-        port.is_up = false;  // an adapter may vanish
+        port.is_up = false;  // A port that is missing from the reading counts as down.
     }
     for (const PortHealth& port : reading.ports) {
         if (port.is_up && (port.is_open || ports_.contains(port.name)) && is_port_selected(port.name, use_.adapters)) {
@@ -239,11 +248,13 @@ HardwareFinding HardwareJudge::finding() const {
 }
 
 std::string HardwareJudge::late_memory() const {
-    constexpr std::int64_t kSlackShare = 20;  // the driver's own use varies, and so little is not worth a wait
+    // Ignore up to a twentieth of a GPU's memory. The driver's own use varies, and so little is not worth waiting for.
+    constexpr std::int64_t kSlackShare = 20;
     const bool lists_processes =
         std::ranges::any_of(devices_, [](const Device& one) { return !one.now.process_bytes.empty(); });
     if (!living_.empty() && !lists_processes) {
-        return "";  // it may be that of the workers that stay
+        // Without a list of processes, the used memory may belong to the workers that are still running.
+        return "";
     }
     for (const Device& device : devices_) {
         const std::int64_t late = unowned_bytes(device.now).value_or(0) - device.others_bytes;
@@ -259,8 +270,8 @@ bool HardwareJudge::is_used(const Device& device) const {
     return device.has_had_worker || is_default_of_unseen_rank;
 }
 
-// Returns the used memory that no living process holds. That is unknown under MIG, whose other instances are not
-// listed.
+// Returns the used GPU memory that no living process holds. Returns nullopt if that is unknown, as under MIG, where the
+// processes of other GPU instances are not listed.
 std::optional<std::int64_t> HardwareJudge::unowned_bytes(const GpuHealth& gpu) const {
     std::int64_t bytes = gpu.used_bytes;
     for (const auto& [pid, own] : gpu.process_bytes) {

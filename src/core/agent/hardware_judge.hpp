@@ -1,7 +1,9 @@
-// Decides from readings whether the job's GPUs and ports are broken, and whether ended workers still hold GPU memory.
+// Decides from hardware readings whether the job's GPUs or InfiniBand ports are broken, and whether workers that have
+// exited still hold GPU memory.
 //
-// Pure. Used by run/live/hardware_service, run/live/hardware_watch and by `ddlaunch test`. Only what NVIDIA
-// documents as a fault of the device counts: no error that a program can cause, and no counter from before the round.
+// run/live/hardware_service, run/live/hardware_watch and `ddlaunch test` use this file, which does no I/O. Only what
+// NVIDIA documents as a fault of the device counts. Errors that a program can cause do not count, and neither do errors
+// that were counted before the round began.
 #pragma once
 
 #include <map>
@@ -17,19 +19,23 @@
 namespace ddl::core {
 
 struct HardwareUse {
-    std::optional<std::string> devices{};  // the workers' CUDA_VISIBLE_DEVICES
-    int workers = 0;                       // local rank N counts as using device N until NVML shows its GPU
-    std::string adapters{};                // their NCCL_IB_HCA
-    std::string ib_disable{};              // their NCCL_IB_DISABLE
-    std::string network{};                 // their NCCL_NET
+    // The workers' CUDA_VISIBLE_DEVICES, if it is set.
+    std::optional<std::string> devices{};
+    // The number of workers. Local rank N is assumed to use visible device N until NVML shows which GPU it uses.
+    int workers = 0;
+    std::string adapters{};    // The workers' NCCL_IB_HCA.
+    std::string ib_disable{};  // The workers' NCCL_IB_DISABLE.
+    std::string network{};     // The workers' NCCL_NET.
 };
 
-// What one reading shows. The first three members are those of wire::HardwareFault.
+// The fault that one hardware reading shows. `text` describes it, and is empty if there is none. `is_new` says that it
+// appeared during the round, and `local_rank` is the rank whose GPU it affects, or -1.
 struct HardwareFinding {
     std::string text{};
     bool is_new = false;
     int local_rank = -1;
-    bool may_pass = true;  // all signs can end by themselves: a GPU out of reach or draining, a port that is down
+    // Whether all symptoms may go away by themselves: an unreachable or draining GPU, or a port that is down.
+    bool may_pass = true;
 };
 DDL_FIELDS(HardwareFinding, text, is_new, local_rank, may_pass)
 
@@ -39,7 +45,7 @@ public:
     }
 
     void on_reading(const HardwareReading& reading);
-    // The faults of the latest reading no longer count as new. Those of the first reading never do.
+    // Makes the faults in the latest reading count as old from now on. Faults in the very first reading are always old.
     void mark_faults_old();
     void begin_round(int nodes);
     void on_worker_started(int local_rank, int pid);
@@ -48,21 +54,27 @@ public:
         return living_;
     }
 
-    // These judge the latest reading.
+    // Returns the fault that the latest reading shows. Its text is empty if the hardware is healthy.
     [[nodiscard]] HardwareFinding finding() const;
-    [[nodiscard]] std::string late_memory() const;  // "70 GiB of GPU 0"; empty: there is none
+    // Describes GPU memory that exited workers have not released yet, such as "70 GiB of GPU 0". Returns "" if the
+    // latest reading shows none.
+    [[nodiscard]] std::string late_memory() const;
 
 private:
     struct Device {
-        int index = 0;       // as nvidia-smi counts
-        int place = 0;       // among the visible ones that worked at first
-        GpuHealth before{};  // when the round began
+        // The GPU's index as nvidia-smi shows it.
+        int index = 0;
+        // The GPU's position among the visible GPUs that worked in the first reading.
+        int place = 0;
+        // The GPU's state when the round began.
+        GpuHealth before{};
         GpuHealth now{};
-        std::int64_t others_bytes = 0;  // that no process is listed for, and that the workers did not hold
+        // The used memory that belongs neither to a listed process nor to this job's workers.
+        std::int64_t others_bytes = 0;
         bool has_had_worker = false;
     };
     struct Port {
-        bool was_up = true;  // when the round began
+        bool was_up = true;  // Whether the port was up when the round began.
         bool is_up = true;
     };
 
@@ -73,25 +85,32 @@ private:
 
     HardwareUse use_;
     std::vector<Device> devices_;
-    std::map<std::string, Port> ports_;  // those that have been seen up, and in use
-    std::map<int, int> living_;          // pids by local rank
-    std::set<int> ended_;                // pids, in this round
-    std::set<int> located_;              // local ranks that NVML has shown on some GPU
-    int nodes_ = 1;                      // of this round
+    // The InfiniBand ports that have been seen both up and in use, by name.
+    std::map<std::string, Port> ports_;
+    // The pids of the running workers, by local rank.
+    std::map<int, int> living_;
+    // The pids of the workers that have exited in this round.
+    std::set<int> ended_;
+    // The local ranks that NVML has listed on some GPU.
+    std::set<int> located_;
+    // The number of nodes in this round.
+    int nodes_ = 1;
 };
 
-// Turns findings into a fault once every reading has shown one for long enough: half a second, or `limit` if it may
-// pass. One healthy reading ends both the doubt and the fault.
+// Reports a hardware fault only once all readings have shown a fault for long enough. That is half a second, or `limit`
+// for a fault that may go away by itself. One healthy reading clears the fault and restarts the wait.
 class LastingFault {
 public:
     explicit LastingFault(Duration limit) : limit_(limit) {
     }
 
     void on_finding(const HardwareFinding& finding, Instant now);
-    void begin_round() {  // the next reading must show the fault again
+    // Clears the fault, so that it is reported in the new round only if the next reading shows it again.
+    void begin_round() {
         fault_ = {};
     }
-    [[nodiscard]] bool is_in_doubt() const {  // then the caller should read again soon
+    // Whether a fault has been seen but has not lasted long enough yet. The caller should then read again soon.
+    [[nodiscard]] bool is_in_doubt() const {
         return seen_since_ && fault_.text.empty();
     }
     [[nodiscard]] const wire::HardwareFault& fault() const {
@@ -104,7 +123,7 @@ private:
     wire::HardwareFault fault_;
 };
 
-// Whether NCCL may use the port "mlx5_0:1", by the value of NCCL_IB_HCA.
+// Whether NCCL may use `port`, such as "mlx5_0:1", if NCCL_IB_HCA has the value `adapters`.
 [[nodiscard]] bool is_port_selected(std::string_view port, std::string_view adapters);
 
 }  // namespace ddl::core

@@ -12,7 +12,8 @@ namespace ddl::core {
 namespace {
 
 constexpr auto kHoldAfterStopSignal = std::chrono::milliseconds(500);
-constexpr auto kHoldAfterExit = std::chrono::milliseconds(150);  // this delays the end of every round under Slurm
+// This hold is short, because it delays the end of every round under Slurm.
+constexpr auto kHoldAfterExit = std::chrono::milliseconds(150);
 static_assert(kHoldAfterExit < kWaitForOtherCause,
               "survivors under run_elastic would take a peer's exit for their own error");
 
@@ -21,8 +22,8 @@ bool is_death_by_stop_signal(const WorkerEnded& ended) {
     return signal == SIGTERM || signal == SIGINT;
 }
 
-// A program's own handler may exit with any code. Without one, the signal shows in the death of the worker or of its
-// data loader.
+// Whether the stop signal explains this exit. If the program has its own handler for the signal, any exit code may
+// result. Otherwise the signal must have killed the worker or one of its data loader processes.
 bool is_caused_by_stop(const WorkerEnded& ended, SignalCatcher catcher) {
     return is_death_by_stop_signal(ended) || (catcher == SignalCatcher::kProgram && !ended.signalled) ||
            has_lost_a_loader(ended.stderr_tail);
@@ -50,7 +51,8 @@ HeldExits::Meaning HeldExits::meaning(Instant now, std::optional<SignalCatcher> 
     if (!until_ || !stop) {
         return until_ && *until_ <= now ? Meaning::kOwnExits : Meaning::kUndecided;
     }
-    // Where the library catches SIGTERM, only a wrapper script dies of it, and its program can still take a snapshot.
+    // If ddlaunch's library catches SIGTERM, a worker that died of it was only a wrapper script. The program that the
+    // script started still runs, and can take a snapshot.
     const auto is_wrapper = [&stop](const Held& held) {
         return stop == SignalCatcher::kLibrary && held.ended.signalled && held.ended.status == SIGTERM;
     };

@@ -1,7 +1,8 @@
-// Holds back the exit of a worker that may have had a stop signal just before its agent.
+// Delays the handling of a worker's exit if the worker may have received a stop signal just before its agent did.
 //
-// A part of core::Agent. Some schedulers signal all processes of a job, workers first. Such a worker has neither failed
-// nor finished, but only the agent's own signal shows that. So the round hears of its exit a moment later:
+// This class is part of core::Agent. Some schedulers signal all processes of a job, the workers first. A worker that
+// exits for that reason has neither failed nor finished, but the agent learns this only when its own signal arrives. So
+// the agent holds the exit for a moment before it reports it:
 //
 //   how the worker has ended                          | held for
 //  ---------------------------------------------------+---------------------------------------------------
@@ -22,22 +23,23 @@ namespace ddl::core {
 class HeldExits {
 public:
     enum class Meaning : std::uint8_t {
-        kUndecided,  // the exits stay held
-        kOwnExits,   // the workers have finished or failed by themselves
-        kStopped     // the stop signal has ended them, so no checkpoint can come
+        kUndecided,  // The exits must be held for longer.
+        kOwnExits,   // The workers have finished or failed by themselves.
+        kStopped     // The stop signal has ended the workers, so they cannot write a last checkpoint.
     };
 
-    // Returns false if no stop signal can explain this exit. It is then not held.
+    // Holds the exit and returns true if a stop signal might explain it. Otherwise the caller must handle the exit now.
     [[nodiscard]] bool hold(const AgentContext& context, const WorkerEnded& ended);
 
-    // `stop` is set while the agent has had its SIGTERM and waits for the last checkpoint. It says what catches that
-    // signal in the workers. The holding time does not run out during that wait.
+    // Decides what the held exits mean. `stop` is set if the agent has received SIGTERM and is waiting for the workers'
+    // last checkpoint, and says which code in the workers catches SIGTERM. Held exits do not time out during that wait.
     [[nodiscard]] Meaning meaning(Instant now, std::optional<SignalCatcher> stop) const;
     [[nodiscard]] std::optional<Instant> next_deadline() const {
         return until_;
     }
 
-    // Both return the exits in their order. release() adds the holding time to their ages.
+    // Both functions return the held exits in the order of their arrival, with the holding time added to their ages.
+    // release_as_stopped() also marks each worker as ended by the stop.
     [[nodiscard]] std::vector<WorkerEnded> release(Instant now);
     [[nodiscard]] std::vector<WorkerEnded> release_as_stopped(Instant now);
 
@@ -47,7 +49,8 @@ private:
         Instant since{};
     };
     std::vector<Held> held_;
-    std::optional<Instant> until_;  // set while any exit is held
+    // When the held exits are released. It is unset if no exit is held.
+    std::optional<Instant> until_;
 };
 
 }  // namespace ddl::core

@@ -36,7 +36,8 @@ void Interruption::on_session_down() {
     announced_ = false;
 }
 
-// A coordinator that answers needs up to a lease timeout more to regain its own right to grant leases.
+// The deadline for a new lease is one lease timeout later than the interruption limit. Once the coordinator is
+// reachable again, it may need that long to regain its own right to grant leases.
 void Interruption::on_lease_over(AgentContext& context) {
     unleased_ = true;
     const std::string cause = "cannot reach the coordinator, or it has lost its quorum: ";

@@ -1,8 +1,9 @@
-// How a node waits out an interruption: a coordinator that is silent, or grants no lease.
+// Handles a node's wait during an interruption, in which the coordinator does not answer or grants no lease.
 //
-// A part of core::Agent. Workers are paused while there is no lease, and continue when the same session grants one
-// again: a coordinator that had replaced the round would have said Stop before. The workers of a final round are not
-// paused. This class keeps the time and tells the user. What follows when the time is over is the agent's to decide.
+// This class is part of core::Agent. Workers are paused while the node has no lease. They continue when the same
+// session grants a lease again, which is safe because a coordinator that had ended the round would have sent Stop
+// first. The workers of the job's final round are not paused. This class keeps the deadlines and informs the user. The
+// agent decides what to do when a deadline has passed.
 #pragma once
 
 #include "core/agent/agent_context.hpp"
@@ -18,13 +19,17 @@ public:
     void begin_round(const AgentContext& context, bool is_final) {
         final_ = is_final && is_tolerated(context);
     }
-    void end_round(AgentContext& context);  // its workers are gone
+    // Call it when all workers of the round have exited.
+    void end_round(AgentContext& context);
 
-    void on_silence(AgentContext& context);  // for a lease timeout
-    bool on_answer(AgentContext& context);   // whether that ends a silence
+    // Call it when the coordinator has not answered for a whole lease timeout.
+    void on_silence(AgentContext& context);
+    // Call it for each message from the coordinator. Returns whether the message ends a period of silence.
+    bool on_answer(AgentContext& context);
     void on_session_down();
     void on_lease_over(AgentContext& context);
-    void on_lease(AgentContext& context);  // a valid one
+    // Call it when the coordinator has granted a lease that is still valid.
+    void on_lease(AgentContext& context);
 
     [[nodiscard]] bool in_final_round() const {
         return final_;
@@ -35,10 +40,11 @@ public:
     [[nodiscard]] bool has_paused() const {
         return unleased_ && !final_;
     }
-    [[nodiscard]] Duration silence(const AgentContext& context) const;  // so far; only while is_silent()
+    // Returns how long the coordinator has been silent. The result is valid only while is_silent() is true.
+    [[nodiscard]] Duration silence(const AgentContext& context) const;
 
     [[nodiscard]] bool is_silence_over_limit(const AgentContext& context) const;
-    // True once. The workers stay paused.
+    // Returns true once, when the node has waited too long for a new lease. The workers stay paused.
     [[nodiscard]] bool gives_up_on_lease(const AgentContext& context);
     [[nodiscard]] std::optional<Instant> next_deadline(const AgentContext& context) const;
 
@@ -50,7 +56,8 @@ private:
     bool final_ = false;
     bool unleased_ = false;
     bool announced_ = false;
-    std::optional<Instant> silent_since_;  // when it was noticed
+    // When the silence was noticed, which is one lease timeout after it began.
+    std::optional<Instant> silent_since_;
     std::optional<Instant> lease_due_;
 };
 

@@ -13,7 +13,8 @@ bool is_stopped_by_signal(const wire::JobOver& over) {
 
 JobExit decide_exit(const plan::LaunchPlan& plan, const Report& report, const ExitContext& context) {
     using enum JobExit::Output;
-    constexpr int kFewNodes = 16;  // of more, srun itself says that they have ended
+    // With more nodes than this, a node prints no line of its own, because srun already lists the tasks that ended.
+    constexpr int kFewNodes = 16;
     const wire::JobOver& over = report.over;
     JobExit exit{plan.exit_code_class ? exit_code_class(over) : over.exit_code, over.why};
     if (plan.exit_code_pod) {
@@ -21,7 +22,8 @@ JobExit decide_exit(const plan::LaunchPlan& plan, const Report& report, const Ex
     }
     const bool by_sigterm = over.origin == wire::ExitOrigin::kLauncher &&
                             (over.exit_code == kExitStopped || over.exit_code == kExitSignalBase + SIGTERM);
-    if (by_sigterm && !context.order_to_leave.empty()) {  // nobody has sent that signal
+    // Report the reason of `ddlaunch stop` or `ddlaunch drain`. They act like SIGTERM, but no signal was really sent.
+    if (by_sigterm && !context.order_to_leave.empty()) {
         exit.why = context.order_to_leave;
     }
     if (over.exit_code != 0 && context.is_stopped_by_command) {

@@ -1,6 +1,7 @@
 // Decides how a node reports the end of its job: the exit code, the reason, and who prints what.
 //
-// Called by run::Driver for a Report. Nodes that share a console print one report between them. Pure.
+// run::Driver calls these pure functions when the agent emits its final Report. If several nodes share a console, only
+// one of them prints the report.
 #pragma once
 
 #include "core/agent/agent_events.hpp"
@@ -10,12 +11,14 @@ namespace ddl::core {
 
 struct ExitContext {
     bool has_starter = false;
-    bool is_over_elsewhere = false;  // the starter says that the job has ended without this node
-    std::string order_to_leave{};    // the reason that `ddlaunch stop` or `drain` gave; empty: there was none
+    // Whether the process that started this node (the starter) has said that the job ended without this node.
+    bool is_over_elsewhere = false;
+    // The reason that `ddlaunch stop` or `ddlaunch drain` gave. It is empty if neither told this node to leave.
+    std::string order_to_leave{};
     bool is_stopped_by_command = false;
 };
 
-// `ddlaunch stop` and `drain` count too, because they act like SIGTERM.
+// Whether a signal has ended the job. `ddlaunch stop` and `ddlaunch drain` count too, because they act like SIGTERM.
 [[nodiscard]] bool is_stopped_by_signal(const wire::JobOver& over);
 
 struct JobExit {
@@ -24,15 +27,18 @@ struct JobExit {
     int code = 0;
     std::string why;
     Output output = Output::kNothing;
-    std::string stopped_by{};  // as in the result file: "command", "signal", or empty
+    // What has stopped the job, as the result file names it: "command", "signal", or "" if it was not stopped.
+    std::string stopped_by{};
 };
 
 [[nodiscard]] JobExit decide_exit(const plan::LaunchPlan& plan, const Report& report, const ExitContext& context);
 
-// --exit-code=class: 0 success, 65 worth another try, 67 not, 2 usage.
+// Returns the exit code for --exit-code=class: 0 for success, 65 if another try may succeed, 67 if it will not, and 2
+// for a usage error.
 [[nodiscard]] int exit_code_class(const wire::JobOver& over);
 
-// --exit-code=pod: 128 and above only where a new pod can help, since PyTorchJob retries exactly these.
+// Returns the exit code for --exit-code=pod. It is 128 or above only if a new pod could help, because Kubeflow's
+// PyTorchJob retries exactly those codes.
 [[nodiscard]] int exit_code_of_pod(const wire::JobOver& over, bool stopped_on_purpose);
 
 }  // namespace ddl::core

@@ -1,6 +1,7 @@
-// What a signal means where a batch system has its own way of stopping a job.
+// Interprets the signals of batch systems that have their own way of stopping a job, such as LSF and Grid Engine.
 //
-// Pure; owned by SignalPolicy and by Starter, which ask it before core::StopSignals.
+// SignalPolicy and Starter each own an instance, and pass a signal to it before they pass it to core::StopSignals. This
+// class does no I/O.
 #pragma once
 
 #include <csignal>
@@ -15,8 +16,10 @@ class PlatformSignals {
 public:
     enum class Meaning : std::uint8_t {
         kAsUsual,
-        kReminder,     // LSF's SIGTERM after its SIGINT: nobody is impatient, and workers may go on saving
-        kKillWarning,  // Grid Engine's SIGUSR2: the job stops
+        // The SIGTERM that LSF sends after its SIGINT. It is no second request to stop, so workers may go on saving.
+        kReminder,
+        // The SIGUSR2 by which Grid Engine warns that it is about to kill the job.
+        kKillWarning,
     };
 
     explicit PlatformSignals(plan::PlatformStop stop) : stop_(stop) {

@@ -38,7 +38,8 @@ std::string overdue_text(const wire::OpenSection& section, Duration lasted, Dura
 
 }  // namespace
 
-// Records a sign of progress, which ends a pause. Unless `is_usual`, the next sign makes it forget this pause.
+// Records a sign of progress, which ends the current pause. If `is_usual` is false, this pause is forgotten when the
+// next sign arrives.
 void ProgressJudge::Pauses::end(Instant now, bool is_usual) {
     if (std::exchange(is_last_usual, is_usual)) {
         remembered = longest();
@@ -97,7 +98,7 @@ void ProgressJudge::look_by(Instant time) {
     round_.next_look = std::min(round_.next_look, time);
 }
 
-// True: some worker has begun a step or a section since the last look.
+// Updates the step counts. Returns whether any worker has begun a step or a section since the last check.
 bool ProgressJudge::count_steps(const NodeProgress& node, Instant now) {
     constexpr std::uint64_t kCompilingSteps = 2;  // A round's first steps may compile, and so take longer.
     const std::uint64_t steps_before = round_.step_count;
@@ -133,7 +134,7 @@ std::optional<wire::StepPace> ProgressJudge::judge_steps(const NodeProgress& nod
     if (expects_steps_ || !node.counts.empty()) {
         look_by(now + interval(now));
     }
-    // The first steps of a round may load and compile.
+    // Allow much longer pauses during a round's first steps, which may load data and compile code.
     const Duration shortest = is_past_first_steps() ? std::chrono::seconds(5) : std::chrono::minutes(10);
     wire::StepPace pace{.since_step = now - round_.steps.since, .longest_pause = round_.steps.longest()};
     pace.allowed = is_past_first_steps() ? Duration::zero() : std::chrono::minutes(30);
@@ -154,12 +155,14 @@ std::optional<wire::StepPace> ProgressJudge::judge_steps(const NodeProgress& nod
 
 void ProgressJudge::judge_sections(const NodeProgress& node, const PageSections& page, Instant now,
                                    ProgressNews& news) {
-    // A suspended process is blamed at once. A running one may be waiting for it, and so is blamed this much later.
+    // A suspended process is reported as hung as soon as it exceeds its limit. A running process is reported this much
+    // later, because it may only be waiting for a suspended one.
     constexpr Duration kBenefitOfDoubt = milliseconds(400);
-    if (page.sections.shortest_limit != 0) {  // A section may begin right after this look, without a message.
+    // Check again within the shortest limit, because a worker does not notify the agent when it opens a section.
+    if (page.sections.shortest_limit != 0) {
         look_by(now + milliseconds(page.sections.shortest_limit));
     }
-    // The innermost section comes first, because it tells most.
+    // Check the innermost section first, because it locates a hang most precisely.
     for (auto section = page.sections.open.rbegin(); section != page.sections.open.rend(); ++section) {
         const Duration limit = section_limit(*section);
         if (limit == Duration::zero() || round_.hung_ranks.contains(page.local_rank)) {
@@ -180,7 +183,8 @@ void ProgressJudge::judge_sections(const NodeProgress& node, const PageSections&
     }
 }
 
-// The report is repeated after each tenth of the limit, so that the other nodes' silence can be compared with it.
+// Returns a report if the workers have printed nothing for --hang-timeout. The report is repeated after each further
+// tenth of that time, so that the coordinator can tell whether all nodes are silent at once.
 std::optional<WorkersSilent> ProgressJudge::judge_timeout(Instant now) {
     if (hang_timeout_ <= Duration::zero()) {
         return std::nullopt;
@@ -200,7 +204,8 @@ bool ProgressJudge::is_past_first_steps() const {
     return round_.step_count >= kFirstSteps;
 }
 
-// A few sections may only be those of a program's start.
+// Whether the workers are known to report steps. Unnumbered steps count only once there are several, because a few
+// sections may belong to the program's start-up.
 bool ProgressJudge::has_steps() const {
     return round_.steps.signs > 0 && (round_.has_numbers || is_past_first_steps());
 }
@@ -209,7 +214,8 @@ Duration ProgressJudge::step_time() const {
     return round_.usual_time / static_cast<std::int64_t>(std::clamp<std::uint64_t>(round_.usual_steps, 1, INT64_MAX));
 }
 
-// A program may report a step when it is done. Zero would mean that the workers have never started.
+// One step's time is subtracted, because a program may report a step only when it is done. The result is never zero,
+// because callers take zero to mean that the workers never started.
 std::optional<Duration> ProgressJudge::start_time() const {
     if (!has_steps()) {
         return std::nullopt;
@@ -224,9 +230,9 @@ std::optional<Duration> ProgressJudge::overdue(Instant now) const {
     return std::max(now - round_.steps.since - step_time() - interval(now), Duration::zero());
 }
 
-// Returns the time between two looks for steps.
-// A fiftieth of the time so far keeps the account's error at 2 %. Workers that share their memory and never report a
-// step cause some hundred looks in all.
+// Returns the time between two checks for new steps. It is a fiftieth of the time since `dense_from`, which limits the
+// error in the job's time accounting to 2 %. Since the interval grows, workers that never report a step cause only a
+// few hundred checks in all.
 Duration ProgressJudge::interval(Instant now) const {
     const Duration share = std::max<Duration>((now - round_.dense_from) / 50, std::chrono::milliseconds(50));
     return expects_steps_ ? std::min<Duration>(share, std::chrono::seconds(1)) : share;

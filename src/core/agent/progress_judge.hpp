@@ -1,7 +1,9 @@
-// Decides whether a node's workers make progress, by their steps, sections and output, and when to look again.
+// Decides whether a node's workers make progress, and when to check again. The signs of progress are training steps,
+// sections (parts of the program that it has marked for timing) and output.
 //
-// Owned by run::ProgressWatch, which reads the workers' memory and the clock. Pure. A pause of steps or output says
-// nothing about the job, because this node may wait for another; core::RoundStandstill combines the nodes' reports.
+// run::ProgressWatch owns this class, and reads the workers' shared memory and the clock for it. The class does no I/O.
+// A pause of steps or output on one node does not prove a hang, because the node may be waiting for another. So
+// core::RoundStandstill combines the nodes' reports. The table shows each sign's limit, and the result of exceeding it.
 //
 //   Sign      Given limit      Learned limit: three times the usual pause            Result
 //   section   the program's    10 s or more; the 99th percentile, from 20 times on   The worker has hung
@@ -22,7 +24,7 @@
 
 namespace ddl::core {
 
-using StepCounts = std::map<int, wire::StepCount>;  // by pid
+using StepCounts = std::map<int, wire::StepCount>;  // Maps each pid to the steps that the process has reported.
 
 struct PageSections {
     int local_rank = 0;
@@ -32,14 +34,19 @@ struct PageSections {
 
 struct NodeProgress {
     StepCounts counts{};
-    std::vector<PageSections> pages{};          // A process has a page for each copy of the library.
-    std::uint64_t page_time = 0;                // now, on the clock of the shared memory
-    std::function<bool(int pid)> is_stopped{};  // is costly, and so asked only about a process that misses a limit
+    // The sections in each shared memory page. A process has one page for each copy of the library that it has loaded.
+    std::vector<PageSections> pages{};
+    // The current time in milliseconds, on the clock that the shared memory pages use.
+    std::uint64_t page_time = 0;
+    // Tells whether a process is suspended. This is costly, so it is called only for a process that exceeds a limit.
+    std::function<bool(int pid)> is_stopped{};
 };
 
 struct ProgressNews {
-    std::vector<Hung> hung;                    // each rank once in a round
-    std::map<int, std::int32_t> hung_threads;  // by pid; 0: not known
+    // The ranks that have exceeded a section's limit. Each rank is reported only once in a round.
+    std::vector<Hung> hung;
+    // Maps the pid of each hung process to the id of the hung thread, which is 0 if it is unknown.
+    std::map<int, std::int32_t> hung_threads;
     std::optional<wire::StepPace> pace;
     std::optional<WorkersSilent> silent;
 };
@@ -49,29 +56,35 @@ public:
     explicit ProgressJudge(Duration hang_timeout) : hang_timeout_(hang_timeout) {  // Zero turns the timeout off.
     }
 
-    void begin_round(const StepCounts& kept, Instant now);  // `kept`: the workers that run already
-    void restart_limits(Instant now);                       // Sections and silence count from now.
-    void set_paused(bool paused, Instant now);              // The agent has stopped or continued the workers.
+    // `kept` has the step counts of the workers that are still running from the previous round.
+    void begin_round(const StepCounts& kept, Instant now);
+    // Restarts the time limits of open sections and of missing output at `now`.
+    void restart_limits(Instant now);
+    // Records that the agent has suspended or continued the workers.
+    void set_paused(bool paused, Instant now);
     void on_output(Instant at);
-    // Call this at next_look(), and when a worker shares its memory or sets a limit. Further looks do no harm.
+    // Checks the workers' progress, and returns what is new. Call it at next_look(), and whenever a worker attaches its
+    // shared memory or sets a limit. Additional calls do no harm.
     [[nodiscard]] ProgressNews look(const NodeProgress& node, Instant now);
     [[nodiscard]] Instant next_look() const {
         return round_.next_look;
     }
 
     [[nodiscard]] bool is_past_first_steps() const;
-    // Both are unset until the workers of this round are known to report steps.
-    [[nodiscard]] std::optional<Duration> start_time() const;          // until the first step began
-    [[nodiscard]] std::optional<Duration> overdue(Instant now) const;  // by which the next step is late
-    [[nodiscard]] Duration longest_pause() const {                     // between two steps, even if they have sections
+    // start_time() returns the time from the round's start until its first step began. overdue() returns how late the
+    // next step is. Both return nullopt until the workers of this round are known to report steps.
+    [[nodiscard]] std::optional<Duration> start_time() const;
+    [[nodiscard]] std::optional<Duration> overdue(Instant now) const;
+    // Returns the longest time between two steps. It is at least the mean step time, even if sections divide the steps.
+    [[nodiscard]] Duration longest_pause() const {
         return std::max(round_.steps.longest(), step_time());
     }
 
 private:
-    // The pauses between the signs of one kind. A pause is remembered for good only when a further one has ended,
-    // because it may have ended in an error.
+    // Measures the pauses between consecutive signs of progress. A pause enters `remembered` only once the next pause
+    // has ended too, because what ended it may have been an error and not real progress.
     struct Pauses {
-        Instant since{};  // the last sign, or the beginning of the round
+        Instant since{};  // The time of the last sign of progress, or of the round's beginning.
         Duration remembered{};
         Duration last{};
         bool is_last_usual = false;
@@ -89,8 +102,10 @@ private:
         Instant limits_from{};
         Instant looked_at{};
         Instant next_look{};
-        Instant dense_from{};  // Looks for steps become rarer from here on.
-        Instant timeout_at{};  // Silence is next compared with --hang-timeout then.
+        // The checks for new steps are most frequent at this time, and become rarer afterwards.
+        Instant dense_from{};
+        // When the time without output is next compared with --hang-timeout.
+        Instant timeout_at{};
         Pauses steps{};
         Instant output_at{};
         StepCounts at_start{};
@@ -99,7 +114,7 @@ private:
         bool has_numbers = false;
         Duration usual_time{};  // Total time of the steps after a round's first two.
         std::uint64_t usual_steps = 0;
-        // What has been reported:
+        // These members record what has already been reported, so that it is not reported again.
         wire::StepPace pace{};
         std::set<int> hung_ranks{};
     };
@@ -115,7 +130,7 @@ private:
 
     Duration hang_timeout_;
     Round round_;
-    bool expects_steps_ = false;  // This round or an earlier one has had steps.
+    bool expects_steps_ = false;  // Whether workers have reported steps in this round or an earlier one.
     bool is_paused_ = false;
 };
 

@@ -36,7 +36,8 @@ void RaisedErrors::on_worker_ended(WorkerEnded& ended, Instant now) {
     const bool lacks_text = said == Words::kNoError || ended.may_be_old;
     cause_known_ = cause_known_ || (!succeeded && said != Words::kPeerLost);
     for (const Entry& entry : entries_) {
-        // The peer that it has lost may be no rank at all, so the report is to have its words.
+        // If a worker lost a connection well before the round was stopped, the other end may not have been a rank at
+        // all. The report of the worker's death must then show this exception.
         const bool unexplained = entry.origin == Origin::kPeer && ended.stopped && now - entry.at >= kLossLag;
         if (entry.local_rank == ended.local_rank && (entry.passed_on || unexplained) && !succeeded &&
             now - entry.at <= kSlowestExit) {

@@ -1,9 +1,13 @@
-// The errors by which this node's workers have left the function of run_elastic: which of them is a worker's own.
+// Decides which of the exceptions that this node's workers have raised inside run_elastic() are their own errors, and
+// which only result from another rank's failure.
 //
-// A peer's death shows as an error a moment before any agent knows of it. So the earliest error that does not speak of
-// a lost peer is passed on if the round still runs a moment later. The other workers wait, and stay for the next round.
-// When a worker has ended of its error, its death gets the time and the text of that error. Pure; one for each round,
-// owned by run::WorkerChannel. It never fails a round: a program may catch what is passed on.
+// When a rank dies, other ranks get an exception a moment before any agent knows of the death. So a worker that has
+// raised waits for this decision. The earliest exception that does not mention a lost peer is *passed on* (raised again
+// to the program) if the round still runs a moment later. The other workers keep waiting, and stay for the next round.
+// If a worker exits because of its exception, the report of its death gets that exception's time and text.
+//
+// run::WorkerChannel owns one instance for each round. It does no I/O, and never fails a round, because the program may
+// catch the exception that is passed on.
 #pragma once
 
 #include <optional>
@@ -14,18 +18,21 @@
 
 namespace ddl::core {
 
-// For the news of a death on another node to arrive; and the same where the error has no text to go by.
+// How long an exception is held back, so that the news of a death on another node can arrive first. The longer wait
+// applies to an exception without a text, whose cause cannot be judged.
 inline constexpr Duration kWaitForOtherCause = std::chrono::milliseconds(250);
 inline constexpr Duration kWaitWithoutText = std::chrono::seconds(2);
 
 class RaisedErrors {
 public:
     void on_raised(int local_rank, const wire::Raised& raised, Instant now);
-    void on_caught(int local_rank);  // it calls run_elastic again; that call's error may have been heard already
+    // Records that the worker has caught its exception and has called run_elastic() again. Only an exception that was
+    // passed on is forgotten, because the new call's exception may have arrived already.
+    void on_caught(int local_rank);
     void on_round_stopped();
     void on_worker_ended(WorkerEnded& ended, Instant now);
 
-    // The local ranks that are to pass their errors on now.
+    // Returns the local ranks that must now raise their exceptions to the program.
     [[nodiscard]] std::vector<int> take_due(Instant now);
     [[nodiscard]] std::optional<Instant> next_deadline() const;
 
@@ -41,7 +48,8 @@ private:
     void forget(int local_rank);
     [[nodiscard]] std::optional<Instant> due_at(const Entry& entry) const;
 
-    std::vector<Entry> entries_;  // earliest first, one for each worker
+    // The exceptions in the order of their arrival, at most one for each worker.
+    std::vector<Entry> entries_;
     bool cause_known_ = false;
 };
 

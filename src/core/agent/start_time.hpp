@@ -1,7 +1,9 @@
-// Tells from the connections to a round's store how long its workers took to start. It needs no help from the program.
+// Estimates how long a round's workers took to start, from the times at which they connect to the round's store. It
+// needs no help from the program.
 //
-// Owned by run::ProgressWatch. Pure. A rank may open several connections, so the start is over only when there is
-// one for each rank and no further one follows soon. The first connection of a late node extends it.
+// run::ProgressWatch owns this class, which does no I/O. A rank may open several connections, so the start is over only
+// when there are as many connections as ranks, and no further one follows soon. The first connection from a node that
+// is late still extends the start.
 #pragma once
 
 #include <algorithm>
@@ -19,10 +21,12 @@ public:
     explicit StartTime(int ranks = 1, int nodes = 1) : ranks_(ranks), nodes_(nodes) {
     }
 
-    // Returns how long to wait for a further connection; nullopt: this one changes nothing about that.
+    // Records a connection, and returns how long to wait for another before value() is taken as final. Returns nullopt
+    // if the connection is ignored, or if there are still fewer connections than ranks.
     [[nodiscard]] std::optional<Duration> on_connection(const std::string& address, Duration since_round_began) {
         constexpr int kMaxPerRank = 8;
-        constexpr Duration kLongestStart = std::chrono::minutes(30);  // as long as init_process_group waits
+        // Later connections are ignored. This is the default timeout of PyTorch's init_process_group.
+        constexpr Duration kLongestStart = std::chrono::minutes(30);
         const bool is_new_node = std::ssize(addresses_) < nodes_ && addresses_.insert(address).second;
         const bool is_over = connections_ >= kMaxPerRank * ranks_ || (value() && since_round_began > latest_ + wait());
         if (since_round_began > kLongestStart || (is_over && !is_new_node)) {

@@ -1,7 +1,8 @@
-// Decides whether and when an agent says that a round is stopping. Part of core::Agent. Pure.
+// Decides whether and when an agent prints "stopping round N". This class is part of core::Agent, and does no I/O.
 //
-// A failure is told by the restart's line or by the final report, which know its first cause. This line comes only if
-// they take long, or if the job goes on without them. A request has been told when it was made.
+// After a failure the line is held back, because the restart message or the final report will describe the failure
+// better, with its first cause. The line is printed only if that message takes long, or if none will come. A stop that
+// the user has requested needs no line, because the request was announced when it was made.
 #pragma once
 
 #include <optional>
@@ -27,12 +28,12 @@ public:
         }
     }
 
-    // Another line tells of the failure.
+    // Discards the held message. Call it when another message reports the failure.
     void drop() {
         held_.reset();
     }
 
-    // No other line will tell of the failure.
+    // Prints the held message now. Call it when no other message will report the failure.
     void say_now(AgentContext& context) {
         if (const std::optional<Held> held = std::exchange(held_, std::nullopt)) {
             context.say(Severity::kWarning, held->message);
