@@ -10,14 +10,15 @@
 namespace ddl::core {
 namespace {
 
-using KindCounts = std::vector<std::int64_t>;  // of one rank, for each kind of collective
+// How many collectives of each kind (all-reduce, broadcast and so on) one rank has launched.
+using KindCounts = std::vector<std::int64_t>;
 
 struct RasAnswer {
     std::map<std::string, std::vector<KindCounts>> communicators;
-    std::set<std::pair<std::string, std::int64_t>> processes;  // by host and pid
+    std::set<std::pair<std::string, std::int64_t>> processes;  // The host and the pid of each process in the answer.
 };
 
-// (source: NCCL, src/ras/client_support.cc)
+// Parses the JSON answer of NCCL's RAS service. The format is defined in NCCL's src/ras/client_support.cc.
 RasAnswer parse_ras_json(const std::vector<std::string>& lines) {
     constexpr std::int64_t kMaxCount = std::int64_t{1} << 40;
     RasAnswer answer;
@@ -51,7 +52,8 @@ std::int64_t total_of(const KindCounts& counts) {
     return std::accumulate(counts.begin(), counts.end(), std::int64_t{0});
 }
 
-// A rank that is merely behind has launched no more of any kind than a rank that is ahead of it.
+// Whether the ranks of a communicator have called different collectives. A rank that is merely behind has launched no
+// more of any kind than a rank that is ahead of it, so any other pattern shows a mismatch.
 bool are_crossed(std::vector<KindCounts> ranks) {
     std::ranges::sort(ranks, {}, total_of);
     const auto is_not_behind = [](const KindCounts& earlier, const KindCounts& later) {

@@ -1,7 +1,8 @@
-// Follows the numbers of collectives that NCCL's RAS service reports for a job.
+// Tracks how many collectives a job has launched, as NCCL's built-in diagnostic service (RAS) reports them.
 //
-// run::WorkWatch passes it each answer. The service counts launches, not completions, and leaves out CUDA graphs and
-// ncclSend. So rising counts prove work, but frozen counts prove no hang. This class does no I/O.
+// run::WorkWatch passes each of the service's answers to this class. The service counts launches, not completions, and
+// leaves out CUDA graphs and ncclSend. So rising counts prove that the job works, but unchanged counts do not prove a
+// hang. This class does no I/O.
 #pragma once
 
 #include <cstdint>
@@ -25,7 +26,8 @@ public:
     }
 
 private:
-    std::map<std::string, std::int64_t> launches_;  // by communicator: the most that any rank has had
+    // For each communicator, the highest number of collectives that any of its ranks has launched.
+    std::map<std::string, std::int64_t> launches_;
     wire::Collectives state_{};
 };
 

@@ -58,8 +58,9 @@ bool stands_still(const wire::RankStatus& rank, Duration span) {
     return rank.profile && rank.profile->still_for >= span;
 }
 
-// Samples that show a rank both inside and outside of its waits show that its collectives complete. A loop that polls
-// looks the same, but after a minute an inspection has told it apart.
+// Whether the rank has worked within `span`. Stack samples that show the rank both inside and outside of its waits
+// count as work, because its collectives evidently complete. A polling loop gives the same samples, so they no longer
+// count once an inspection has found the rank spinning for a minute.
 bool works(const wire::RankStatus& rank, Duration span) {
     const bool passes_collectives = rank.profile && rank.profile->waiting > 0 &&
                                     rank.profile->waiting < rank.profile->with_stack && !stands_still(rank, span);
@@ -71,8 +72,9 @@ bool is_idle(const wire::RankStatus& rank, Duration span) {
     return rank.activity && rank.activity->idle_for >= span;
 }
 
-// Ranks that keep waking up for a few seconds may be in a loop that does very little. So a short sample shows a hang
-// only if no rank wakes up, or if some ranks wait. A waiting rank may wake up only if another has exited or is stuck.
+// Whether a short series of stack samples shows a hang. Ranks that keep waking up may be in a loop that does very
+// little. So it is a hang only if no rank wakes up, or if some ranks wait for others. In the second case the waiting
+// ranks must not wake up either, unless another rank has exited or is stuck, so that they may be polling for it.
 bool samples_show_a_hang(const RankList& ranks, Duration span, bool has_exited_rank) {
     const auto waits = [](const wire::RankStatus& rank) {
         return rank.profile && mostly_waits(rank);
@@ -97,7 +99,8 @@ wire::Collectives collectives_of(const RankList& ranks) {
     return found;
 }
 
-// Ranks that only drive their GPUs look the same whether the kernels end or not.
+// Whether the job may be working on its GPUs unseen. Ranks that only wait for their GPUs look the same whether the
+// kernels finish or hang, so only GPU readings or NCCL's counts of collectives can rule that out.
 bool gpus_may_work(const RankList& ranks, Duration idle_for) {
     const bool are_read =
         all_ranks(ranks, [](const auto& rank) { return rank.activity && rank.activity->is_gpu_read; });
@@ -108,8 +111,8 @@ bool gpus_may_work(const RankList& ranks, Duration idle_for) {
     return all_ranks(ranks, drives_its_gpu) && (!has_evidence || idle_for < kHungAfter);
 }
 
-// MPI spins while it moves data through shared memory or RDMA, which no counter shows. Only ranks that stay in
-// different collectives cannot be doing that.
+// Whether the ranks may be moving data although they seem to wait. MPI spins while it transfers data through shared
+// memory or RDMA, which no counter shows. A transfer is ruled out only if the ranks are in different collectives.
 bool may_be_transferring(const RankList& ranks) {
     std::set<std::string> calls;
     for (const wire::RankStatus* rank : ranks) {
@@ -126,8 +129,9 @@ bool may_be_transferring(const RankList& ranks) {
     return calls.size() == 1 || std::ranges::any_of(calls, is_between_two);
 }
 
-// Every rank waits for another one. That proves nothing if all wait for the same kernel, if they may be moving data, or
-// if the rank that they wait for is no part of the job.
+// Whether the job is provably deadlocked, which requires that every rank waits for another rank. Even that is no proof
+// if all ranks wait for the same GPU kernel, if they may be moving data, or if they share a communicator with processes
+// outside the job.
 bool is_deadlocked(const RankList& ranks, bool has_exited_rank) {
     const wire::Collectives collectives = collectives_of(ranks);
     if (!all_ranks(ranks, [](const auto& rank) { return rank.activity->only_ranks_can_end; }) ||
@@ -210,7 +214,8 @@ std::string_view outside_wait_text(WaitKind kind) {
     }
 }
 
-// The wait of an awaited rank tells more than that of another rank.
+// Says whether anything could still end the wait. The ranks that the others wait for are examined first, because what
+// those ranks wait for decides whether the job goes on.
 std::string outlook_of(const HangVerdict& verdict, RankList ranks) {
     if (verdict.state == JobWork::kDeadlocked) {
         return "nothing outside the job can wake it";
@@ -227,7 +232,8 @@ std::string outlook_of(const HangVerdict& verdict, RankList ranks) {
     return "it may still go on";
 }
 
-// Of the named ranks, or else of all ranks that live.
+// Describes where in the program the `named` ranks are, or all living ranks if none of them is named. Only the two
+// rarest locations are shown.
 std::string places_text(const std::vector<int>& named, const RankList& ranks) {
     constexpr std::size_t kPlacesShown = 2;
     const auto is_named = [&named](const wire::RankStatus& rank) {

@@ -1,7 +1,7 @@
 // Decides whether a job is working, waiting for something outside, or deadlocked.
 //
-// This is the only place that calls a job hung. The warning, --hang-timeout=auto, `status` and `status --sample` all
-// ask here, with what the nodes have reported of their ranks. This file does no I/O.
+// This is the only place that decides that a job is hung. The hang warning, --hang-timeout=auto, `ddlaunch status` and
+// `status --sample` all call it, with what the nodes have reported about their ranks. This file does no I/O.
 #pragma once
 
 #include <cstdint>
@@ -14,33 +14,44 @@
 
 namespace ddl::core {
 
-// kUnknown: no rank is seen to work, but the evidence on some rank is missing or in doubt.
+// The state of a job. It is kUnknown if no rank is seen to work, but the evidence on some rank is missing or unclear.
 enum class JobWork : std::uint8_t { kUnknown, kWorking, kInDebugger, kWaitsOutside, kDeadlocked };
 
 struct HangVerdict {
     JobWork state{};
-    Duration idle_for{};  // since any rank has done anything that may be work
-    // The ranks that work, or else the idle ranks that the others wait for.
+    // The time since any rank last did something that may be work.
+    Duration idle_for{};
+    // If the job works, these are the ranks that work. Otherwise they are the idle ranks that the others wait for.
     std::vector<int> ranks{};
     bool have_exited = false;
-    std::string summary{};                 // "the other ranks wait for rank 1"
-    std::string outlook{};                 // "nothing outside the job can wake it"
-    std::string places{};                  // "rank 1 is in load (train.py:5)"; only for those who may read stacks
-    std::string digest{};                  // of all ranks' places
-    std::optional<Duration> silent_for{};  // since any rank has printed
-    Duration section_limit{};              // the longest that an open section has
-    bool lacks_answers = false;            // Some node has not reported in time, and may be working.
+    // Says who waits for whom, for example "the other ranks wait for rank 1".
+    std::string summary{};
+    // Says whether the wait can still end, for example "nothing outside the job can wake it".
+    std::string outlook{};
+    // Says where the ranks are, for example "rank 1 is in load (train.py:5)". Show it only to users who may read
+    // stacks.
+    std::string places{};
+    // A hash of all ranks' source locations, which shows whether any rank has moved between two verdicts.
+    std::string digest{};
+    // The time since any rank last printed something, if that is known.
+    std::optional<Duration> silent_for{};
+    // The longest time limit of any section that a rank has open.
+    Duration section_limit{};
+    // Whether some node has not reported in time. Its ranks may be working.
+    bool lacks_answers = false;
 
     [[nodiscard]] bool is_idle() const {
         return state == JobWork::kWaitsOutside || state == JobWork::kDeadlocked;
     }
 };
 
-// A rank counts as working if it has worked within the last `span`. The job is hung if the verdict is idle, and
-// `idle_for` is kHungAfter or more; for a sample of the stacks, `span` is enough.
+// Judges the job from the nodes' reports in `status`. A rank counts as working if it has worked within the last `span`.
+// Callers treat the job as hung if the verdict is_idle() and its `idle_for` is at least kHungAfter. When they have
+// sampled the stacks, being idle for `span` is enough.
 [[nodiscard]] HangVerdict judge_hang(const wire::JobStatus& status, Duration span);
 
-// Returns the index of the node that has worked last, if that was within kHungAfter.
+// Chooses the witness, the node that must report when its workers stop working. Returns the index of the node that has
+// worked most recently, or nullopt if no node has worked within kHungAfter.
 [[nodiscard]] std::optional<std::size_t> choose_witness(const wire::JobStatus& status);
 
 // Nodes read their counters every few seconds, so a rank that works has shown it within this span.

@@ -32,7 +32,8 @@ void NodeWork::note_collectives(int local_rank, Instant now) {
     note_firm_work(now);
 }
 
-// A rank that was not read while another one worked gets the benefit of the doubt for that time.
+// Records a reading of the rank's counters. If they were not being read because another rank worked, this rank is
+// assumed to have worked during that time too.
 WorkSign NodeWork::on_counters(int local_rank, RankCounters counters, Instant now) {
     RankWork& work = rank(local_rank);
     if (!work.has_counters()) {
@@ -86,7 +87,8 @@ Duration NodeWork::idle_for(Instant now) const {
     return idle;
 }
 
-// A rank that falls idle while the others stay busy is how most hangs begin, so it need not wait for the next interval.
+// Most hangs begin with one rank going idle while the others stay busy. So a rank that has gone idle triggers an
+// inspection at once, without waiting for the next interval.
 bool NodeWork::needs_inspection(Instant now) const {
     const bool has_gone_idle =
         std::ranges::any_of(ranks_, [now](const auto& one) { return one.second.has_gone_idle(now - kHungAfter / 4); });

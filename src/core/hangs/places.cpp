@@ -11,7 +11,8 @@ namespace {
 
 using FrameIterator = wire::Frames::const_iterator;
 
-// A frame of Python's own library has only the name of its file, as a user's script has. These files hold the waits.
+// Whether the frame belongs to Python's standard library. Such a frame carries only a bare file name, just as a user's
+// script does, so it is recognized by a list of the library's files in which threads wait.
 bool is_of_python_library(const wire::Frame& frame) {
     static constexpr auto kFiles = std::to_array<std::string_view>(
         {"threading.py", "queue.py", "queues.py", "connection.py", "selectors.py", "socket.py", "ssl.py", "client.py",
@@ -34,7 +35,8 @@ bool is_of_users_program(const wire::Frame& frame) {
     return !is_of_runtime(frame) && !(frame.is_python() && is_of_package);
 }
 
-// A script without a suffix, and the text of `python -c`, have no frame in a .py file.
+// Whether this is a Python stack. A script without a suffix, or the text of `python -c`, has no frame in a .py file, so
+// an outermost frame named "<module>" counts too.
 bool is_of_python(const wire::Frames& frames) {
     return is_python_stack(frames) || (!frames.empty() && frames.back().function == "<module>");
 }
@@ -105,7 +107,8 @@ bool polls_its_loader(const wire::Frames& frames) {
            (caller->function == "_worker_loop" && caller->file.ends_with("worker.py"));
 }
 
-// A program that was started by `python -m pdb` has bdb.py on its stack all the time, so the function matters.
+// Matches functions and not only file names, because a program that was started by `python -m pdb` has bdb.py on its
+// stack all the time.
 bool waits_in_debugger(const wire::Frames& frames) {
     return std::ranges::any_of(frames, [](const wire::Frame& frame) {
         const std::string_view function = bare_function(frame);
@@ -116,8 +119,9 @@ bool waits_in_debugger(const wire::Frames& frames) {
     });
 }
 
-// A tracker's threads are left out as helpers, which is wrong while the program waits for their upload. Anybody may set
-// the key that a program awaits in PyTorch's store.
+// A wait inside wandb or TensorBoard counts as a wait for a socket. Their upload threads are ignored as helpers, so the
+// wait would otherwise look like a deadlock. A wait for a key in PyTorch's store also counts as a wait for a socket,
+// because a process outside the job may set the key.
 std::optional<wire::WaitKind> wait_on_outside(const wire::Frames& frames) {
     const auto has_module = [&frames](std::initializer_list<std::string_view> prefixes) {
         return std::ranges::any_of(

@@ -1,4 +1,4 @@
-// Tells from one stack what kind of wait it is in, and which of its frames show a user the place.
+// Classifies what a thread waits for from its stack trace, and selects the frames that show a user where it waits.
 //
 // core/stacks/waits.hpp says whether a stack waits for other ranks at all. This file does no I/O.
 #pragma once
@@ -11,19 +11,20 @@ namespace ddl::core {
 
 // Returns at most two frames: the call that does not return, and the line of the user's program that has led to it.
 [[nodiscard]] wire::Frames place_in_program(const wire::Frames& frames);
-// Returns the frames outside the wait, or all frames if there is no wait. Of a native stack it returns only the first
-// of the program's own, because such a stack may be cut short.
+// Returns the frames that have called the waiting function, or all frames if the stack does not wait. For a native
+// stack it returns only the innermost frame of the program's own code, because native stacks may be truncated.
 [[nodiscard]] wire::Frames callers_of_wait(const wire::Frames& frames);
 
-// The stack is in a call that connects the ranks, such as init_process_group.
+// Whether the stack is in a call that connects the ranks, such as init_process_group.
 [[nodiscard]] bool connects_to_ranks(const wire::Frames& frames);
-// The native stack is in a call that returns at once, and that a program repeats until the other ranks are done.
+// Whether the native stack is in a non-blocking call that programs repeat until the other ranks are done.
 [[nodiscard]] bool polls_for_others(const wire::Frames& frames);
-// The Python stack is in the loop in which a DataLoader and its workers wait for each other, with a short timeout.
+// Whether the Python stack is in the loop in which a DataLoader and its worker processes poll for each other.
 [[nodiscard]] bool polls_its_loader(const wire::Frames& frames);
-// The Python stack is at a debugger's prompt, or waits for an editor to attach.
+// Whether the Python stack is at a debugger's prompt, or waits for an editor to attach.
 [[nodiscard]] bool waits_in_debugger(const wire::Frames& frames);
-// Some waits look like a collective or a lock, but depend on a disk or a server. Returns their true kind.
+// Some waits look like a collective or a lock, but really depend on a disk or a server. Returns the true kind of such a
+// wait, or nullopt for any other stack.
 [[nodiscard]] std::optional<wire::WaitKind> wait_on_outside(const wire::Frames& frames);
 
 }  // namespace ddl::core

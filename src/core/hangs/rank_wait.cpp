@@ -18,7 +18,8 @@ bool runs_python(const ProcessSnapshot& process) {
     return !process.python_threads.empty() && !process.python_threads.front().empty();
 }
 
-// Only known threads are left out. A name such as "pt_data_worker" belongs to a thread that runs the user's code.
+// Whether this is a library's background thread, which says nothing about the program's progress. Only known threads
+// qualify. A thread named "pt_data_worker", for example, does not, because it runs the user's code.
 bool is_helper(const ProcessSnapshot& process, const ThreadSnapshot& thread) {
     if (&thread == &process.threads.front()) {
         return false;
@@ -35,7 +36,8 @@ bool waits_in_native_code(const ThreadSnapshot& thread) {
     return !thread.native.frames.empty() && wait_in({thread.native.frames.front()}) != Wait::kNone;
 }
 
-// backward() computes the gradients before it waits for the other ranks.
+// Whether the thread waits for other ranks. A thread in backward() counts only while it is blocked, because backward()
+// computes the gradients before it waits for the other ranks.
 bool waits_for_others(const ThreadSnapshot& thread) {
     const Wait in_python = wait_in(thread.python);
     return in_python == Wait::kForOthers || waits_in_native_code(thread) ||
@@ -59,7 +61,7 @@ wire::Frames telling_python_stack(const ProcessSnapshot& process) {
     return frames;
 }
 
-// Returns the stack of the thread that tells what the process is doing.
+// Returns the stack of the thread that best shows what the process is doing.
 wire::Frames telling_stack(const ProcessSnapshot& process) {
     if (runs_python(process)) {
         return telling_python_stack(process);
@@ -74,22 +76,24 @@ wire::Frames telling_stack(const ProcessSnapshot& process) {
     return stacks.empty() ? wire::Frames() : working_thread(stacks, choice).frames;
 }
 
-// A program may only start the process that trains.
+// Returns the rank's first process that waits for other ranks or a GPU, or else its main program. The main program may
+// be only a wrapper that starts the process that trains.
 const ProcessSnapshot& training_process(const RankSnapshot& rank) {
     const auto waiting = std::ranges::find_if(
         rank, [](const ProcessSnapshot& process) { return wait_in(telling_stack(process)) != Wait::kNone; });
     return waiting == rank.end() ? rank.front() : *waiting;
 }
 
-// Even a collective may wait for a file system, as a FileStore does.
+// Whether the thread waits for something within the job: a lock, its data loader or other ranks. A collective that is
+// blocked on a file system, as with PyTorch's FileStore, does not count.
 bool waits_inside_job(const ThreadSnapshot& thread) {
     return thread.wait == WaitKind::kLock || polls_its_loader(thread.python) ||
            (waits_for_others(thread) && thread.wait != WaitKind::kFile);
 }
 
-// Returns what the first thread waits for that something outside the job could wake, if the rank has such a thread.
-// While Python's main thread is in a collective, the loggers and monitors beside it do not matter. The threads that run
-// backward() for it still do.
+// Finds a thread of the rank that something outside the job could wake, and returns what it waits for. While Python's
+// main thread is in a collective, other threads such as loggers and monitors are ignored, except for the autograd
+// threads that run backward().
 std::optional<WaitKind> outside_wait(const RankSnapshot& rank, const wire::Frames& telling) {
     if (const std::optional<WaitKind> outside = wait_on_outside(telling)) {
         return outside;
@@ -114,7 +118,8 @@ bool is_debugged(const ProcessSnapshot& process) {
            std::ranges::count(process.threads, WaitKind::kDebugger, &ThreadSnapshot::wait) > 0;
 }
 
-// A collective of NCCL waits for a kernel, so its rank waits for the GPU unless that is known to be idle.
+// Classifies a wait in a communication call. An NCCL collective runs as a GPU kernel, so a rank that uses NCCL is taken
+// to wait for its GPU, unless the GPU is known to be idle.
 WaitKind kind_of_communication(const wire::Frames& telling, RankDevices devices) {
     if (connects_to_ranks(telling)) {
         return WaitKind::kRendezvous;
@@ -123,8 +128,9 @@ WaitKind kind_of_communication(const wire::Frames& telling, RankDevices devices)
     return may_run_kernel || waits_for_device(telling) ? WaitKind::kGpu : WaitKind::kRanks;
 }
 
-// Without NCCL, or without a reading of the GPU, a wait for the GPU may be one for a kernel that works. Beside
-// any other wait, a GPU that is not known to be idle may still be working.
+// Whether the GPU's state is consistent with a deadlock. A wait for the GPU qualifies only if the rank uses NCCL and
+// the GPU could be read, because it may otherwise be a wait for a kernel that computes. Any other wait, except a
+// rendezvous, requires that the GPU is absent or known to be idle.
 bool devices_allow_deadlock(WaitKind kind, RankDevices devices) {
     if (kind == WaitKind::kGpu) {
         return devices.has_nccl && devices.gpu != GpuState::kUnread;
@@ -132,7 +138,8 @@ bool devices_allow_deadlock(WaitKind kind, RankDevices devices) {
     return kind == WaitKind::kRendezvous || devices.gpu == GpuState::kNone || devices.gpu == GpuState::kIdle;
 }
 
-// A snapshot may lack the native stack of a thread. The stack of another thread must not be taken in its place.
+// Returns, for each snapshot, the stack of the thread that best shows what the program is doing. In a native program
+// this must be the same thread each time, so a snapshot that lacks its stack gives an empty one.
 std::vector<wire::Frames> stacks_of_telling_thread(const std::vector<RankSnapshot>& snapshots,
                                                    const ProcessSnapshot& program) {
     const wire::Frames telling = telling_stack(program);
@@ -151,7 +158,8 @@ std::vector<wire::Frames> stacks_of_telling_thread(const std::vector<RankSnapsho
     return stacks;
 }
 
-// A loop that polls is seen inside and outside of its call, so only a call that blocks can show a move.
+// Whether the stacks show that the thread has got past a wait. One of them must be in a blocking call, because a
+// polling loop also gives different stacks, although it makes no progress.
 bool has_moved(const std::vector<wire::Frames>& stacks) {
     const auto blocks = [](const wire::Frames& frames) {
         return wait_in(frames) != Wait::kNone && !polls_for_others(frames);
@@ -164,7 +172,7 @@ bool has_moved(const std::vector<wire::Frames>& stacks) {
     return callers.size() > 1 && std::ranges::any_of(stacks, blocks);
 }
 
-// What all snapshots together show of one thread.
+// Combines all snapshots of one thread, to tell whether the thread computes or waits.
 class ThreadUse {
 public:
     void add(const ThreadSnapshot& thread) {
@@ -217,7 +225,8 @@ void sort_threads(const std::vector<RankSnapshot>& snapshots, RankWait& wait) {
     }
 }
 
-// A thread that polls can be read only now and then, and its newest stack in a wait tells the most.
+// Returns the last snapshot, with each thread's native stack taken from the best snapshot that has one. The stack of a
+// polling thread can be read only now and then, so the newest stack that shows a wait is preferred.
 RankSnapshot with_earlier_native_stacks(const std::vector<RankSnapshot>& snapshots) {
     std::map<int, ThreadSnapshot> best;
     for (const RankSnapshot& rank : snapshots) {

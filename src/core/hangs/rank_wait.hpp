@@ -16,41 +16,49 @@ namespace ddl::core {
 struct ThreadSnapshot {
     int id = 0;
     std::string name{};
-    wire::WaitKind wait{};  // by its system call; kUnknown if it runs
-    wire::Frames python{};  // known for the main thread, and for other threads while they sleep
-    wire::Stack native{};   // empty if it was not read
+    // What the thread waits for, judged by its system call. It is kUnknown if the thread is running.
+    wire::WaitKind wait{};
+    // The thread's Python stack. It is known for the main thread, and for other threads while they sleep.
+    wire::Frames python{};
+    // The thread's native stack, which is empty if it was not read.
+    wire::Stack native{};
 };
 
 struct ProcessSnapshot {
-    std::vector<ThreadSnapshot> threads{};       // The main thread comes first.
-    std::vector<wire::Frames> python_threads{};  // Likewise. It is empty for a native program.
+    // All threads of the process, with the main thread first.
+    std::vector<ThreadSnapshot> threads{};
+    // The stacks of the Python threads, with the main thread first. The list is empty for a native program.
+    std::vector<wire::Frames> python_threads{};
 };
 
-// The worker's program comes first. Only a rank's last snapshot needs to have all of its processes.
+// The processes of one rank at one moment, with the worker's main program first. Only the last snapshot in a series
+// needs to include all of the rank's processes.
 using RankSnapshot = std::vector<ProcessSnapshot>;
 
-// kUnread: the rank has opened a GPU, but the driver does not tell what that GPU does.
+// The state of a rank's GPU. kUnread means that the rank has opened a GPU, but the driver does not report its activity.
 enum class GpuState : std::uint8_t { kNone, kUnread, kIdle, kBusy };
 
 struct RankDevices {
     GpuState gpu{};
-    bool has_nccl = false;  // a communicator, not only the library
+    bool has_nccl = false;  // Whether the rank has an NCCL communicator. Loading the library is not enough.
 };
 
 struct RankWait {
     wire::WaitKind kind{};
-    bool only_ranks_can_end = false;  // Only another rank could end the wait.
-    bool has_moved = false;           // The rank has come through a collective between two snapshots.
+    bool only_ranks_can_end = false;  // Whether only another rank could end the wait.
+    bool has_moved = false;           // Whether the rank has completed a collective between two snapshots.
     wire::Frames place{};
-    // The CPU time of a waiting thread is no work, and that of a computing thread is. Other threads were not seen.
+    // The ids of the threads that were seen waiting, and of those seen computing. CPU time counts as work for a
+    // computing thread, but not for a waiting one. Nothing is known about a thread that is in neither set.
     std::set<int> waiting_threads{};
     std::set<int> computing_threads{};
 };
 
-// `snapshots` has the oldest first.
+// Decides what the rank waits for, from `snapshots` of its threads in chronological order.
 [[nodiscard]] RankWait find_rank_wait(const std::vector<RankSnapshot>& snapshots, RankDevices devices);
 
-// Whether a native stack could tell more about this thread than its snapshot does. `is_busy`: it has used a CPU lately.
+// Whether a native stack could tell more about this thread than its snapshot does. `is_busy` says that the thread has
+// used CPU time recently.
 [[nodiscard]] bool needs_native_stack(const ProcessSnapshot& process, const ThreadSnapshot& thread, bool is_busy);
 
 }  // namespace ddl::core

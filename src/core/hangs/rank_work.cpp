@@ -8,10 +8,12 @@
 namespace ddl::core {
 namespace {
 
-// An experiment tracker takes about a fifth of these.
+// A rank counts as working above either of these rates. An experiment tracker in the background uses only about a fifth
+// as much.
 constexpr int kWorkingCpuPercent = 3;
 constexpr double kWorkingBytesPerSecond = 10'000;
-// The keep-alives of NCCL's RAS service take 120 bytes a second on each of its connections.
+// Traffic between ranks counts as work above this rate. It must exceed the keep-alives of NCCL's diagnostic service
+// (RAS), which take 120 bytes a second on each connection.
 constexpr double kExchangingBytesPerSecond = 300;
 constexpr Duration kCpuClockError = std::chrono::milliseconds(30);  // The kernel counts in steps of 10 ms.
 constexpr std::size_t kMaxIntervals = 24;
@@ -60,7 +62,9 @@ WorkSign RankWork::on_counters(RankCounters counters, Instant now) {
     return sign;
 }
 
-// What goes to a terminal or another program's pipe cannot be counted, so a line's worth of each write is left out.
+// Whether the rank has read or written enough file data to count as working. Printed output must not count, but output
+// to a terminal or to another program's pipe cannot be measured. So 256 bytes of each write call are assumed to be
+// output.
 bool RankWork::has_moved_files(const RankCounters& counters, Duration length) const {
     constexpr std::int64_t kLineBytes = 256;
     const auto added = [&](std::int64_t RankCounters::*counter) {
@@ -73,7 +77,8 @@ bool RankWork::has_moved_files(const RankCounters& counters, Duration length) co
     return exceeds(read + written, kWorkingBytesPerSecond, length);
 }
 
-// Our own question to the RAS service travels between the ranks too, so their traffic must last for two intervals.
+// Whether the rank's network traffic counts as work. Traffic between ranks must last for two intervals, because
+// ddlaunch's own query to NCCL's diagnostic service (RAS) causes a short burst between the ranks too.
 bool RankWork::has_moved_connections(const RankCounters& counters, Duration length) {
     if (!counters.connections || !counters_->connections) {
         was_exchanging_ = false;
@@ -95,7 +100,8 @@ bool RankWork::has_moved_connections(const RankCounters& counters, Duration leng
     return keeps_exchanging || exceeds(with_servers, kWorkingBytesPerSecond, length);
 }
 
-// Python's main thread needs no inspection: it computes if its stack has changed, and waits if it is in a known wait.
+// Splits the CPU time since the last reading into certain work and each thread's doubtful time. Python's main thread is
+// judged at once: it has computed if its stack has changed, and has only waited if both stacks show a known wait.
 RankWork::Interval RankWork::cpu_interval(const RankCounters& counters, Instant now) {
     Interval interval{now, std::max((now - read_at_) * kWorkingCpuPercent / 100, kCpuClockError),
                       counters.cpu_time - counters_->cpu_time};
@@ -145,7 +151,8 @@ void RankWork::settle(const Interval& interval) {
     }
 }
 
-// A thread that waits now may have computed until a moment ago, so what counted as work stays work.
+// Records a new classification of the rank's threads. Intervals that counted as work under the old one remain work,
+// because a thread that waits now may have computed until a moment ago.
 void RankWork::on_inspection(RankWait wait) {
     for (const Interval& interval : intervals_) {
         worked_at_ = is_work(interval) ? std::max(worked_at_, interval.end) : worked_at_;
@@ -170,7 +177,8 @@ bool RankWork::has_gone_idle(Instant since) const {
 }
 
 wire::Activity RankWork::activity(Instant now) const {
-    Instant worked_at = wait_.has_moved ? now : worked_at_;  // That holds until the next inspection.
+    // A rank that was seen to complete a collective counts as working until the next inspection.
+    Instant worked_at = wait_.has_moved ? now : worked_at_;
     Instant busy_at = busy_at_;
     for (const Interval& interval : intervals_) {
         worked_at = is_work(interval) ? std::max(worked_at, interval.end) : worked_at;

@@ -1,9 +1,9 @@
-// Knows when one rank has last worked, from readings of its processes' counters.
+// Determines when one rank last did work, from readings of its processes' counters.
 //
-// NodeWork has one of these for each worker. A rank works if it uses 3 % of a core, moves 10 kB/s through files or to
-// servers, or keeps exchanging data with other ranks. Printing is no work, and neither is the CPU time of a thread that
-// spins in a wait. Only a stack tells such a thread from one that computes, so this class keeps the threads' CPU times
-// until an inspection explains them. It does no I/O.
+// NodeWork has one instance for each worker. A rank works if it uses 3 % of a core, moves 10 kB/s through files or to
+// servers, or keeps exchanging data with other ranks. Printing does not count as work, and neither does the CPU time of
+// a thread that spins in a wait. Only a stack trace can tell spinning from computing, so this class keeps each thread's
+// CPU time until an inspection of the stacks has classified the thread. It does no I/O.
 #pragma once
 
 #include <cstdint>
@@ -25,17 +25,22 @@ struct ConnectionCounter {
 struct RankCounters {
     Duration cpu_time{};
     std::int64_t read_bytes = 0;
-    std::int64_t fetched_bytes = 0;  // from storage, also for mapped files
+    // The bytes read from storage devices, including those of memory-mapped files.
+    std::int64_t fetched_bytes = 0;
     std::int64_t written_bytes = 0;
     std::int64_t write_calls = 0;
-    std::int64_t printed_bytes = 0;                                         // as far as they can be counted
-    std::optional<std::map<std::string, ConnectionCounter>> connections{};  // by socket; unset if they were not read
-    // The next two cover only the processes that might spin in a wait. A main thread has its process's id.
+    // The bytes written to stdout and stderr, as far as they can be counted.
+    std::int64_t printed_bytes = 0;
+    // The traffic of each socket. It is unset if the sockets were not read.
+    std::optional<std::map<std::string, ConnectionCounter>> connections{};
+    // The CPU time of each thread and the Python stack of each main thread, by thread id. A main thread's id is its
+    // process's pid. Both maps cover only the processes that might spin in a wait.
     std::map<int, Duration> thread_times{};
     std::map<int, wire::Frames> python_main_stacks{};
 };
 
-// kPresumedCpu is the CPU time of threads that were computing at the last inspection, however long ago that was.
+// The kinds of evidence that a rank works. kPresumedCpu is CPU time of threads that were computing at the last
+// inspection of their stacks, however long ago that was.
 enum class WorkSign : std::uint8_t { kNone, kPresumedCpu, kCpuOrFiles, kConnections };
 
 [[nodiscard]] constexpr bool needs_no_stack(WorkSign sign) {
@@ -47,26 +52,29 @@ public:
     explicit RankWork(Instant worked_at) : worked_at_(worked_at) {
     }
 
-    void note_work(Instant now);  // for signs that need no counters, such as steps
+    // Records work that is known without the counters, such as a training step.
+    void note_work(Instant now);
     // Returns the best sign of work since the previous reading.
     WorkSign on_counters(RankCounters counters, Instant now);
-    void forget_counters();  // The next reading will not follow soon.
+    // Discards the last reading. Call it when the next reading will not follow soon.
+    void forget_counters();
     void on_inspection(RankWait wait);
 
     [[nodiscard]] bool has_counters() const {
         return counters_.has_value();
     }
-    [[nodiscard]] std::set<int> busy_threads() const;  // since the last certain work
-    // The rank was busy at its last inspection, and has used no CPU since `since`.
+    // Returns the threads that have used CPU time since the rank last certainly worked.
+    [[nodiscard]] std::set<int> busy_threads() const;
+    // Whether the rank was using a CPU at its last inspection, but has used none since `since`.
     [[nodiscard]] bool has_gone_idle(Instant since) const;
     [[nodiscard]] wire::Activity activity(Instant now) const;
 
 private:
-    // The time between two readings in which the rank has used a CPU, but perhaps only to spin.
+    // An interval between two readings in which the rank has used CPU time, but perhaps only by spinning in a wait.
     struct Interval {
         Instant end{};
-        Duration needed{};   // for the interval to count as work
-        Duration certain{};  // that cannot be a spin
+        Duration needed{};   // The CPU time from which the interval counts as work.
+        Duration certain{};  // The part of the used CPU time that cannot have been spinning.
         std::map<int, Duration> thread_times{};
     };
 
@@ -78,14 +86,18 @@ private:
     void settle(const Interval& interval);
 
     Instant worked_at_;
-    Instant busy_at_{};  // the end of the last interval that was dropped without an explanation
+    // The end of the last interval that was discarded before it was known whether its CPU time was work.
+    Instant busy_at_{};
     std::optional<RankCounters> counters_;
     Instant read_at_{};
-    bool was_exchanging_ = false;     // with other ranks, in the previous interval
-    std::deque<Interval> intervals_;  // since worked_at_
+    // Whether the rank exchanged data with other ranks in the previous interval.
+    bool was_exchanging_ = false;
+    // The intervals with doubtful CPU time since `worked_at_`, the oldest first.
+    std::deque<Interval> intervals_;
     RankWait wait_;
     bool was_busy_when_inspected_ = false;
-    Instant cpu_used_at_{};  // for whatever purpose
+    // When the rank last used doubtful CPU time, which may have been either work or spinning.
+    Instant cpu_used_at_{};
 };
 
 }  // namespace ddl::core
