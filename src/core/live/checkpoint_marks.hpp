@@ -1,6 +1,6 @@
-// The latest mark of each checkpoint directory that this agent has heard of (wire/checkpoint_mark.hpp).
+// Stores the latest mark that this agent has received for each checkpoint directory (wire/checkpoint_mark.hpp).
 //
-// Owned by JobMemory. Pure. Marks may come in any order and any number of times.
+// JobMemory owns this class, which does no I/O. Marks may arrive in any order and any number of times.
 #pragma once
 
 #include <cstddef>
@@ -16,16 +16,20 @@ namespace ddl::core {
 
 class CheckpointMarks {
 public:
-    // Each training has one. Beyond this number the oldest is forgotten, but not the launch's id, which has no run.
+    // Each training has one mark. Beyond this number the oldest mark is forgotten. The mark that holds the launch's id,
+    // whose `run` is 0, is always kept.
     static constexpr std::size_t kMaxMarks = 32768;
 
-    // Both return whether there was news. `encoded`: from another agent's encode().
+    // Both functions store marks that are newer than the known ones, and return whether there were any. `encoded` comes
+    // from another agent's encode().
     bool merge(const wire::CheckpointMark& mark);
     bool merge(std::string_view encoded);
 
     [[nodiscard]] wire::CheckpointMark find(std::uint64_t name) const;
-    [[nodiscard]] std::string encode() const;  // empty if there is no mark
-    [[nodiscard]] std::string take_news();     // the same for the marks that have changed since the last call
+    // Serializes all marks for another agent. Returns "" if there are none.
+    [[nodiscard]] std::string encode() const;
+    // Serializes only the marks that have changed since the last call.
+    [[nodiscard]] std::string take_news();
     [[nodiscard]] std::uint64_t newest_generation() const {
         return newest_generation_;
     }

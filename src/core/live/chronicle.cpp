@@ -71,7 +71,9 @@ void Chronicle::on_message(const wire::Message& message, Instant now) {
     } else if (const auto* notice = std::get_if<wire::Notice>(&message); notice != nullptr && notice->cause) {
         if (!std::exchange(restart_told_, true) && !rounds_.empty() &&
             rounds_.back().outcome == wire::RoundOutcome::kFailed) {
-            rounds_.back().why = notice->text.substr(0, kMostTextBytes);  // the first to be noticed may be a victim
+            // Replace the reason with the true cause. The failure that was noticed first may only have resulted from
+            // it.
+            rounds_.back().why = notice->text.substr(0, kMostTextBytes);
         }
         note_cause(*notice->cause, notice->text, now);
         note(happening_of(wire::EventKind::kRestart, *notice->cause, notice->text), now);
@@ -101,7 +103,8 @@ void Chronicle::on_effect(const AgentEffect& effect, Instant now) {
     }
 }
 
-// One that a worker has excluded hands over, too, but stays lost.
+// Records that the previous coordinator's node has left, unless it is already recorded as lost. That happens if a
+// worker reported the node as faulty, since such a node also hands over.
 void Chronicle::note_coordinator_left(Instant now) {
     const std::uint64_t generation = rounds_.empty() ? 0 : rounds_.back().generation;
     const bool lost = std::any_of(history_.begin(), history_.end(), [this, generation](const wire::JobEvent& one) {
@@ -115,8 +118,8 @@ void Chronicle::note_coordinator_left(Instant now) {
 void Chronicle::begin_round(const StartWorkers& start, Instant now) {
     const wire::Assignment& round = start.assignment;
     stop_round(wire::RoundOutcome::kFailed, "the node lost contact with the job",
-               now);  // the only end that nobody announces
-    // This node had no coordinator when the restart was announced.
+               now);  // If the last round still counts as running, this node has missed its end.
+    // Record the restart now if this node missed its announcement because it had no coordinator at the time.
     if (!std::exchange(restart_told_, false) && !rounds_.empty() &&
         round.restart_count > rounds_.back().restart_count) {
         note({wire::EventKind::kRestart, rounds_.back().why}, now);
@@ -142,7 +145,7 @@ void Chronicle::note_cause(const wire::Death& cause, const std::string& text, In
     if (cause.kind == wire::DeathKind::kHung) {
         note(happening_of(wire::EventKind::kHang, cause, text), now);
     } else if (cause.kind == wire::DeathKind::kNodeLost) {
-        // A coordinator here has noted it when it happened.
+        // Avoid a duplicate: if the coordinator runs on this node, it has already recorded the loss.
         for (auto one = history_.rbegin(); one != history_.rend() && one->event != wire::EventKind::kRestart; ++one) {
             if (one->event == wire::EventKind::kNodeLost && one->host == cause.node) {
                 return;

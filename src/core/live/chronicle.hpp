@@ -1,7 +1,8 @@
-// What one node has seen of its job: the rounds, what has happened, and how its own ranks stand.
+// Records the job's history as one node has seen it: the rounds, the events, and the state of the node's own ranks.
 //
-// Owned by Node, which shows it what the agent hears and does, and what a coordinator here notes. Every node keeps
-// one, so the history outlives a coordinator and costs no message. It only listens. Pure.
+// Node owns this class. It passes in the agent's events and effects, and the events that a coordinator on this node
+// records. Every node keeps its own history, so the history survives the loss of the coordinator and needs no extra
+// messages. This class only observes, and does no I/O.
 #pragma once
 
 #include <cstddef>
@@ -17,22 +18,26 @@ namespace ddl::core {
 
 class Chronicle {
 public:
-    static constexpr std::size_t kKept = 5000;  // rounds, and happenings
+    // At most this many rounds are kept, and as many events.
+    static constexpr std::size_t kKept = 5000;
 
     void on_event(const AgentEvent& event, Instant now);
     void on_effect(const AgentEffect& effect, Instant now);
-    // The coordinator's node leaves in order. Noted at the next welcome, when there is a coordinator to write it down.
+    // Call it when the coordinator's node hands over and leaves. The event is recorded only when the next coordinator
+    // welcomes this node, so that there is a coordinator to log it.
     void on_handover() {
         handed_over_ = true;
     }
     void note(wire::JobEvent happening, Instant now);
 
-    [[nodiscard]] std::vector<wire::JobEvent> take_news();  // what was noted since the last call
+    // Returns the events that were recorded since the last call.
+    [[nodiscard]] std::vector<wire::JobEvent> take_news();
 
-    // Sets the job's id, the last `most` rounds and happenings, and adds the nodes that are gone. `zero_ms`: the time
-    // of day of Instant{}.
+    // Fills `status` with the job's id and the last `most` rounds and events, and adds the nodes that have left or were
+    // lost. `zero_ms` is the wall-clock time of Instant{} in milliseconds, which converts the recorded times.
     void describe(wire::JobStatus& status, std::size_t most, std::int64_t zero_ms) const;
-    [[nodiscard]] const std::vector<wire::RankStatus>& ranks() const {  // of the last round here, by local rank
+    // Returns the state of this node's ranks in its latest round, indexed by local rank.
+    [[nodiscard]] const std::vector<wire::RankStatus>& ranks() const {
         return ranks_;
     }
     [[nodiscard]] bool has_coordinator() const {
@@ -49,14 +54,17 @@ private:
     [[nodiscard]] wire::RankStatus& rank(int local_rank);
 
     std::string job_id_;
-    std::string coordinator_;  // the node that has last welcomed this one
+    // The name of the coordinator that most recently welcomed this node.
+    std::string coordinator_;
     bool handed_over_ = false;
     bool welcomed_ = false;
     int base_rank_ = 0;
-    bool restart_told_ = false;  // since the last round began
+    // Whether a restart has been announced since the last round began.
+    bool restart_told_ = false;
     std::vector<wire::RankStatus> ranks_;
-    std::deque<wire::RoundStatus> rounds_;  // times count from Instant{}
-    std::deque<wire::JobEvent> history_;    // likewise
+    // The times in these two lists are milliseconds since Instant{}, not wall-clock times.
+    std::deque<wire::RoundStatus> rounds_;
+    std::deque<wire::JobEvent> history_;
     std::size_t news_ = 0;
 };
 

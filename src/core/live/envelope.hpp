@@ -1,6 +1,6 @@
-// A control message, and who is at the other end of it.
+// Pairs a control message with the party that it is sent to.
 //
-// What core::Inquiries and core::Steering return; run::LiveJob delivers it.
+// core::Inquiries and core::Steering return envelopes, and run::LiveJob delivers them.
 #pragma once
 
 #include <compare>
@@ -14,14 +14,14 @@ namespace ddl::core {
 
 struct Party {
     enum class Way : std::uint8_t {
-        kPort,   // a connection at this node's port; PeerId::kLocal: this node itself
-        kLink,   // the coordinator, elsewhere
-        kLocal,  // a caller at the Unix socket, or code in this process
+        kPort,   // A connection to this node's port. With PeerId::kLocal, it is this node itself.
+        kLink,   // The connection to a coordinator on another node.
+        kLocal,  // A client of this node's Unix socket, or code in this process.
     };
 
     Way way = Way::kPort;
     PeerId peer = PeerId::kLocal;
-    bool is_version_1 = false;  // see control::Message
+    bool is_version_1 = false;  // Whether the party speaks version 1 of the protocol (see control::Message).
 
     friend auto operator<=>(const Party&, const Party&) = default;
 };

@@ -10,7 +10,8 @@
 namespace ddl::core {
 namespace {
 
-// The least step on disk and the longest write count. An optional without a value is the least.
+// Combines the snapshot status of two nodes. It takes the newer snapshot, the lower step on disk and the longer write
+// time. If either node has no step on disk, the result has none.
 wire::SnapshotStatus snapshot_of_both(const wire::SnapshotStatus& one, const wire::SnapshotStatus& other) {
     wire::SnapshotStatus newer = other.age < one.age ? other : one;
     newer.disk_step = std::min(one.disk_step, other.disk_step);
@@ -18,7 +19,7 @@ wire::SnapshotStatus snapshot_of_both(const wire::SnapshotStatus& one, const wir
     return newer;
 }
 
-// The coordinator's last examination may be minutes old.
+// Updates the description of a standstill from a fresh verdict, because the coordinator's last one may be minutes old.
 void update_standstill(wire::Standstill& standstill, const HangVerdict& verdict) {
     const bool are_working = verdict.state == JobWork::kWorking;
     if (standstill.ranks.empty() || standstill.are_working != are_working) {
@@ -30,8 +31,8 @@ void update_standstill(wire::Standstill& standstill, const HangVerdict& verdict)
 
 }  // namespace
 
-// The time is limited to this round's, because a loaded snapshot may be days old. Without a snapshot, the steps count
-// from the round's first, because the program may have begun at a checkpoint of its own.
+// The time at risk is capped at this round's training time, because a loaded snapshot may be days old. Without a
+// snapshot, the steps count from the round's first step, because the program may have resumed from its own checkpoint.
 wire::WorkAtRisk work_at_risk(std::int64_t first_step, std::int64_t last_step, Duration trained_for,
                               const std::optional<wire::SnapshotStatus>& newest) {
     const std::int64_t kept_step = std::max<std::int64_t>(newest ? newest->step : first_step - 1, 0);
@@ -40,7 +41,9 @@ wire::WorkAtRisk work_at_risk(std::int64_t first_step, std::int64_t last_step, D
 
 Envelopes Inquiries::begin(Party asker, std::uint64_t id, const control::Request& request, Overview view, bool pass_on,
                            Instant now) {
-    constexpr int kAllStacksBytes = 2 << 20;  // the answer shares a connection with the leases
+    // Limit the size of all stack traces together, because they share a connection with the leases and could delay
+    // them.
+    constexpr int kAllStacksBytes = 2 << 20;
     constexpr int kStackBytes = 8192;
     constexpr Duration kMaxWindow = std::chrono::seconds(60);
     if (open_.size() >= kMostOpen) {
@@ -53,7 +56,8 @@ Envelopes Inquiries::begin(Party asker, std::uint64_t id, const control::Request
     Envelopes envelopes;
     if (const auto* wanted = std::get_if<control::GetStatus>(&request.command)) {
         open.stacks = wanted->stacks;
-        open.until += std::chrono::seconds(wanted->stacks && wanted->window <= Duration::zero() ? 8 : 0);  // debuggers
+        // Allow 8 s more if stacks are wanted without sampling, because the nodes may run a debugger to get them.
+        open.until += std::chrono::seconds(wanted->stacks && wanted->window <= Duration::zero() ? 8 : 0);
         if (wanted->window && !pass_on) {
             open.window = std::clamp(*wanted->window, Duration::zero(), kMaxWindow);
         }
@@ -103,7 +107,7 @@ Envelopes Inquiries::on_answer(Party from, control::Message answer) {
         wire::NodeStatus& node = status.nodes.at(place);
         node.answered = true;
         node.pid = report->pid;
-        if (report->generation == status.generation) {  // else they are the ranks of another round
+        if (report->generation == status.generation) {  // Ignore ranks that belong to another round.
             node.logs = std::move(report->logs);
             node.ranks = std::move(report->ranks);
             status.store = report->store;
@@ -142,7 +146,8 @@ Envelope Inquiries::conclude(Open open) {
     for (wire::NodeStatus& node : status.nodes) {
         for (wire::RankStatus& rank : node.ranks) {
             if (!rank.stdout_seen) {
-                rank.silent_for.reset();  // that of stderr alone has served the diagnosis
+                // Only stderr was observed. That was good enough for the diagnosis, but would mislead the user.
+                rank.silent_for.reset();
             }
             if (rank.profile && !open.stacks) {
                 rank.profile->places.clear();

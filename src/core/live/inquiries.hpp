@@ -1,7 +1,9 @@
-// Requests that wait for other nodes' answers. Each is answered once, in time, with what has come by then.
+// Tracks the requests, such as `ddlaunch status`, that wait for answers from other nodes. Each request is answered
+// exactly once, by its deadline at the latest, with the answers that have arrived by then.
 //
-// A coordinator asks every node for its ranks. Another node passes the request on to the coordinator, and tells of
-// itself alone if no answer comes. Owned by run::LiveJob. Pure; membership knows nothing of it.
+// The coordinator asks every node for the state of its ranks. Any other node forwards the request to the coordinator,
+// and reports only its own state if no answer comes. run::LiveJob owns this class, which does no I/O and has no effect
+// on the job's membership.
 #pragma once
 
 #include <cstddef>
@@ -14,7 +16,8 @@
 
 namespace ddl::core {
 
-// Returns what a fault would lose on this node. The steps and the time of training cover only this round.
+// Returns how many steps and how much training time this node would lose if it failed now. The arguments `first_step`,
+// `last_step` and `trained_for` cover only the current round.
 [[nodiscard]] wire::WorkAtRisk work_at_risk(std::int64_t first_step, std::int64_t last_step, Duration trained_for,
                                             const std::optional<wire::SnapshotStatus>& newest);
 
@@ -22,10 +25,12 @@ class Inquiries {
 public:
     static constexpr std::size_t kMostOpen = 64;
 
-    // `view`: what this node knows. `pass_on`: it has a coordinator elsewhere.
+    // Starts to handle a request, and returns the messages to send. `view` is what this node knows of the job. If
+    // `pass_on` is true, the coordinator runs on another node, and the request is forwarded to it.
     [[nodiscard]] Envelopes begin(Party asker, std::uint64_t id, const control::Request& request, Overview view,
                                   bool pass_on, Instant now);
-    // For the coordinator's own question whether the job works. The status that answers it has the ranks' places.
+    // Starts the coordinator's own inquiry into whether the job hangs. The resulting status includes the ranks' source
+    // locations.
     [[nodiscard]] Envelopes begin_examination(Party asker, Overview view, bool inspects, Instant now);
     [[nodiscard]] Envelopes on_answer(Party from, control::Message answer);
     [[nodiscard]] Envelopes on_time(Instant now);
@@ -33,12 +38,16 @@ public:
 
 private:
     struct Open {
-        Envelope answer;                       // as it stands
-        std::map<Party, std::size_t> awaited;  // with the place among its nodes
+        // The answer, with the reports that have arrived so far.
+        Envelope answer;
+        // The parties that have not answered yet, each with its index in the status's list of nodes.
+        std::map<Party, std::size_t> awaited;
         Instant until;
-        std::optional<Duration> window;  // unset: no diagnosis is to be made here
+        // How long the ranks are sampled for a diagnosis. It is unset if this node is not to make a diagnosis.
+        std::optional<Duration> window;
         bool stacks = false;
-        std::map<std::int64_t, int> ranks_on_disk;  // for a snapshot's step: how many ranks' nodes have written it
+        // Maps a snapshot's step to the number of ranks whose nodes have written that snapshot to disk.
+        std::map<std::int64_t, int> ranks_on_disk;
     };
 
     [[nodiscard]] Envelopes ask_nodes(Open& open, Overview view, const control::ReportRanks& report) const;

@@ -5,7 +5,8 @@
 
 namespace ddl::core {
 
-// A coordinator that has just started continues the latest launch that its nodes bring along.
+// Until the launch id is final, a higher id from a node replaces this agent's. So a coordinator that has just started
+// continues the latest launch that any of its nodes remembers.
 JobMemory::Verdict JobMemory::admit(std::uint64_t launch, Sender sender) {
     if (launch == 0) {
         return Verdict::kSameLaunch;
@@ -23,9 +24,10 @@ JobMemory::Verdict JobMemory::admit(std::uint64_t launch, Sender sender) {
     return Verdict::kReplaced;
 }
 
-// Within a launch, a round's generation exceeds that of all notes and marks. If it does not, the coordinator has begun
-// to count anew, because the nodes that brought those knew nothing of their rounds. Once it counts on from
-// a round of its own, such notes can only be those of a late agent of 0.5.0, and must not cost the launch its memory.
+// Within one launch, a new round's generation is higher than that of every note and mark. If it is not, the coordinator
+// has started to count from 1 again, so the notes are from an earlier launch and are discarded. The check is skipped
+// once this coordinator counts on from a round of its own. Such notes can then only come from a late agent of release
+// 0.5.0, and must not cause the current launch's notes to be discarded.
 bool JobMemory::on_round_opened(std::uint64_t generation, std::uint64_t fresh_launch) {
     const std::uint64_t previous = std::exchange(opened_generation_, generation);
     if (previous != 0 && generation >= previous) {

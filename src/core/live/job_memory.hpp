@@ -1,8 +1,9 @@
-// What an agent remembers for the job's workers: their notes and marks, and the launch to which those belong.
+// Holds what an agent remembers for the job's workers across rounds: their job notes and checkpoint marks, and the id
+// of the launch to which those belong.
 //
-// Pure. run::SnapshotService owns it. An agent may outlive its launch and join the next one, whose generations begin at
-// 1 again, so that old notes would pass for present ones. Agents therefore send the launch's id with their notes and
-// marks, and the coordinator's launch prevails. The workers never see this id.
+// run::SnapshotService owns this class, which does no I/O. An agent may outlive its launch and join the next one.
+// Generations then start at 1 again, so old notes could be mistaken for current ones. Agents therefore send the
+// launch's id with their notes and marks, and in a conflict the coordinator's id wins. The workers never see this id.
 #pragma once
 
 #include <cstdint>
@@ -16,22 +17,25 @@ class JobMemory {
 public:
     enum class Sender : std::uint8_t { kNode, kCoordinator };
     enum class Verdict : std::uint8_t {
-        kSameLaunch,   // merge the message
-        kOtherLaunch,  // ignore it
-        kReplaced,     // this agent has just forgotten its own launch for the sender's; merge the message
+        kSameLaunch,   // The sender belongs to this launch, so merge its message.
+        kOtherLaunch,  // The sender belongs to another launch, so ignore its message.
+        kReplaced,     // This agent has just forgotten its own launch and joined the sender's, so merge the message.
     };
 
-    // Call it before merging another agent's notes or marks. `launch` is 0 if the sender knows of none, or runs 0.5.0.
+    // Decides whether to accept another agent's notes or marks, so call it before merging them. `launch` is the
+    // sender's launch id, which is 0 if the sender knows none or runs release 0.5.0.
     [[nodiscard]] Verdict admit(std::uint64_t launch, Sender sender);
 
-    // The coordinator calls it before a round's workers start, and may repeat that. `fresh_launch` becomes the id if a
-    // launch begins here, and should grow with the time. Returns whether an earlier launch was forgotten.
+    // The coordinator calls this before a round's workers start, and may call it repeatedly. If a new launch begins
+    // with this round, `fresh_launch` becomes its id, so later calls should pass larger values. Returns whether the
+    // notes and marks of an earlier launch were discarded.
     [[nodiscard]] bool on_round_opened(std::uint64_t generation, std::uint64_t fresh_launch);
 
     [[nodiscard]] std::uint64_t launch() const {
         return launch_;
     }
-    // If true, a node may remember another launch, and must hear this one's id even if there is no note to send.
+    // Whether this agent has met a second launch id. If so, some node may still remember the other launch, and must be
+    // sent the current id even if there is no note to send.
     [[nodiscard]] bool has_met_other_launch() const {
         return has_met_other_launch_;
     }
@@ -49,7 +53,8 @@ private:
     CheckpointMarks marks_;
     std::uint64_t launch_ = 0;
     std::uint64_t opened_generation_ = 0;
-    // A round has opened here, or a coordinator has named the launch. No node can change it then.
+    // Whether the launch id is final, because a round has opened here or a coordinator has named the id. Messages from
+    // ordinary nodes can then no longer change it.
     bool is_settled_ = false;
     bool has_met_other_launch_ = false;
 };

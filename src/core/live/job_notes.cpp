@@ -55,7 +55,7 @@ std::vector<wire::JobNote> JobNotes::with_prefix(std::string_view prefix) const 
     return found;
 }
 
-// If trainings need different sizes, the latest note decides.
+// Derives the job's required size from the trainings' size notes. If they need different sizes, the latest note wins.
 SnapshotNeeds JobNotes::snapshot_needs() const {
     std::vector<wire::JobNote> notes = with_prefix(wire::kSizeNotePrefix);
     std::erase_if(notes, [this](const wire::JobNote& note) { return is_passed_over(note); });
@@ -74,8 +74,9 @@ SnapshotNeeds JobNotes::snapshot_needs() const {
     return needs;
 }
 
-// A later round has started another training without opening this one. If it returns, it asks for its size again. It is
-// not passed over a second time, because the job could then grow and shrink for ever.
+// Whether to ignore a training's size note, because a later round has started another training without opening this
+// one. If the program opens this training again, its size counts again. It is then never ignored a second time, because
+// the job could otherwise grow and shrink for ever.
 bool JobNotes::is_passed_over(const wire::JobNote& size_note) const {
     return size_note.generation < last_start_ && !returned_.contains(size_note.key);
 }

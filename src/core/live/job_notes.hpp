@@ -1,6 +1,7 @@
-// The latest note of each key that this agent has heard of (wire/job_note.hpp).
+// Stores the latest job note that this agent has received for each key. Job notes are small key-value entries that all
+// agents of a job share (wire/job_note.hpp).
 //
-// Owned by JobMemory. Pure. Notes may come in any order and any number of times.
+// JobMemory owns this class, which does no I/O. Notes may arrive in any order and any number of times.
 #pragma once
 
 #include <cstddef>
@@ -19,13 +20,15 @@ namespace ddl::core {
 
 class JobNotes {
 public:
-    // Beyond this size the oldest notes are forgotten. A training takes less than 1.8 KB, so 10,000 of them fit.
-    // A node that joins gets all notes at once, and its connection can queue only about a third of this size.
+    // Beyond this size the oldest notes are forgotten. The notes of one training take less than 1.8 KB, so 10,000
+    // trainings fit. Note that a joining node is sent all notes at once, and that its connection can queue only about a
+    // third of this size.
     static constexpr std::size_t kMaxBytes = std::size_t{18} << 20U;
 
     // Takes a note from a worker of this node, and returns it with its sequence number.
     wire::JobNote put(wire::JobNote note);
-    // Takes a note from another agent. False: it is no news.
+    // Stores a note from another agent. Returns false if the note is not newer than the stored one, or was too old to
+    // keep.
     bool merge(const wire::JobNote& note);
 
     [[nodiscard]] std::vector<wire::JobNote> with_prefix(std::string_view prefix) const;
@@ -46,8 +49,10 @@ private:
     std::size_t bytes_ = 0;
     std::uint64_t last_sequence_ = 0;
     bool has_forgotten_ = false;
-    std::uint64_t last_start_ = 0;    // the latest generation in which a training has started, or has returned
-    std::set<std::string> returned_;  // the size notes of trainings that were opened after they had been passed over
+    // The latest generation in which a training was opened for the first time, or reopened after being skipped.
+    std::uint64_t last_start_ = 0;
+    // The keys of the size notes of trainings that a round has skipped and a later round has opened again.
+    std::set<std::string> returned_;
 };
 
 }  // namespace ddl::core

@@ -45,7 +45,8 @@ void ResumeWait::on_status(const wire::JobStatus& status, Instant now) {
     }
 }
 
-// "Not checked" does not end the wait, since it may be said of a finished training that precedes the running one.
+// Returns the outcome if the wait is over. A "not checked" note does not end the wait, because it may concern a
+// finished training that the program opens before the one that is running.
 std::optional<ResumeWait::Outcome> ResumeWait::on_resumes(const control::Resumes& resumes, Instant now) {
     constexpr int kStepsWithoutVerdict = 6;
     const auto has = [&resumes](wire::ResumeCheck check) {

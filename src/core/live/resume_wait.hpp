@@ -1,7 +1,8 @@
 // Decides when `ddlaunch restart` has waited long enough, and what it then reports.
 //
-// The command owns it, and feeds it the job's answers. No agent knows whether a program will check its resume, so a
-// program that makes several steps without a verdict is taken to have none. Pure.
+// The command owns this class, and passes it the job's answers. It waits for the workers' verdict on whether they have
+// resumed correctly. No agent knows whether the program performs that check, so after several steps without a verdict
+// the class assumes that none will come. It does no I/O.
 #pragma once
 
 #include <cstdint>
@@ -23,7 +24,8 @@ public:
     ResumeWait(std::uint64_t old_generation, Instant now) : generation_(old_generation), progress_at_(now) {
     }
 
-    // The status must be the older of the two answers, so that no verdict is missed.
+    // Records the job's status. Fetch the status before the answer that goes to on_resumes(), so that a step which is
+    // seen here cannot have a verdict that is still missing there.
     void on_status(const wire::JobStatus& status, Instant now);
     [[nodiscard]] std::optional<Outcome> on_resumes(const control::Resumes& resumes, Instant now);
     [[nodiscard]] std::optional<Outcome> on_time(Instant now) const;
@@ -35,7 +37,7 @@ private:
     Instant progress_at_;
     int new_rounds_ = 0;
     std::optional<std::int64_t> step_;
-    int steps_seen_ = 0;  // in this generation
+    int steps_seen_ = 0;  // How often the reported step has changed in this generation.
 };
 
 }  // namespace ddl::core

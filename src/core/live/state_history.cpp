@@ -26,8 +26,8 @@ wire::JobNote StateHistory::note_of(const wire::ResumeNote& resume, std::int64_t
                      digest(concat({source, " ", resume.directory})), now_ms);
 }
 
-// A key has two hex digits of the topic, which limits the number of notes. The note itself has no generation, so that
-// a spare can replace it too.
+// The note's key includes only two hex digits of the topic's hash, which limits the number of distinct notes. The
+// note's own generation is left at 0, so that a spare node, which is in no round, can replace the note too.
 wire::JobNote StateHistory::make_note(wire::EventKind kind, const std::string& text, const std::string& topic,
                                       std::int64_t now_ms) const {
     constexpr std::size_t kMaxEventBytes = 1024;
@@ -42,7 +42,8 @@ void StateHistory::on_note(const wire::JobNote& note, std::int64_t now_ms) {
         return;
     }
     wire::EventNote event = wire::decode_fields<wire::EventNote>(note.text).value_or(wire::EventNote());
-    // Another host's clock is trusted only for events that this node may have missed.
+    // Date an event of the current round by this node's clock, because the sender's may differ. An event of another
+    // round may have arrived late, so it keeps the sender's time, unless that lies in the future.
     event.time_ms = event.generation == generation_ ? now_ms : std::min(event.time_ms, now_ms);
     std::erase_if(events_, [&event](const wire::EventNote& known) {
         return known.topic == event.topic && known.generation == event.generation;

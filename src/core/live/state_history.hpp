@@ -1,8 +1,9 @@
-// The entries of a job's history that arise on a single node: warnings about state, failed writes and resumes.
+// Collects the entries of a job's history that arise on a single node: warnings about the training state, failed
+// snapshot writes, and resumes.
 //
-// Owned by run::NoteRelay. Pure. An entry travels as a job note, so every node has it, and it outlives a coordinator.
-// Within a round, an entry replaces one that differs only in its numbers or its node. Each kind has a limit of its own,
-// so that a program with many warnings cannot push out a failed write.
+// run::NoteRelay owns this class, which does no I/O. An entry is sent as a job note, so every node has it, and it
+// survives the loss of the coordinator. Within a round, an entry replaces an earlier one that differs only in its
+// numbers or its node. Each kind of entry has its own limit, so that many warnings cannot push out a failed write.
 #pragma once
 
 #include <cstdint>
@@ -27,13 +28,14 @@ public:
         round_ = round;
     }
 
-    // These return the note that tells the job of an event on this node. Times are milliseconds since 1970.
-    // A warning gets no note if a similar one has just come, because thousands of nodes may have it at once.
+    // These two return the job note that reports an event on this node to all nodes. Times are milliseconds since 1970.
+    // A warning gets no note if a similar one has just arrived, because thousands of nodes may have it at once.
     [[nodiscard]] std::optional<wire::JobNote> note_of(wire::EventKind kind, const std::string& warning,
                                                        std::int64_t now_ms) const;
     [[nodiscard]] wire::JobNote note_of(const wire::ResumeNote& resume, std::int64_t now_ms) const;
 
-    void on_note(const wire::JobNote& note, std::int64_t now_ms);  // it ignores the notes that are no events
+    // Adds the event in `note` to the history. Notes that do not describe an event are ignored.
+    void on_note(const wire::JobNote& note, std::int64_t now_ms);
     void forget_events() {
         events_.clear();
     }
@@ -46,7 +48,7 @@ private:
     std::string host_;
     std::uint64_t generation_ = 0;
     int round_ = 0;
-    std::vector<wire::EventNote> events_;  // the oldest first
+    std::vector<wire::EventNote> events_;  // The events in chronological order.
 };
 
 }  // namespace ddl::core

@@ -40,7 +40,8 @@ Result<Steering::Decision> decide_size(const control::Request& request, const Ov
     return order_for_all(control::SetSize{nodes, text}, text, view);
 }
 
-// The other nodes need no order, because the coordinator ends the round.
+// Decides whether to accept `ddlaunch restart`. No orders are sent to the nodes, because the coordinator ends the
+// round.
 Result<Steering::Decision> decide_restart(const control::Request& request, const Overview& view) {
     if (view.status.state != wire::JobState::kRunning) {
         return fail("the job is between two rounds" + as_hint(view.status.waiting));
@@ -66,7 +67,8 @@ Result<Steering::Decision> Steering::decide(const control::Request& request, con
     }
     bool ends = !stop_.empty() || view.status.state == wire::JobState::kOver;
     if (!ends && std::holds_alternative<control::RestartJob>(request.command)) {
-        return decide_restart(request, view);  // some ranks may hang after others have finished
+        // Allow a restart even if a node has finished, because other ranks may still hang.
+        return decide_restart(request, view);
     }
     for (const wire::NodeStatus& node : view.status.nodes) {
         ends = ends || node.state == wire::NodeState::kFinished;
@@ -81,7 +83,7 @@ Result<Steering::Decision> Steering::decide(const control::Request& request, con
 Result<Steering::Decision> Steering::drain(const control::Request& request, const Overview& view) {
     constexpr std::size_t kShown = 16;
     const std::string& wanted = std::get<control::DrainNode>(request.command).node;
-    if (wanted.empty()) {  // a node's address may be empty, too
+    if (wanted.empty()) {  // An empty name would match any node whose address is empty.
         return fail("no node is named");
     }
     std::vector<std::string> names;

@@ -1,7 +1,9 @@
-// Decides on `ddlaunch stop`, `restart`, `drain` and `resize` at the coordinator's node, and gives the nodes orders.
+// Handles `ddlaunch stop`, `restart`, `drain` and `resize` on the coordinator's node. It decides whether to accept the
+// request, and returns the orders to send to the nodes.
 //
-// A node that is ordered to leave acts as on a SIGTERM, so membership has no rules of its own for stop and drain.
-// Every node is told a new size, since any may coordinate next. Owned by run::LiveJob. Pure.
+// A node that is ordered to leave acts as if it had received SIGTERM, so the membership code needs no special rules for
+// stop and drain. A new size is sent to every node, because any of them may become the next coordinator. run::LiveJob
+// owns this class, which does no I/O.
 #pragma once
 
 #include <optional>
@@ -21,16 +23,19 @@ public:
         Envelopes orders;
     };
 
-    // Error: why not, for the asker.
+    // Returns the orders that carry out the request, or an error that tells the user why it is refused.
     [[nodiscard]] Result<Decision> decide(const control::Request& request, const Overview& view);
-    // For a node that may have come after the orders. `size`: as this node was told.
+    // Returns the earlier orders that still apply, for a node that may have joined after they were sent. `size` is the
+    // size that `ddlaunch resize` has set, if any.
     [[nodiscard]] Envelopes standing_orders(PeerId node, std::optional<int> size) const;
 
 private:
     [[nodiscard]] Result<Decision> drain(const control::Request& request, const Overview& view);
 
-    std::string stop_;          // why the job stops; empty: it does not
-    std::set<PeerId> drained_;  // they may wait for a checkpoint before they say that they leave
+    // The reason why the job is being stopped. It is empty unless a stop was requested.
+    std::string stop_;
+    // The nodes that were ordered to leave. They may wait for a checkpoint before they report that they are leaving.
+    std::set<PeerId> drained_;
 };
 
 }  // namespace ddl::core

@@ -1,7 +1,7 @@
-// How many steps a rank does in a second, judged by the step numbers that it has been seen at.
+// Estimates how many steps a rank makes per second, from samples of its step number.
 //
-// Owned by run::ProgressWatch, which looks about once a second and for each status. Pure. The rate is the mean of
-// the last 15 to 30 seconds, or that of the last step if steps take longer.
+// run::ProgressWatch owns this class, and takes a sample about once a second and for each status request. The rate is
+// the mean of the last 15 to 30 seconds, or the rate of the last step if steps take longer. This class does no I/O.
 #pragma once
 
 #include <cstdint>
@@ -14,15 +14,15 @@ namespace ddl::core {
 class StepRate {
 public:
     void record(std::uint64_t step, Instant now);
-    // Unset until two steps have been seen. It falls when the next step is late, and is zero when the rank stands
-    // still.
+    // Returns the rate, or nullopt until two different steps have been seen. The rate falls when the next step is late,
+    // and is zero when the rank has stalled.
     [[nodiscard]] std::optional<double> per_second(Instant now) const;
 
 private:
     struct Mark {
         std::uint64_t step = 0;
         Instant first_seen{};
-        std::uint64_t count = 0;  // how many marks were recorded before this one
+        std::uint64_t count = 0;  // The number of marks that were recorded before this one.
     };
 
     Mark window_start_;
