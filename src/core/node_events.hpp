@@ -1,8 +1,8 @@
-// What core::Node is told and what it does, as values: those of its parts that concern the outside, and its
-// connections.
+// Defines the events that core::Node receives and the effects that it returns, as plain values. They are the events and
+// effects of its parts (agent, coordinator and election) that involve the outside world, and those of its connections.
 //
-// A node has a port, at which other agents reach it; a link to a remote coordinator; and calls
-// (core/election/calls.hpp).
+// A node has three kinds of connection. Other agents connect to its *port*. Its *link* leads to a coordinator on
+// another node. Its *calls* are the connections that it opens for an election (core/election/calls.hpp).
 #pragma once
 
 #include <cstdint>
@@ -19,28 +19,37 @@ namespace ddl::core {
 
 // ---- events -----------------------------------------------------------------------------------------------------
 
-struct OwnsEndpoint {   // so this process coordinates, unless it is told otherwise
-    bool named = true;  // the others reach it by the endpoint as it was typed here; else where they have come to
+// This process listens at the job's endpoint, so it coordinates the job unless it learns of another coordinator.
+struct OwnsEndpoint {
+    // If true, other nodes can reach this process by the endpoint's host as it was given on this node. If false, the
+    // address at which their connections arrive is used instead.
+    bool named = true;
 };
-struct PortOpened {  // where other agents reach this process; before OwnsEndpoint
+// This process has opened the port at which other agents reach it. This event comes before OwnsEndpoint.
+struct PortOpened {
     std::uint16_t port = 0;
-    bool candidate = false;  // it owns one of several endpoints
-    std::string host{};      // of that endpoint; empty: as it was set
+    // Whether this process owns one of several endpoints, and so is a candidate for coordinator.
+    bool candidate = false;
+    // The host of the endpoint that this process owns. If empty, the configured host is used.
+    std::string host{};
 };
-// It hosts since it was told to, though the endpoint's name does not lead here, as far as addresses tell: they are
-// mapped, or several nodes were told the same. After OwnsEndpoint.
+// This process listens at the endpoint because it was told to, although the endpoint's name does not resolve to one of
+// this host's addresses. Either the addresses are translated, or several nodes were told to host the endpoint. This
+// event comes after OwnsEndpoint.
 struct EndpointElsewhere {
     wire::Contact endpoint;
 };
-// It cannot host: somebody on this machine listens at the endpoint's port, perhaps another agent of this job.
+// This process cannot host the endpoint, because another process on this machine listens at its port. That process may
+// be another agent of this job.
 struct PortTaken {
-    std::string why;  // the job's end, if it is somebody else
+    std::string why;  // The error with which the job ends if that process is not an agent of this job.
     wire::Contact holder;
 };
-struct PortArrived {  // a connection at this process's own port
+// A peer has connected to this process's port.
+struct PortArrived {
     PeerId peer{};
     std::string address;
-    std::string own_address{};  // this end of it
+    std::string own_address{};  // The local address of the connection.
 };
 struct PortSaid {
     PeerId peer{};
@@ -50,9 +59,10 @@ struct PortGone {
     PeerId peer{};
     std::string why;
 };
-struct LinkUp {  // the connection to the coordinator
+// The connection to the coordinator has been established.
+struct LinkUp {
     std::string own_address;
-    std::string host{};  // that was dialled, and its port
+    std::string host{};  // `host` and `port` are the address that was dialled.
     std::uint16_t port = 0;
 };
 struct LinkSaid {
@@ -61,7 +71,8 @@ struct LinkSaid {
 struct LinkDown {
     std::string why;
 };
-struct LinkInterrupted {  // its connection has failed; the session is resumed on another, if there can be one
+// The connection to the coordinator has failed. The session resumes on a new connection, if one can be made.
+struct LinkInterrupted {
     std::string why;
 };
 struct NodeTime {};
@@ -84,17 +95,20 @@ struct ToPort {
     PeerId peer{};
     wire::Message message;
 };
-struct DropAtPort {  // after what is queued has been sent
+// Close the peer's connection to this node's port, once the queued messages have been sent.
+struct DropAtPort {
     PeerId peer{};
 };
 struct ToLink {
     wire::Message message;
 };
-struct Dial {                             // end the link, if there is one, and dial until it is up
-    std::optional<wire::Contact> leader;  // none: the endpoints
+// Close the current connection to the coordinator, if any, and keep dialling until a new one is established.
+struct Dial {
+    // The coordinator to dial. If it is unset, the job's endpoints are dialled.
+    std::optional<wire::Contact> leader;
 };
 struct StopDialling {};
-struct MayLeave {};  // no other agent needs this process any more
+struct MayLeave {};  // No other agent needs this process any more, so it may exit.
 struct NodeEffect : OneOf<PrepareStore, CheckHardware, CloseStore, StartWorkers, BreakRound, TakeTraces, OrderSteps,
                           SignalWorkers, PauseWorkers, LookAtWorker, LookForSaves, LookAtStore, WriteSnapshots,
                           SweepFamilies, Say, Report, Finish, ToPort, DropAtPort, ToLink, Dial, StopDialling, Call,

@@ -1,6 +1,7 @@
-// Takes a message for people across the wire without losing its parts.
+// Sends a UserMessage to other nodes in a way that preserves its parts (what, why, outcome and remedy).
 //
-// A message travels as its one line, which is all that an older agent reads, together with the lengths of its parts.
+// The message is sent as a single line of text, together with the lengths of its parts. An older agent reads only the
+// line.
 #pragma once
 
 #include <cstddef>
@@ -12,7 +13,7 @@
 
 namespace ddl::core {
 
-// Returns a notice that all nodes get alike.
+// Converts the message to a notice that is marked as being the same for all nodes.
 [[nodiscard]] inline wire::Notice as_notice(const UserMessage& message, bool is_warning = false) {
     return {.text = message.line(),
             .warning = is_warning,
@@ -22,7 +23,8 @@ namespace ddl::core {
             .remedy_bytes = static_cast<int>(message.remedy.size())};
 }
 
-// If the lengths do not fit the text, because it was cut on the way, the text stays in one piece.
+// Splits a notice's text back into the parts of its message. If the lengths do not fit, because the text was truncated
+// on the way, the text stays in one piece.
 [[nodiscard]] inline UserMessage message_in(const wire::Notice& notice) {
     UserMessage message{notice.text};
     const auto take_end = [&rest = message.what](std::string_view separator, int bytes) {
