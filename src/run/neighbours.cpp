@@ -19,13 +19,15 @@
 namespace ddl::run {
 namespace {
 
-// A refusal is reconsidered, since a worker may become that user later. The pause keeps a flood out of /proc.
+// How long the refusal of a user is cached. It must expire, because a worker may switch to that user later. Without the
+// cache, a flood of connections would cause a flood of /proc scans.
 constexpr auto kRefusalLifetime = std::chrono::seconds(1);
 
-constexpr uid_t kFirstPerson = 1000;  // UID_MIN of login.defs(5)
+constexpr uid_t kFirstPerson = 1000;  // The lowest uid of a human user (UID_MIN in login.defs(5)).
 constexpr uid_t kNobody = 65534;
 
-// The real, effective, saved and file system uid: proc_pid_status(5). None: the process is gone, or hidden.
+// Returns the real, effective, saved and file system uid of a process (see proc_pid_status(5)). The list is empty if
+// the process is gone or hidden.
 std::vector<uid_t> uids_of(pid_t pid) {
     constexpr std::string_view kLabel = "\nUid:\t";
     const std::string status = os::read_whole("/proc/" + std::to_string(pid) + "/status").value_or("");
@@ -40,13 +42,15 @@ std::vector<uid_t> uids_of(pid_t pid) {
     return uids;
 }
 
-// A daemon starts the containers of these clients, as any user and not below this process.
+// Whether the process is a container client such as docker. Its containers are started by a daemon, so they are not
+// descendants of this process and may run as any user.
 bool is_container_client(pid_t pid) {
     const std::string command = os::read_process(pid).value_or(os::ProcessFacts()).command;
     return command == "docker" || command == "nerdctl" || command == "ctr";
 }
 
-// Where /proc is mounted with hidepid, a worker that has changed its user could be anybody.
+// Whether a connection of `uid` could come from a worker, that is, from a descendant of this process. If /proc is
+// mounted with hidepid, a worker that has changed its user is hidden, and is assumed to match any uid.
 bool may_be_a_worker(uid_t uid) {
     return std::ranges::any_of(os::walk_down(::getpid(), {}, os::children_of), [uid](pid_t pid) {
         const std::vector<uid_t> uids = uids_of(pid);
@@ -55,7 +59,8 @@ bool may_be_a_worker(uid_t uid) {
     });
 }
 
-// A service mesh's sidecar carries a pod's connections under a uid of its own.
+// Whether this process runs in a Kubernetes pod. There, a service mesh's sidecar may forward the job's connections
+// under a uid of its own.
 bool is_in_a_pod() {
     return std::getenv("KUBERNETES_SERVICE_HOST") != nullptr && os::own_network_namespace_in_container();
 }
@@ -109,7 +114,8 @@ std::string Neighbours::remembered_objection_to(uid_t uid) {
 std::string Neighbours::objection_to(uid_t uid) const {
     const Users users = job_users_();
     User user = os::local_user(uid);
-    if (user.name.empty() && users.size() > 1) {  // only then: a directory service may hang
+    // The directory service (such as LDAP) may hang, so ask it only if the job admits further users.
+    if (user.name.empty() && users.size() > 1) {
         user.name = name_by_directory_service(uid);
     }
     const bool is_ours = is_admitted(user, users) || is_in_a_pod() || may_be_a_worker(uid) ||

@@ -1,8 +1,9 @@
-// Tells the job's own connections on this machine from those of other users.
+// Decides whether a TCP connection that was opened on this machine belongs to the job or to another user.
 //
-// Owned by Driver. StoreHost asks it about clients on this machine, and LiveJob about those of another node's store.
-// What the kernel does not tell counts as the job's; but a connection that was closed at once, and so has no user,
-// only while no other user is on the machine. It reads /proc for none of this user's and root's open connections.
+// Driver owns this object. StoreHost uses it to check local clients of this node's store, and LiveJob to check local
+// clients of another node's store. If the kernel does not reveal a connection's user, the connection is accepted. The
+// exception is a connection that was closed before the check: it is accepted only if no other user has a process on the
+// machine. Open connections of the agent's own user and of root are accepted without reading /proc.
 #pragma once
 
 #include <sys/types.h>
@@ -20,10 +21,10 @@ namespace ddl::run {
 
 class Neighbours {
 public:
-    // `job_users`: the owner first.
+    // `job_users` returns the users who may use the job, with the job's owner first.
     explicit Neighbours(std::function<Users()> job_users);
 
-    // Why the client may not use the job's stores; empty: it may.
+    // Returns why the client may not use the job's stores, or an empty string if the client is allowed.
     [[nodiscard]] std::string objection(const net::SocketEnd& client, const net::SocketEnd& server);
 
 private:
@@ -32,7 +33,8 @@ private:
         Instant at;
     };
 
-    [[nodiscard]] bool has_other_users();  // with a process on this machine
+    // Whether a person who does not belong to the job has a process on this machine. Also true if /proc hides that.
+    [[nodiscard]] bool has_other_users();
     [[nodiscard]] std::string remembered_objection_to(uid_t uid);
     [[nodiscard]] std::string objection_to(uid_t uid) const;
 

@@ -10,7 +10,8 @@
 
 namespace ddl::run {
 
-// Names the scheduler's tasks if several share this node and the port is in use. Otherwise it returns `error`.
+// Returns the message for a failure to listen on `port`. If several scheduler tasks share this node and the port is in
+// use, the message says so and names the port's owner. Otherwise `error` is returned unchanged.
 [[nodiscard]] std::string explain_port_failure(const plan::LaunchPlan& plan, std::uint16_t port, std::string error);
 
 }  // namespace ddl::run

@@ -19,7 +19,7 @@ SlowNotice::SlowNotice(std::string line) {
     try {
         thread_ = std::thread(wait_and_write, is_over_.get_future(), std::move(line));
     } catch (const std::system_error&) {
-        return;  // At a limit on threads, the wait stays silent.
+        return;  // No thread could be started, so the notice is not written.
     }
 }
 

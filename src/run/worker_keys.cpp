@@ -16,7 +16,8 @@ Result<void> add_worker_keys(plan::LaunchPlan& plan) {
     if (const Result<void> usable = net::can_use_tokens(); !usable) {
         return fail("--store-tls: " + usable.error().message);
     }
-    const std::string secret = job.token.empty() ? net::fresh_nonce() : job.token;  // one node shares it with nobody
+    // Without a token the job has a single node, so no other node needs the secret and a random one will do.
+    const std::string secret = job.token.empty() ? net::fresh_nonce() : job.token;
     const std::string checkpoint_key = net::derive_key(secret, net::kCheckpointIdentity);
     plan.store_key = net::derive_key(checkpoint_key, net::kStoreIdentity);
     if (plan.store_tls) {

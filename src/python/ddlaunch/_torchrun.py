@@ -1,8 +1,8 @@
 """Starts ddlaunch in place of torch.distributed.run.
 
 `ddlaunch replace-torchrun` copies this file into an environment as _ddlaunch_torchrun.py, with a .pth file that calls
-activate(). It therefore needs no other file of this package, and changes none of PyTorch's. Every Python of that
-environment loads it: at its top it imports only what Python has loaded already.
+activate(). This file therefore must not import other files of this package. No file of PyTorch is changed. Every Python
+process in that environment loads this file, so its top level imports only modules that Python has already loaded.
 """
 import os
 import sys
@@ -19,7 +19,10 @@ SWITCH = "DDLAUNCH_REPLACE_TORCHRUN"
 
 
 class Finder:
-    """First in sys.meta_path, where it passes on every import but PyTorch's launcher."""
+    """An import hook, first in sys.meta_path, that intercepts torch.distributed.run and leaves other modules alone.
+
+    If the process is the torchrun command itself, the hook execs ddlaunch as soon as torch is imported.
+    """
 
     launcher = ""
     has_named_debugger = False
@@ -34,7 +37,7 @@ class Finder:
         from importlib.machinery import PathFinder, SourceFileLoader
 
         class Loader(SourceFileLoader):
-            def get_code(self, fullname: str) -> "CodeType":  # runpy asks for this, too
+            def get_code(self, fullname: str) -> "CodeType":  # `python -m` (runpy) calls this method too
                 return compile(f"__import__({__name__!r}).load(globals())", self.path, "exec")
 
         spec = PathFinder.find_spec(name, path, target)
@@ -70,7 +73,7 @@ def announce() -> None:
 
 
 def is_launcher(path: str) -> bool:
-    """Not a script of that name, which might call back here."""
+    """Whether `path` is an executable ELF binary. A script is rejected, because it might run this hook again."""
     try:
         with open(path, "rb") as file:
             return file.read(4) == b"\x7fELF" and os.access(path, os.X_OK)
@@ -83,13 +86,19 @@ def is_switched_off() -> bool:
 
 
 def is_debugged() -> bool:
-    """Whether pydevd, the debugger of VS Code and PyCharm, is at work. A notebook's kernel only loads it."""
+    """Whether pydevd, the debugger of VS Code and PyCharm, is debugging this process.
+
+    It is not enough that the module is loaded, because a notebook's kernel loads it without debugging.
+    """
     module = sys.modules.get("pydevd") or sys.modules.get("_pydevd_bundle.pydevd_constants")
     return module is not None and bool(getattr(module, "get_global_debugger", sys.gettrace)())
 
 
 def torchrun_command() -> "list[str]":
-    """Up to torchrun's arguments; empty if torchrun itself is to run. The environment may have been moved."""
+    """Returns the ddlaunch command to put before torchrun's arguments, or an empty list if the real torchrun must run.
+
+    The binary is also looked for next to the interpreter, because the Python environment may have been moved.
+    """
     found = list(filter(is_launcher, [Finder.launcher, os.path.join(os.path.dirname(sys.executable), "ddlaunch")]))
     if is_switched_off() or not found:
         return []
@@ -119,15 +128,17 @@ def call(command: "list[str]") -> "tuple[int, int]":
     finally:
         for number, handler in before.items():
             signal.signal(number, handler)
-        child.terminate()  # if a handler of the caller's has raised
+        child.terminate()  # The child still runs if one of the caller's signal handlers has raised an exception.
         child.wait()
     return child.pid, status if status >= 0 else 128 - status
 
 
 def arguments_of(args: "Namespace", parser: "ArgumentParser") -> "list[str]":
-    """A command line that `parser` reads as `args`.
+    """Returns a command line that `parser` would parse into `args`.
 
-    ddlaunch completes a line for several nodes from Slurm or MPI, so the size and static address are always there."""
+    Options with default values are left out, except for the job's size and its static rendezvous address. If those
+    were missing, ddlaunch would fill them in from the Slurm or MPI environment.
+    """
     always = {"nnodes", "nproc_per_node"}
     if args.rdzv_backend == "static" and not args.standalone:
         if args.rdzv_endpoint:
@@ -147,14 +158,17 @@ def arguments_of(args: "Namespace", parser: "ArgumentParser") -> "list[str]":
         elif value != "":
             words.append(f"{flag}={value}")
     words += ["--", str(args.training_script)]
-    if not getattr(args, "use_env", True):  # torch.distributed.launch
+    if not getattr(args, "use_env", True):  # torch.distributed.launch passes the local rank as an argument.
         is_old = sys.modules["torch"].__version__.startswith("1.")
         words.append(("--local_rank" if is_old else "--local-rank") + "=${local_rank}")
     return [*words, *map(str, args.training_script_args)]
 
 
 def raise_failure(pid: int, status: int) -> "NoReturn":
-    """Callers catch what torchrun raises. If none does, Python exits with the job's code, and adds no traceback."""
+    """Raises a ChildFailedError, as torchrun does when a job fails, so that callers can catch it.
+
+    The error is also a SystemExit. If nobody catches it, Python exits with the job's code and prints no traceback.
+    """
     from torch.distributed.elastic.multiprocessing.errors import ChildFailedError, ProcessFailure
 
     class JobFailed(ChildFailedError, SystemExit):
@@ -173,8 +187,8 @@ def replace(original: "Callable[..., None]", words_of: "Callable[..., list[str]]
     def launch(args: "Any" = None) -> None:
         if not (command := torchrun_command()):
             return original(args)
-        if is_debugged():  # pydevd follows only the Pythons that Python itself starts
-            if not Finder.has_named_debugger:  # PyTorch's main() calls run()
+        if is_debugged():  # pydevd attaches only to Python processes that a Python process starts directly.
+            if not Finder.has_named_debugger:  # Say it once: main() calls run(), and both are wrapped.
                 say("a debugger is attached, so PyTorch's own torchrun runs, and breakpoints work in the workers")
             Finder.has_named_debugger = True
             return original(args)
@@ -187,7 +201,7 @@ def replace(original: "Callable[..., None]", words_of: "Callable[..., list[str]]
 
 
 def load(module: "dict[str, Any]") -> None:
-    """The body of torch.distributed.run: PyTorch's own, with two functions replaced."""
+    """Executes PyTorch's torch.distributed.run in the namespace `module`, then replaces its run() and main()."""
     from importlib.machinery import SourceFileLoader
 
     name, module["__name__"] = module["__name__"], MODULE

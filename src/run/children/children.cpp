@@ -18,7 +18,9 @@
 namespace ddl::run {
 namespace {
 
-// A reader of the agent's output must see its end when the agent dies. `fd` moves first, since it may be 0, 1 or 2.
+// Closes all descriptors of a forked helper except `fd` and `kept`, and points the standard streams at /dev/null.
+// Otherwise the helper would keep the agent's output open, and a reader would see no EOF when the agent dies. `fd` is
+// moved before the standard streams are replaced, because it may be 0, 1 or 2.
 os::Fd close_all_but(os::Fd fd, std::vector<int> kept) {
     constexpr int kPlace = Children::kFirstKept - 1;
     const int first_free = Children::kFirstKept + static_cast<int>(kept.size());
@@ -111,14 +113,15 @@ Result<Helper> Children::fork(const char* name, const std::function<void(os::Fd)
     sigset_t all;
     sigset_t before;
     sigfillset(&all);
-    ::pthread_sigmask(SIG_SETMASK, &all, &before);  // no Ctrl-C may end it before its work is done
+    // The child inherits the blocked signals, so Ctrl-C cannot end it before its work is done.
+    ::pthread_sigmask(SIG_SETMASK, &all, &before);
     const pid_t pid = ::fork();
     if (pid == 0) {
         ::prctl(PR_SET_NAME, name);
         body(close_all_but(std::move(sockets->theirs), kept));
         ::_exit(0);
     }
-    ::pthread_sigmask(SIG_SETMASK, &before, nullptr);  // leaves errno alone
+    ::pthread_sigmask(SIG_SETMASK, &before, nullptr);  // This call preserves the errno of fork().
     sockets->theirs.reset();
     os::Fd pidfd = pid > 0 ? os::watch_child(pid) : os::Fd();
     if (!pidfd) {

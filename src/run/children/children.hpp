@@ -1,8 +1,9 @@
 // Starts, watches and reaps the children of this process: workers, helpers and commands.
 //
-// The agent has one, on its main thread, to which parent-death signals are bound. It also knows the children that the
-// process had before its exec, such as the tee of `exec > >(tee log)`, and never signals them. Every other child is an
-// orphan that came to the agent as subreaper. Only the waits of Child and the destructor block.
+// The agent has one Children object and uses it on the main thread, because a parent-death signal is tied to the thread
+// that forked. The object also knows the children that the process had before its exec, such as the tee of `exec >
+// >(tee log)`, and never signals them. Every other child is an orphan that was reparented to the agent, which is a
+// subreaper. Only Child's wait functions and ~Children() block.
 #pragma once
 
 #include <functional>
@@ -18,10 +19,10 @@ namespace ddl::run {
 
 class Children;
 
-// Runs from the loop, after the child was reaped. It may destroy the Child.
+// The event loop calls this callback after the child has been reaped. The callback may destroy the Child.
 using OnExit = std::function<void(os::ExitStatus)>;
 
-// Destroying it kills the process, which is then reaped without a callback.
+// A handle for a child process. Destroying the handle kills the process, which is then reaped without a callback.
 class Child {
 public:
     Child(Children& owner, pid_t pid, OnExit on_exit) : owner_(owner), pid_(pid), on_exit_(std::move(on_exit)) {
@@ -33,11 +34,13 @@ public:
     [[nodiscard]] pid_t pid() const {
         return pid_;
     }
-    [[nodiscard]] int exit_fd() const;  // readable once it has ended; -1 once it is reaped
-    void kill(int signal) const;        // unless it is reaped
-    // Blocks until it is reaped, or for `limit`. OnExit is not called.
+    // Returns a pidfd that becomes readable when the process ends, or -1 once the process has been reaped.
+    [[nodiscard]] int exit_fd() const;
+    void kill(int signal) const;  // Does nothing if the process has already been reaped.
+    // Blocks until the process is reaped, but at most for `limit`. Returns nullopt on timeout. OnExit is not called.
     std::optional<os::ExitStatus> wait(Duration limit);
-    // The same, but then forgets the process and returns false. It is neither killed nor waited for again.
+    // Waits like wait(), and returns whether the process ended in time. On timeout the process is abandoned: it is
+    // neither killed nor waited for again.
     bool wait_or_abandon(Duration limit);
 
 private:
@@ -51,7 +54,7 @@ private:
 
 struct Helper {
     std::unique_ptr<Child> process;
-    os::Fd socket;  // SOCK_SEQPACKET
+    os::Fd socket;  // The parent's end of a SOCK_SEQPACKET socket pair to the helper.
 };
 
 class Children {
@@ -59,7 +62,7 @@ public:
     explicit Children(net::Loop& loop);
     Children(const Children&) = delete;
     Children& operator=(const Children&) = delete;
-    ~Children();  // after every Child; waits up to a second for those that were killed
+    ~Children();  // Waits up to a second for killed processes to end. Every Child must have been destroyed before.
 
     [[nodiscard]] net::Loop& loop() const {
         return loop_;
@@ -67,23 +70,23 @@ public:
 
     [[nodiscard]] Expected<std::unique_ptr<Child>, os::SpawnFailure> spawn(const os::SpawnRequest& request,
                                                                            OnExit on_exit = nullptr);
-    // Runs `body` in a copy of this process, so it must need no lock that another thread may hold. The copy has all
-    // signals blocked, /dev/null as its streams, and no other descriptor than its end of the socket and those in
-    // `kept`, which it finds from kFirstKept on.
+    // Forks and runs `body` in the child, so `body` must not need a lock that another thread may hold. The child has
+    // all signals blocked and /dev/null as its standard streams. Its only other descriptors are its end of the socket
+    // and those in `kept`, which are renumbered to kFirstKept, kFirstKept + 1, and so on.
     [[nodiscard]] Result<Helper> fork(const char* name, const std::function<void(os::Fd)>& body,
                                       OnExit on_exit = nullptr, const std::vector<int>& kept = {});
     static constexpr int kFirstKept = 4;
-    // For a child that the preloader has made.
+    // Starts watching a child that was created elsewhere, such as a worker that the preloader has forked.
     [[nodiscard]] std::unique_ptr<Child> adopt(os::Child process, OnExit on_exit);
 
-    // For SIGCHLD: reaps whatever has ended.
+    // Reaps all children that have ended. Call this on SIGCHLD.
     void reap_ended();
     // Reaps only orphans, and returns how many are alive.
     [[nodiscard]] int reap_orphans() const;
-    // All children but orphans.
+    // Returns the pids of the children that were started, adopted or inherited. Orphans are not included.
     [[nodiscard]] std::vector<pid_t> known() const;
-    // Whether orphans can come from elsewhere: from an inherited child, or from anywhere in a container whose init this
-    // process is. Its own descendants are marked then.
+    // Whether this process may receive orphans that do not come from the job. That happens if it has inherited a child,
+    // or is the init process of a container. In that case it marks its own descendants, to tell them apart.
     [[nodiscard]] bool may_get_foreign_orphans() const {
         return may_get_foreign_orphans_;
     }
@@ -91,12 +94,13 @@ public:
 private:
     friend class Child;
     struct Entry {
-        Child* handle = nullptr;  // null: it was destroyed
+        Child* handle = nullptr;  // Null if the Child object has been destroyed.
         os::Fd pidfd;
         std::unique_ptr<net::Watch> watch;
     };
 
-    Child* reap(pid_t pid);  // its handle, if it has one and has ended
+    // Reaps the process if it has ended. Returns its handle, or null if it still runs or has no handle.
+    Child* reap(pid_t pid);
     void on_ended(pid_t pid);
     void wait(pid_t pid, Instant deadline);
 

@@ -68,7 +68,7 @@ void Command::wait(int fd, const std::function<bool()>& interrupts) {
     }
 }
 
-// One call empties a pipe.
+// Appends everything that is in the pipe to `text`, with a single read. Old text is dropped beyond 2 MiB.
 void Command::Output::read() {
     constexpr std::size_t kMaxBytes = std::size_t{1} << 20U;
     int available = 0;

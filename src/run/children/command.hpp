@@ -1,7 +1,7 @@
 // Runs a command with a time limit, and collects what it prints.
 //
-// For hooks, debuggers, and questions to programs such as scontrol and ssh. The command gets a session of its own and
-// no input. When it ends, is late, or is destroyed, its process group is killed.
+// It is used for hooks, debuggers, and queries to programs such as scontrol and ssh. The command gets its own session
+// and no input. Its process group is killed when it exits or times out, or when the Command is destroyed.
 #pragma once
 
 #include <array>
@@ -14,17 +14,19 @@
 namespace ddl::run {
 
 struct CommandRequest {
-    std::vector<std::string> arguments;  // the first is looked up in PATH
+    std::vector<std::string> arguments;  // The first argument is the program, which is looked up in PATH.
     Duration limit{};
     std::vector<std::string> environment = os::environment();
     bool separates_stderr = false;
-    bool keeps_background = false;  // after its own exit: ssh may leave a shared connection's proxy in its group
+    // If true, the process group is not killed when the command exits by itself. For example, ssh may leave the proxy
+    // of a shared connection running in its group.
+    bool keeps_background = false;
 };
 
 struct CommandResult {
-    std::optional<os::ExitStatus> status;  // unset: it was killed for its limit, or interrupted
+    std::optional<os::ExitStatus> status;  // Unset if the command timed out or was interrupted.
     bool is_interrupted = false;
-    std::string out;  // at least the last MiB
+    std::string out;  // The command's output. Of a long output, at least the last MiB is kept.
     std::string err;
 
     [[nodiscard]] bool succeeded() const {
@@ -34,19 +36,23 @@ struct CommandResult {
 
 class Command {
 public:
-    using Done = std::function<void(CommandResult)>;  // once, from the loop or from wait(); may destroy the command
+    // Receives the result. It is called once, from the event loop or from wait(), and may destroy the Command.
+    using Done = std::function<void(CommandResult)>;
 
     [[nodiscard]] static Result<std::unique_ptr<Command>> start(Children& children, CommandRequest request, Done done);
-    explicit Command(net::Loop& loop) : timer_(loop) {  // for start() only
+    // Only start() may call this constructor.
+    explicit Command(net::Loop& loop) : timer_(loop) {
     }
     Command(const Command&) = delete;
     Command& operator=(const Command&) = delete;
     ~Command();
 
-    [[nodiscard]] pid_t pid() const {  // -1: it is over
+    // Returns -1 once the command has finished.
+    [[nodiscard]] pid_t pid() const {
         return child_ ? child_->pid() : -1;
     }
-    // Blocks, where the loop does not run. `interrupts` is asked whenever `fd` is readable.
+    // Blocks until the command has finished; use it when the event loop is not running. Whenever `fd` is readable,
+    // `interrupts` is called, and the command is killed if it returns true.
     void wait(int fd = -1, const std::function<bool()>& interrupts = nullptr);
 
 private:
@@ -68,11 +74,12 @@ private:
     std::array<Output, 2> outputs_;
 };
 
-// These block, and are for a process that has no loop yet. Error: it could not be started.
+// Runs a command and blocks until it ends, for a process that has no event loop yet. Returns an error if the command
+// could not be started.
 [[nodiscard]] Result<CommandResult> run_command(CommandRequest request);
-// What a command prints; empty unless it succeeds.
+// Runs a command, blocks until it ends, and returns its output. Returns an empty string if the command fails.
 [[nodiscard]] std::string answer_of(const std::vector<std::string>& arguments, Duration limit);
-// Likewise, the first line of `program --version`: "Python 3.11.2".
+// Runs `program --version`, blocks until it ends, and returns the first line of output, such as "Python 3.11.2".
 [[nodiscard]] std::string version_of_program(const std::string& program, Duration limit);
 
 }  // namespace ddl::run

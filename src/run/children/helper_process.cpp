@@ -18,7 +18,8 @@ HelperProcess::HelperProcess(Children& children, Receive on_message, std::functi
 Result<void> HelperProcess::start(const char* name, const std::function<void(const os::Fd&)>& body,
                                   const std::vector<int>& kept) {
     const auto serve = [&body](const os::Fd& socket) {
-        ::prctl(PR_SET_PDEATHSIG, SIGKILL);  // a helper that is blocked would not see its socket close
+        // Die with the agent. A helper that is stuck in a blocking call would not notice that its socket was closed.
+        ::prctl(PR_SET_PDEATHSIG, SIGKILL);
         body(socket);
     };
     Result<Helper> helper = children_.fork(name, serve, nullptr, kept);
@@ -81,7 +82,8 @@ bool HelperProcess::read() {
     const auto packet = std::make_unique_for_overwrite<char[]>(kMaxPacketBytes);
     const ssize_t size = ::recv(fd(), packet.get(), kMaxPacketBytes, MSG_DONTWAIT);
     if (size < 0) {
-        return errno == ECONNRESET;  // the process has left a message unread, and its own last packets follow
+        // ECONNRESET means that the helper exited with a message unread. Its own last packets can still be read.
+        return errno == ECONNRESET;
     }
     if (size == 0) {
         end();

@@ -1,7 +1,7 @@
-// A forked process that does what may block, and the messages, requests and deadline of its socket.
+// Manages a forked helper process that does blocking work for the agent, and exchanges messages with it over a socket.
 //
-// Owned by the class whose work it does. The process dies with this object, and with the agent. It answers requests in
-// their order, with one packet each; no packet may be empty. Nothing here blocks.
+// The class that needs the work done owns this object. The helper is killed when this object is destroyed or the agent
+// dies. The helper must answer requests in order, each with one non-empty packet. No function of this class blocks.
 #pragma once
 
 #include <deque>
@@ -20,24 +20,29 @@ public:
     using Receive = std::function<void(std::string_view packet)>;
     static constexpr std::size_t kMaxPacketBytes = 128U << 10U;
 
-    // `on_message` gets the packets that answer no request. When the process exits, end() runs and calls `on_end`.
+    // `on_message` receives the packets that arrive while no request is open. When the helper exits, end() runs and
+    // calls `on_end`.
     explicit HelperProcess(Children& children, Receive on_message = nullptr, std::function<void()> on_end = nullptr);
 
-    // The arguments are those of Children::fork(). It may be called again once the process has ended.
+    // Forks the helper, with the same arguments as Children::fork(). It may be called again after the helper has ended.
     Result<void> start(const char* name, const std::function<void(const os::Fd&)>& body,
                        const std::vector<int>& kept = {});
-    void stop();        // kills the process, and runs no callback
-    void end();         // calls stop() and `on_end`, then gives each open request an empty answer
-    void kill() const;  // end() follows once the process is gone
+    void stop();        // Kills the helper without running any callback.
+    void end();         // Calls stop() and `on_end`, then gives each open request an empty answer.
+    void kill() const;  // Sends SIGKILL to the helper. end() runs later, when the helper is gone.
 
-    void tell(std::string_view message) const;             // expects no answer, and is lost if the socket is full
-    bool ask(std::string_view request, Receive answered);  // false: it could not be sent, so no answer follows
+    // Sends a message that expects no answer. The message is lost if the socket's buffer is full.
+    void tell(std::string_view message) const;
+    // Sends a request whose answer goes to `answered`. Returns false if sending failed; no answer follows then.
+    bool ask(std::string_view request, Receive answered);
     // Calls `expired` if nothing is answered for `limit`. Each answer restarts the deadline, and the answer to the last
     // open request cancels it.
     void set_deadline(Duration limit, std::function<void()> expired);
-    bool read();  // handles one packet without waiting for the loop; false: none is left
+    // Handles one pending packet now, without waiting for the event loop. Returns false if there was none.
+    bool read();
 
-    [[nodiscard]] int fd() const {  // -1: no process runs
+    // Returns the socket to the helper, or -1 if no helper is running.
+    [[nodiscard]] int fd() const {
         return helper_.socket.get();
     }
     [[nodiscard]] bool is_busy() const {
@@ -53,7 +58,7 @@ private:
     std::deque<Receive> requests_;
     net::Timer deadline_;
     Duration limit_{};
-    std::function<void()> expired_;  // null: there is no deadline
+    std::function<void()> expired_;  // Null while no deadline is set.
 };
 
 }  // namespace ddl::run

@@ -81,7 +81,8 @@ std::unique_ptr<Command> Hooks::start(const std::string& command, std::vector<st
         }
     }
     const Duration limit = plan_.supervision.hook_timeout;
-    // An outer shell leads the session: in a leader setpgid() fails, and setsid(1) forks and loses the exit code.
+    // The hook runs in an inner shell so that it is not the session leader. In a session leader, setpgid() fails, and
+    // setsid(1) forks and loses the exit code.
     const std::vector<std::string> shells = {"/bin/sh", "-c", R"(/bin/sh -c "$1"; exit $?)", "sh", command};
     auto started = Command::start(children_, {shells, limit, std::move(variables)},
                                   [done, limit](const CommandResult& result) { done(failure_of_hook(result, limit)); });

@@ -14,7 +14,8 @@
 namespace ddl::run {
 namespace {
 
-// Reads `File "a.py", line 3, in load`. faulthandler leaves out the second comma, and a SyntaxError names no function.
+// Parses a line of a Python traceback, such as `File "a.py", line 3, in load`. faulthandler leaves out the second
+// comma, and a SyntaxError names no function.
 std::optional<wire::Frame> python_frame(std::string_view line) {
     constexpr std::string_view kFile = "File \"";
     constexpr std::string_view kLine = "\", line ";
@@ -27,8 +28,8 @@ std::optional<wire::Frame> python_frame(std::string_view line) {
                           concat({file, ":", rest[0].substr(0, rest[0].find(','))}));
 }
 
-// Returns the innermost frame first, of the traceback that ends in `error` or of the crash that faulthandler has
-// printed.
+// Extracts Python frames from a dead worker's output, innermost first. They come from the traceback that ends in the
+// line `error`, or from the crash report that faulthandler has printed.
 wire::Frames traceback_of(const wire::Death& death, const std::string& error) {
     const std::string output =
         join({death.message, join(death.stderr_tail, "\n"), join(death.stdout_tail, "\n")}, "\n");
@@ -36,7 +37,8 @@ wire::Frames traceback_of(const wire::Death& death, const std::string& error) {
     wire::Frames found;
     bool is_in_crash = false;
     for (const std::string_view printed : split(output, '\n')) {
-        const std::string plain = core::last_words("", {std::string(printed)}).error;  // without colours and the rank
+        // Strip colour codes and the rank prefix from the line.
+        const std::string plain = core::last_words("", {std::string(printed)}).error;
         const std::string_view line = trim(plain);
         const std::optional<wire::Frame> frame = python_frame(line);
         is_in_crash = frame ? is_in_crash : line.starts_with("Current thread 0x");
@@ -62,14 +64,16 @@ bool is_in_library(const wire::Frame& frame) {
            starts_with_any(frame.module, {"kernel", "libc.so", "libc-", "libpthread", "libstdc++", "libgcc_s"});
 }
 
-// Names the program's own innermost frame, and the library if the crash was in one. `frames` is not empty.
+// Describes where a failure happened: the innermost frame of the program's own code, followed by the library if the
+// failure was inside a library. `frames` must not be empty.
 std::string place_text(const wire::Frames& frames) {
     const auto own = std::ranges::find_if_not(frames, is_in_library);
     const wire::Frame& inner = frames.front();
     if (own == frames.begin() || own == frames.end()) {
         return wire::call_chain({inner});
     }
-    const std::string library = inner.module.substr(0, inner.module.find(','));  // without its build id
+    // Cut off the build id, which follows the module's name after a comma.
+    const std::string library = inner.module.substr(0, inner.module.find(','));
     return wire::call_chain({*own}) + ", inside " +
            (inner.is_python() || library.empty() ? wire::call_chain({inner}) : library);
 }
@@ -80,25 +84,28 @@ JobRecord failure_record(const wire::Death& death, const std::vector<std::string
     constexpr std::size_t kMaxErrorColumns = 400;
     const core::LastWords words = core::last_words(death);
     const bool has_ended_itself = death.kind == wire::DeathKind::kExited || death.kind == wire::DeathKind::kSignalled;
-    // Other output stays out, except for a last line such as argparse's "train.py: error: unrecognized arguments".
+    // Record the worker's last output only if it is an error: either a recognized kind, or a line such as argparse's
+    // "train.py: error: unrecognized arguments".
     const bool is_error = words.kind != core::Words::kNoError || words.error.find("error: ") != std::string::npos;
     const std::string error = has_ended_itself && is_error && !death.may_be_old && !death.ran_on ? words.error : "";
     const wire::Frames frames = death.stack.frames.empty() && !error.empty()
                                     ? traceback_of(death, error)
                                     : wire::without_wrappers(death.stack.frames);
-    // Without frames, a stack's source tells how to get them.
+    // If there are no frames, `stack.source` holds a hint on how to get a stack, which is recorded instead.
     return {{"error", cut_to_columns(printable(plan::line_without_secrets(error, secrets)), kMaxErrorColumns)},
             {"place", frames.empty() ? death.stack.source : place_text(frames)}};
 }
 
-// The first death is described anew from its fields. The rest ends before a colon or parenthesis, where quotes begin.
+// The part of the reason that describes the first death is rebuilt from the death's fields. The remaining text is cut
+// at the first colon or parenthesis, because quoted text begins there.
 std::string unquoted_reason(const wire::JobOver& over) {
     std::string cause;
     std::string rest = over.why;
     if (!over.deaths.empty() && rest.starts_with(core::describe(over.deaths.front()))) {
         wire::Death first = over.deaths.front();
         rest.erase(0, core::describe(first).size());
-        if (first.kind == wire::DeathKind::kNodeLost && first.status != 0) {  // a hook or the program gave this message
+        // In this case the message came from a hook or from the program, so it must not be recorded.
+        if (first.kind == wire::DeathKind::kNodeLost && first.status != 0) {
             first.message = first.hardware;
         }
         cause = core::describe(first);

@@ -1,7 +1,8 @@
-// What is kept of a launch: where it ran, its first error, and those keys of its result file that can hold no secret.
+// Builds and parses the record that is kept of each launch. A record says where the job ran and what its first error
+// was, and has those keys of the result file that cannot hold a secret.
 //
-// Pure. JobRecorder writes it, and `ddlaunch status` reads it. Keys are copied by name, so that a new key of the result
-// stays out until it is listed.
+// These functions do no I/O. JobRecorder writes the records, and `ddlaunch status` reads them. Only keys on an explicit
+// list are copied from the result file, so that a new key cannot leak into the record by accident.
 #pragma once
 
 #include <map>
@@ -13,19 +14,21 @@
 
 namespace ddl::run {
 
-// The values as texts, by their keys. A missing key and null both read as empty.
+// Maps each key of a record to its value as text. A missing key and a JSON null both read as an empty string.
 using JobRecord = std::map<std::string, std::string>;
 
-// Returns `over.why` without what it quotes from a program, a hook or a command line.
+// Returns the reason why the job ended (`over.why`), without any text that it quotes from a program, a hook or a
+// command line. Such text could hold a secret.
 [[nodiscard]] std::string unquoted_reason(const wire::JobOver& over);
 
 // Returns the keys "error" and "place" for a job's first failure. The error is one line, in which secrets are hidden.
 [[nodiscard]] JobRecord failure_record(const wire::Death& death, const std::vector<std::string>& secrets);
 
-// `result` is the text of the result file, or empty while the job runs.
+// Returns the record as a line of JSON, made of `launch` and selected keys of `result`. `result` is the text of the
+// result file, or empty while the job runs.
 [[nodiscard]] std::string job_record_text(const JobRecord& launch, std::string_view result);
 
-// The record of a damaged text is empty.
+// Parses the text of a record. Returns an empty record if the text is damaged.
 [[nodiscard]] JobRecord parse_job_record(std::string_view text);
 
 }  // namespace ddl::run

@@ -48,7 +48,8 @@ std::vector<std::string> secrets_of(const plan::LaunchPlan& plan, std::vector<st
     return plan::secrets_among(words);
 }
 
-// Each packet is a whole record. The process may outlive the agent, so an alarm ends it if a write hangs.
+// The main loop of the helper ddl-record: it stores each packet, which is a complete record. The helper may outlive the
+// agent, so an alarm kills it if a write hangs.
 void serve_records(const os::Fd& socket, const std::string& folder) {
     constexpr unsigned kWriteSeconds = 10;
     sigset_t blocked;
@@ -62,7 +63,7 @@ void serve_records(const os::Fd& socket, const std::string& folder) {
         ::alarm(kWriteSeconds);
         path = store_job_record(folder, path, {packet.data(), static_cast<std::size_t>(size)});
         ::alarm(0);
-        ::shutdown(socket.get(), SHUT_WR);  // this tells the agent that the first write has returned
+        ::shutdown(socket.get(), SHUT_WR);  // The EOF tells the agent that the first write has returned.
     }
 }
 
@@ -97,12 +98,13 @@ void JobRecorder::write(const std::string& result, bool is_final) const {
     if (helper_.socket) {
         static_cast<void>(os::send_whole(helper_.socket.get(), job_record_text(launch_, result)));
         if (is_final) {
-            ::shutdown(helper_.socket.get(), SHUT_WR);  // the helper exits while the agent cleans up
+            // The EOF lets the helper exit while the agent is still cleaning up.
+            ::shutdown(helper_.socket.get(), SHUT_WR);
         }
     }
 }
 
-// The agent waits a little, because Slurm and containers kill the processes that outlive it.
+// The agent briefly waits for the helper, because Slurm and container runtimes kill processes that outlive the agent.
 void JobRecorder::finish() {
     constexpr Duration kTimeout = std::chrono::milliseconds(100);
     if (began_ && helper_.process) {

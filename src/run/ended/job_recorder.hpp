@@ -1,7 +1,8 @@
-// Keeps this launch's record in the user's state directory, through the helper process ddl-record.
+// Writes this launch's record to the user's state directory, through the helper process ddl-record.
 //
-// Owned by Driver. A node writes a record without a result as soon as it coordinates, so that an earlier launch with
-// the same id cannot pass for this one. The agent itself never touches the directory, and says nothing if that fails.
+// Driver owns this object. As soon as a node becomes the coordinator, it writes a record without a result, so that the
+// record of an earlier launch with the same job id is not mistaken for this launch. The agent itself never touches the
+// directory, and failed writes are not reported.
 #pragma once
 
 #include <optional>
@@ -16,11 +17,12 @@ namespace ddl::run {
 
 class JobRecorder {
 public:
-    // Only the first call counts.
+    // Starts the helper and writes the first record. Further calls do nothing.
     void begin(Children& children, const plan::LaunchPlan& plan, const std::string& job_id);
     void note_reason(const wire::JobOver& over);
-    void write(const std::string& result, bool is_final) const;  // does nothing before begin()
-    // Blocks for at most 0.1 s, and not at all if the first write has already hung for that long.
+    // Updates the record from `result`, the text of the result file. Does nothing before begin().
+    void write(const std::string& result, bool is_final) const;
+    // Waits at most 0.1 s for the helper to exit. Does not wait if the first write has already hung for that long.
     void finish();
 
 private:

@@ -27,7 +27,9 @@ bool belongs_to(const std::string& path, uid_t user) {
     return ::stat(path.c_str(), &info) == 0 && info.st_uid == user;
 }
 
-// Makes at most the last `levels` folders. Under `sudo -E`, a ~/.local of root's would lock the home's owner out.
+// Creates at most the last `levels` components of `path`, and returns whether the folder belongs to the current user.
+// Nothing is created inside a folder of another user except root: under `sudo -E`, a ~/.local that belongs to root
+// would lock out the owner of the home directory.
 bool make_own_folder(const std::string& path, int levels) {
     if (levels > 0 && ::access(path.c_str(), F_OK) != 0) {
         const std::string parent = path.substr(0, std::max<std::size_t>(path.rfind('/'), 1));
@@ -38,7 +40,7 @@ bool make_own_folder(const std::string& path, int levels) {
     return belongs_to(path, ::geteuid());
 }
 
-// The newest comes first.
+// Returns the paths of the record files in `folder`, newest first.
 std::vector<std::string> record_paths(const std::string& folder) {
     std::vector<std::string> paths;
     const std::unique_ptr<DIR, int (*)(DIR*)> names(::opendir(folder.c_str()), ::closedir);
@@ -71,16 +73,19 @@ std::string store_job_record(const std::string& folder, const std::string& path,
     }
     const auto now_us = os::wall_now().time_since_epoch() / std::chrono::microseconds(1);
     const std::string fresh = concat({folder, "/", std::to_string(now_us), "-", os::random_hex(4), ".json"});
-    // The new name comes first: under the old one, another launch may remove the record as the oldest at any time.
+    // Rename before writing. Under its old name, the file could be removed at any time by another launch that takes it
+    // for the oldest record.
     const bool has_fresh_name = path.empty() || std::rename(path.c_str(), fresh.c_str()) == 0 || errno == ENOENT;
     std::string own = has_fresh_name ? fresh : path;
-    // Overwriting needs no new block on a full disk. And ext4 flushes a file that was emptied or that replaces another.
+    // Overwrite the file in place, which needs no new block on a full disk. It also avoids the slow flush that ext4
+    // does for a file that was truncated to zero or renamed over another file.
     if (const os::Fd file(::open(own.c_str(), O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600));
         file && os::write_all(file.get(), text) == 0 && ::lseek(file.get(), 0, SEEK_END) > std::ssize(text)) {
         [[maybe_unused]] const int ignored = ::ftruncate(file.get(), std::ssize(text));
     }
     std::vector<std::string> others = record_paths(folder);
-    std::erase(others, own);  // it stays even if this machine's clock is behind
+    // Never remove this launch's record, even if it looks oldest because this machine's clock is behind.
+    std::erase(others, own);
     for (std::size_t i = kMaxRecords - 1; i < others.size(); ++i) {
         ::unlink(others[i].c_str());
     }

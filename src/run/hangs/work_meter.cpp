@@ -12,7 +12,8 @@
 namespace ddl::run {
 namespace {
 
-// A worker may be connected to a child of its own, as to a tracker that gets a copy of all that is printed.
+// Removes from `own` the connections that have both ends inside one worker's process tree, since their traffic is not
+// work. For example, an experiment tracker may run as a child and receive a copy of all that the worker prints.
 void drop_inner_connections(std::map<std::string, core::ConnectionCounter>& own,
                             const std::map<std::string, os::TcpTraffic>& all) {
     std::set<std::pair<std::uint16_t, std::uint16_t>> ports;
@@ -29,7 +30,7 @@ void drop_inner_connections(std::map<std::string, core::ConnectionCounter>& own,
 WorkMeter::WorkMeter(WorkSources sources, Instant now) : sources_(sources), work_(now), steps_(count_steps()) {
 }
 
-// Only a change of these sums matters.
+// Returns a sum of step counters for each local rank. The value itself has no meaning; a change shows progress.
 std::map<int, std::uint64_t> WorkMeter::count_steps() const {
     std::map<int, std::uint64_t> steps;
     for (const SharedPage& shared : sources_.channel.pages()) {
@@ -39,7 +40,7 @@ std::map<int, std::uint64_t> WorkMeter::count_steps() const {
     return steps;
 }
 
-// Steps and the GPUs' activity are known without reading /proc.
+// Returns whether some worker has made a step or is using GPU memory. These checks are cheap: they do not read /proc.
 bool WorkMeter::read_progress(const std::vector<TraceTarget>& workers, Instant now) {
     std::map<int, std::uint64_t> before = std::exchange(steps_, count_steps());
     bool has_progress = false;
@@ -79,7 +80,9 @@ bool WorkMeter::read(const std::vector<TraceTarget>& workers, Extent extent) {
     return has_worked;
 }
 
-// Only the program, and a process that uses a GPU, may spin in a wait. A loader has merely inherited its GPU's files.
+// Sums the counters of a worker's process tree. Threads are read individually only in the main program and in processes
+// that use a GPU, because only those may busy-wait, which looks like work. A DataLoader worker (pt_data_worker) does
+// not count as a GPU user, since it has merely inherited the GPU's descriptors.
 core::RankCounters WorkMeter::read_counters(const TraceTarget& worker, bool with_connections) {
     Rank& rank = ranks_[worker.local_rank];
     std::map<pid_t, Process> known = std::exchange(rank.processes, {});
@@ -114,8 +117,9 @@ core::RankCounters WorkMeter::read_counters(const TraceTarget& worker, bool with
     return counters;
 }
 
-// Returns whether the process has opened a GPU. Ranks connect to each other at ephemeral ports, and to servers at fixed
-// ones. What a rank serves at a fixed port, such as the store or metrics, is no work of its own.
+// Returns whether the process has opened a GPU, and adds its TCP traffic to `counters` if `with_connections` is set.
+// Ranks connect to each other at ephemeral ports, and to servers at fixed ports. Connections with a fixed local port
+// are skipped, because serving the store or metrics is not the rank's own work.
 bool WorkMeter::read_descriptors(pid_t pid, bool with_connections, core::RankCounters& counters) {
     bool has_gpu_open = false;
     for (const auto& [fd, target] : os::descriptor_targets(pid)) {
@@ -146,7 +150,8 @@ void WorkMeter::read_threads(const os::ProcessFacts& facts, Process& process, co
         !(process.python || stacks::is_python_interpreter(facts.pid))) {
         return;
     }
-    // The reading may go on after it was given up, so it owns the interpreter meanwhile.
+    // bounded_read() may time out while its lambda keeps running, so the lambda takes over the PythonProcess until it
+    // returns.
     std::shared_ptr<stacks::PythonProcess> python = std::move(process.python);
     if (os::now() >= process.open_python_at) {
         python.reset();

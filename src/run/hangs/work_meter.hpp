@@ -1,7 +1,8 @@
-// Reads the signs of work of this node's workers, and passes them to a core::NodeWork.
+// Reads the counters that show whether this node's workers are working (steps, CPU time, I/O, GPU activity), and passes
+// them to a core::NodeWork.
 //
-// WorkWatch owns one meter for the round, and a second one while somebody samples the job. A reading takes at most a
-// few milliseconds, and no worker notices it.
+// WorkWatch owns one meter for the round, and a second meter while a status request samples the job. A reading takes at
+// most a few milliseconds and does not disturb the workers.
 #pragma once
 
 #include <map>
@@ -28,12 +29,14 @@ struct WorkSources {
 
 class WorkMeter {
 public:
-    // kUntilWork stops at the first kind of sign that shows work, and kAll reads every rank's counters.
+    // How much read() reads. kUntilWork stops as soon as one kind of counter shows work, and kAll reads all counters of
+    // every rank.
     enum class Extent : std::uint8_t { kUntilWork, kAll };
 
     WorkMeter(WorkSources sources, Instant now);
 
-    // Returns whether some rank has worked since the last reading, by a sign that needs no native stack.
+    // Takes a reading. Returns whether some rank has worked since the last reading, counting only evidence that does
+    // not have to be confirmed by a native stack trace.
     bool read(const std::vector<TraceTarget>& workers, Extent extent);
 
     [[nodiscard]] core::NodeWork& work() {
@@ -42,7 +45,8 @@ public:
     [[nodiscard]] const core::NodeWork& work() const {
         return work_;
     }
-    // The next two tell what the last reading of that rank's counters has found.
+    // gpu_state() returns the state of the rank's GPU, and pids() the rank's processes. Both rely on the last reading
+    // of the rank's counters.
     [[nodiscard]] core::GpuState gpu_state(int local_rank) const;
     [[nodiscard]] std::set<int> pids(int local_rank) const;
 
@@ -52,7 +56,8 @@ private:
     struct Process {
         std::int64_t cpu_ticks = -1;
         std::shared_ptr<stacks::PythonProcess> python{};
-        Instant open_python_at{};  // again, because the process may have started another program
+        // When to attach to the Python interpreter again, since the process may have exec'd another program.
+        Instant open_python_at{};
     };
     struct Rank {
         std::map<pid_t, Process> processes;
@@ -67,9 +72,9 @@ private:
 
     WorkSources sources_;
     core::NodeWork work_;
-    std::map<int, std::uint64_t> steps_;      // by local rank
-    std::map<int, Rank> ranks_;               // likewise
-    std::optional<Connections> connections_;  // of the machine, during one reading
+    std::map<int, std::uint64_t> steps_;      // The step counts at the last reading, by local rank.
+    std::map<int, Rank> ranks_;               // The key is the local rank.
+    std::optional<Connections> connections_;  // The machine's TCP connections, cached for the duration of one reading.
 };
 
 }  // namespace ddl::run

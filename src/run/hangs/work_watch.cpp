@@ -10,10 +10,12 @@
 namespace ddl::run {
 namespace {
 
-// A reading of all ranks costs more than one that stops at the first sign of work, so it comes less often.
+// The time between two readings. While the workers are idle, a reading must cover all ranks instead of stopping at the
+// first sign of work. That costs more, so the interval is longer.
 constexpr Duration kIntervalWhileWorking = std::chrono::seconds(5);
 constexpr Duration kIntervalWhileIdle = std::chrono::seconds(8);
-// At least one whole interval lies between two questions. So their own bytes never look like lasting traffic.
+// The time between two queries to NCCL's RAS (diagnostics) service. A whole reading interval fits between two queries,
+// so the traffic of the queries themselves never looks like continuous work.
 constexpr Duration kRasInterval = std::chrono::seconds(20);
 constexpr Duration kInspectionIsFresh = std::chrono::seconds(5);
 
@@ -55,7 +57,8 @@ void WorkWatch::end_round() {
     release_waiting();
 }
 
-// Time does not count as idle if the workers were suspended along with this agent, or waited for its preloader.
+// Takes the periodic reading and schedules the next. Time does not count as idle if the workers were paused, were
+// suspended along with this agent, or were waiting for the preloader.
 void WorkWatch::read() {
     const Instant now = os::now();
     const std::vector<TraceTarget> workers = workers_.targets();
@@ -78,7 +81,8 @@ void WorkWatch::become_witness(std::uint64_t generation) {
     }
 }
 
-// A witness looks at its own workers before it speaks, because their stacks may show that they work.
+// If this node is the witness, reports that its workers have stopped working, or schedules the next check. The workers
+// are inspected before the report, because their stacks may show that they are still working.
 void WorkWatch::check_as_witness() {
     if (!is_witness_ || !watched_->inspections.empty()) {
         return;
@@ -146,7 +150,8 @@ void WorkWatch::release_waiting() {
     }
 }
 
-// The service asks all ranks of the job, so only one node asks it, and only while nothing else shows work.
+// Asks NCCL's RAS service whether collectives are still completing. The service contacts all ranks of the job, so only
+// one node queries it, and only while nothing else shows work.
 void WorkWatch::ask_nccl() {
     next_question_.start(kRasInterval, [this] { ask_nccl(); });
     const std::vector<TraceTarget> workers = workers_.targets();
@@ -168,8 +173,9 @@ void WorkWatch::ask_nccl() {
     ras_ = std::make_unique<NcclRas>(loop_, ras_address_of(*user), NcclRas::Format::kJson, answered);
 }
 
-// The first quarter of a window may still hold the last work before a hang, so a reading separates it from the rest.
-// Any request may be the one that opens a window, and what an earlier inspection found may no longer hold.
+// The first quarter of the window may still contain the last work before a hang, so an extra reading separates that
+// quarter from the rest. The inspection is repeated for later requests, because any request may begin a new window, and
+// the result of an earlier inspection may be out of date.
 void WorkWatch::sample(Duration window) {
     constexpr Duration kUntilNextRequest = std::chrono::seconds(5);
     if (!watched_) {
@@ -212,7 +218,8 @@ std::optional<wire::Activity> WorkWatch::activity(int local_rank, bool is_sample
     if (!activity) {
         return std::nullopt;
     }
-    // A sample that has seen no work extends what the round's readings know.
+    // If no work was seen during the whole sample, the rank may have been idle for longer. The round's regular readings
+    // tell for how long.
     const std::optional<wire::Activity> earlier = watched_->meter.work().activity(local_rank, now);
     if (earlier && activity->idle_for >= now - observation.began) {
         activity->since_work = std::max(activity->since_work, earlier->since_work);

@@ -1,8 +1,8 @@
-// Watches whether this node's workers work, and finds out what they wait for when they do not.
+// Monitors whether this node's workers are working, and finds out what they wait for when they are not.
 //
 // Driver owns this class, and LiveJob asks it for the ranks' activity. It reads counters every few seconds while a
-// round runs. As the job's witness, it says when the work on this node has stopped. core/hangs/README.md has the
-// design.
+// round runs. One node of the job is the "witness": it reports when its own workers stop working, which starts a check
+// of the whole job for a hang. core/hangs/README.md has the design.
 #pragma once
 
 #include <functional>
@@ -24,33 +24,39 @@ class WorkWatch {
 public:
     WorkWatch(net::Loop& loop, WorkSources sources, StackReader& reader, const Workers& workers);
 
-    void begin_round(const wire::Assignment& round);  // The node of rank 0 begins as the witness.
+    // Starts monitoring a round. The node of rank 0 is the round's first witness.
+    void begin_round(const wire::Assignment& round);
     void end_round();
-    void set_paused(bool is_paused) {  // The agent has stopped or continued the workers.
+    // Tells this object that the agent has paused or resumed the workers. Paused time does not count as idle.
+    void set_paused(bool is_paused) {
         is_paused_ = is_paused;
     }
 
-    // `stopped` gets the round's generation. The node is then no longer the witness.
+    // Sets the callback that runs when this node is the witness and its workers have stopped working. The callback gets
+    // the round's generation. After the call, this node is no longer the witness.
     void when_work_stops(std::function<void(std::uint64_t)> stopped) {
         work_stopped_ = std::move(stopped);
     }
     void become_witness(std::uint64_t generation);
 
-    // Finds out what the workers wait for, unless that was just done. `done` runs once, within 6 s, perhaps at once.
+    // Finds out what the workers wait for, unless a recent inspection has done so. `done` runs once within 6 s,
+    // possibly within this call.
     void inspect(std::function<void()> done);
-    // Call this for each request of somebody who samples the job for `window`.
+    // Takes extra readings for a client that samples the job over the time `window`. Call this for each of its
+    // requests.
     void sample(Duration window);
-    // `is_sampled`: the time since the first call of sample() counts, and not only the round's slower readings.
+    // Returns what is known about the rank's activity. If `is_sampled` is set, the result uses the extra readings since
+    // the first call of sample(), and not only the round's less frequent readings.
     [[nodiscard]] std::optional<wire::Activity> activity(int local_rank, bool is_sampled) const;
 
 private:
-    // A meter, with the inspections that will explain its readings.
+    // A meter, together with the running stack inspections whose results are fed back into that meter.
     struct Observation {
         WorkMeter meter;
         Instant began{};
         Instant read_at{};
         std::optional<Instant> inspected_at{};
-        std::map<int, std::unique_ptr<WorkerInspection>> inspections{};  // by local rank
+        std::map<int, std::unique_ptr<WorkerInspection>> inspections{};  // The key is the local rank.
     };
 
     void read();
@@ -69,10 +75,11 @@ private:
     wire::Assignment round_;
     bool is_paused_ = false;
     bool is_witness_ = false;
-    std::optional<Observation> watched_;  // unset between rounds
+    std::optional<Observation> watched_;  // The regular observation of the round. Unset between rounds.
     std::optional<Observation> sampled_;
-    std::vector<std::function<void()>> waiting_;  // for the inspection of watched_
-    Instant own_work_at_{};                       // by any sign but NCCL's counts
+    // The callbacks of inspect() that wait for the inspections of watched_ to finish.
+    std::vector<std::function<void()>> waiting_;
+    Instant own_work_at_{};  // When this node's workers last showed work, not counting NCCL's counts of collectives.
     core::CollectiveCounts collectives_;
     std::unique_ptr<NcclRas> ras_;
     net::Timer next_reading_;

@@ -11,7 +11,8 @@
 namespace ddl::run {
 namespace {
 
-// The first snapshot only tells which threads may be stopped for the others. Its native stacks may be cut short.
+// The number of snapshots per inspection. The first snapshot only finds out which threads may be stopped in the later
+// snapshots. Its native stacks may be incomplete, and are discarded.
 constexpr std::size_t kSnapshots = 4;
 constexpr Duration kBetweenSnapshots = std::chrono::milliseconds(200);
 constexpr Duration kNativeStacksLimit = std::chrono::seconds(5);
@@ -32,7 +33,8 @@ WorkerInspection::WorkerInspection(net::Loop& loop, StackReader& reader, Order o
     });
 }
 
-// Only the last snapshot has the processes that are neither the program nor busy.
+// Every snapshot covers the worker's main program and the processes that have a busy thread. The worker's other
+// processes are included only in the last snapshot.
 void WorkerInspection::take_snapshot() {
     core::RankSnapshot& rank = snapshots_.emplace_back();
     const auto is_busy = [this](pid_t thread) {
@@ -49,7 +51,8 @@ void WorkerInspection::take_snapshot() {
         }
         std::optional<core::ProcessSnapshot> process = os::bounded_read(
             facts.pid, [worker = order_.worker](pid_t pid) { return stacks::take_process_snapshot(pid, worker); });
-        // Only a driver or a file system keeps a process's memory locked.
+        // If the read timed out, the process's memory is locked. Only a driver or a file system holds that lock for
+        // long, so the process is recorded as waiting for a file.
         rank.push_back(process ? std::move(*process) : core::ProcessSnapshot{{{facts.pid, "", wire::WaitKind::kFile}}});
         if (matters && snapshots_.size() == kSnapshots) {
             has_nccl_ = has_nccl_ || has_nccl_communicator(facts.pid);
@@ -61,7 +64,8 @@ void WorkerInspection::take_snapshot() {
     read_next_stack();
 }
 
-// If there are too many threads, the main thread and the busy ones go first.
+// Queues the threads of process `index` whose native stacks are needed. If there are too many, the main thread and the
+// busy threads are preferred.
 void WorkerInspection::choose_native_stacks(std::size_t index) {
     const core::ProcessSnapshot& process = snapshots_.back()[index];
     std::vector<Unread> chosen;

@@ -1,7 +1,9 @@
-// Takes four snapshots of one worker's threads within about a second, from which core::find_rank_wait() decides.
+// Takes four snapshots of one worker's threads within about a second. core::find_rank_wait() uses them to decide what
+// the worker is waiting for.
 //
-// WorkWatch owns it. Python's stacks are read without a stop. A native stack may stop one thread for a moment, but only
-// while that thread computes or merely waits (stacks::StackRequest::Kind::kWatched). No worker gets a signal.
+// WorkWatch owns this object. Python stacks are read without stopping the process. Reading a native stack may stop one
+// thread for a moment, but only while that thread computes or merely waits (stacks::StackRequest::Kind::kWatched). No
+// worker gets a signal.
 #pragma once
 
 #include <deque>
@@ -25,11 +27,11 @@ public:
     };
     using Done = std::function<void(core::RankWait)>;
 
-    // `done` runs once, from the loop, within 6 s. It may destroy this object.
+    // Starts the inspection. The event loop calls `done` once, within 6 s. `done` may destroy this object.
     WorkerInspection(net::Loop& loop, StackReader& reader, Order order, Done done);
 
 private:
-    // The position of a thread in the newest snapshot.
+    // A thread whose native stack is still to be read, given by its indices in the newest snapshot.
     struct Unread {
         std::size_t process = 0;
         std::size_t thread = 0;

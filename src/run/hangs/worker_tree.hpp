@@ -1,4 +1,4 @@
-// Lists a worker's processes for the watch on hangs.
+// Lists a worker's processes for hang detection.
 #pragma once
 
 #include <sys/types.h>
@@ -11,12 +11,13 @@ namespace ddl::run {
 
 struct TreeProcess {
     os::ProcessFacts facts;
-    // An experiment tracker samples the machine all the time, whatever the training does. Only its uploads count.
+    // Whether the process belongs to an experiment tracker (wandb). A tracker samples the machine even while the
+    // training hangs, so only its network uploads count as work.
     bool is_tracker = false;
 };
 
-// Returns the worker and its descendants, with the worker's program first (os::program_of). It is empty if the worker
-// is gone.
+// Returns the worker and its descendants. The process that runs the user's program (os::program_of) comes first. The
+// list is empty if the worker is gone.
 [[nodiscard]] std::vector<TreeProcess> read_worker_tree(pid_t worker);
 
 }  // namespace ddl::run

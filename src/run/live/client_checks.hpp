@@ -1,8 +1,9 @@
-// Asks the agent of another node whether a connection from there to this node's store is the job's.
+// Checks a remote client of this node's store, by asking the agent on the client's node whether the connection belongs
+// to the job.
 //
-// Owned by LiveJob. Question and answer travel through the coordinator, which knows the nodes' addresses and keeps
-// nothing. A client is admitted if no node has its address, or if the agent there does not answer in time.
-// Heartbeats queue behind these messages, so only a limited number is under way; further clients wait for their turn.
+// LiveJob owns this object. Questions and answers travel through the coordinator, which knows the nodes' addresses and
+// keeps no state for them. A client is admitted if no node has its address, or if that node's agent does not answer in
+// time. These messages can delay heartbeats, so the number of open questions is limited and further clients wait.
 #pragma once
 
 #include <cstdint>
@@ -25,9 +26,9 @@ public:
 
     ClientChecks(net::Loop& loop, const core::Node& node, Neighbours& neighbours, Send send);
 
-    // `done` is called once, and not from within this call.
+    // Starts the check of one connection. `done` gets the verdict exactly once, and never from within this call.
     void ask(const net::SocketEnd& client, const net::SocketEnd& server, net::ClientVerdict done);
-    // From a member of the job.
+    // Answers a question from a node of the job, or forwards it to the node that has the client's address.
     void on_question(core::Party from, std::uint64_t id, control::CheckClient question);
     void on_answer(core::Party from, std::uint64_t id, const control::ClientChecked& answer);
 
@@ -46,7 +47,8 @@ private:
     Send send_;
     net::Timer timer_;
     bool is_timed_ = false;
-    std::map<std::uint64_t, Question> open_;  // oldest first
+    // The questions that were sent and await an answer, by id and thus oldest first.
+    std::map<std::uint64_t, Question> open_;
     std::deque<Question> waiting_;
     std::uint64_t last_id_ = 0;
 };

@@ -20,7 +20,8 @@ namespace {
 
 constexpr std::size_t kMaxUses = 1024;
 
-// `ranks` has the local ranks of the workers and their descendants, by pid.
+// Returns an entry for each worker process on each GPU, largest memory use first, and one for each GPU without a
+// worker. `ranks` maps the pids of the workers and their descendants to local ranks.
 std::vector<GpuActivity> gpu_activities(const std::vector<GpuHealth>& gpus, const std::map<int, int>& ranks) {
     std::multimap<std::int64_t, GpuActivity, std::greater<>> by_bytes;
     for (const GpuHealth& gpu : gpus) {
@@ -71,7 +72,8 @@ void serve_hardware(const os::Fd& socket, const core::HardwareUse& use) {
     using enum HardwareRequest::Kind;
     const auto read_gpus = os::open_gpu_health();
     core::HardwareJudge judge(use);
-    std::string packet = wire::encode_fields(HardwareRequest());  // all requests have this size
+    // All requests have the same size, so an encoded default request gives the buffer its size.
+    std::string packet = wire::encode_fields(HardwareRequest());
     while (::recv(socket.get(), packet.data(), packet.size(), 0) > 0) {
         const auto request = wire::decode_fields<HardwareRequest>(packet).value_or(HardwareRequest());
         if (request.kind == kMarkOld) {

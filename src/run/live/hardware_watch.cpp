@@ -17,7 +17,9 @@ using RequestKind = HardwareRequest::Kind;
 constexpr auto kDriverAnswerLimit = std::chrono::seconds(2);
 constexpr auto kHardwarePollInterval = std::chrono::milliseconds(100);
 constexpr auto kMemoryWarningDelay = std::chrono::seconds(1);
-constexpr auto kUnchangedMemoryLimit = std::chrono::seconds(60);  // it is then taken for another container's
+// If the GPU memory in use does not change for this long, it is assumed to belong to another container, and the wait
+// for its release ends.
+constexpr auto kUnchangedMemoryLimit = std::chrono::seconds(60);
 constexpr Duration kHardwareReadingInterval = std::chrono::seconds(5);
 constexpr Duration kTransientFaultLimit = std::chrono::seconds(10);
 
@@ -73,12 +75,15 @@ void HardwareWatch::start() {
 
 void HardwareWatch::begin_round(int nodes) {
     has_unchecked_round_ = has_devices_;
-    if (!was_check_inconclusive_) {  // otherwise a fault that was found too late counts at the next failure
+    // Faults from before this round are marked as old, so that they are not blamed for a failure in it. That is skipped
+    // if the last check timed out, so that a fault which it missed still counts at the next failure.
+    if (!was_check_inconclusive_) {
         helper_.tell(wire::encode_fields(HardwareRequest{RequestKind::kMarkOld}));
     }
     helper_.tell(wire::encode_fields(HardwareRequest{.kind = RequestKind::kBeginRound, .nodes = nodes}));
     lasting_.begin_round();
-    if (lasting_.is_in_doubt()) {  // read now: if the fault has ended, a new one must not inherit its age
+    // Read again at once. If the suspected fault has ended, a new fault must not be taken for its continuation.
+    if (lasting_.is_in_doubt()) {
         next_reading_.start(Duration::zero(), [this] { ask(); });
     }
 }
@@ -106,7 +111,7 @@ void HardwareWatch::check(std::function<void()> ready) {
 void HardwareWatch::measure(const std::vector<pid_t>& pids, wire::Usage& usage) {
     const Duration age = os::now() - read_at_;
     if (age > 2 * kHardwareReadingInterval) {
-        return;  // there is no driver, or it hangs
+        return;  // The reading is stale, because there is no driver or the driver hangs.
     }
     if (age > std::chrono::seconds(1) && !helper_.is_busy() && !check_) {
         ask();
@@ -120,7 +125,8 @@ void HardwareWatch::measure(const std::vector<pid_t>& pids, wire::Usage& usage) 
         if (use.bytes >= 0) {
             usage.gpu_memory_bytes = usage.gpu_memory_bytes.value_or(0) + use.bytes;
         }
-        if (use.percent >= 0 && use.bytes > largest_bytes) {  // ranks often have a small context on GPU 0 as well
+        // Report the GPU on which the worker has most memory. Ranks often have a small context on GPU 0 as well.
+        if (use.percent >= 0 && use.bytes > largest_bytes) {
             largest_bytes = use.bytes;
             usage.gpu_percent = use.percent;
         }
@@ -150,7 +156,8 @@ void HardwareWatch::stop() {
     helper_.stop();
 }
 
-// A driver that hangs is waited for only once. One that has just shown a fault gets more time to confirm it.
+// Requests a reading from the helper. If the helper has missed a deadline and still hangs, it is not waited for again.
+// During a check, the deadline is longer if the last reading showed a fault that is not yet confirmed.
 void HardwareWatch::ask() {
     next_reading_.cancel();
     const std::string request = wire::encode_fields(HardwareRequest{RequestKind::kRead});
@@ -162,7 +169,7 @@ void HardwareWatch::ask() {
     }
 }
 
-// Without an answer nothing is known, and so nothing counts.
+// Handles a reading. An empty `packet` means that the helper did not answer, and is treated as a reading with no fault.
 void HardwareWatch::on_answer(std::string_view packet) {
     const std::string known_fault = lasting_.fault().text;
     latest_ = wire::decode_fields<HardwareAnswer>(packet).value_or(HardwareAnswer());
@@ -171,7 +178,7 @@ void HardwareWatch::on_answer(std::string_view packet) {
         read_at_ = os::now();
         is_overdue_ = false;
         if (helper_.is_busy()) {
-            return;  // a check has begun during this reading, and has asked for its own
+            return;  // A check began during this reading and has requested a newer one, so wait for that answer.
         }
     }
     const bool waits = check_ && (waits_for_fault(*check_) || waits_for_memory(*check_));
@@ -182,13 +189,15 @@ void HardwareWatch::on_answer(std::string_view packet) {
     if (check_ && !waits) {
         conclude();
     } else if (!check_ && !has_unchecked_round_ && lasting_.fault().text != known_fault) {
-        sink_(core::HardwareChecked{lasting_.fault()});  // a spare is known to be broken before it is needed
+        // Report a change on an idle node too, so that a spare is known to be broken before it is needed.
+        sink_(core::HardwareChecked{lasting_.fault()});
     }
 }
 
 bool HardwareWatch::waits_for_fault(Check& check) const {
     if (lasting_.is_in_doubt() && latest_.finding.may_pass && !std::exchange(check.has_warned_of_fault, true)) {
-        const std::string& text = latest_.finding.text;  // its remedy, after the colon, would be premature
+        // The text has a remedy after its colon. Leave that out, because the fault may still go away.
+        const std::string& text = latest_.finding.text;
         warn_(text.substr(0, text.find(": ")) + "; waiting up to " + decimal(seconds(transient_fault_limit(plan_))) +
               " s to see whether that lasts");
     }

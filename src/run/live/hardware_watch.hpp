@@ -1,8 +1,8 @@
-// Checks the job's GPUs and InfiniBand ports when a round has ended, waits for GPU memory that comes free late, and
-// knows how much the workers use their GPUs.
+// Checks the job's GPUs and InfiniBand ports when a round has ended, waits until the driver has freed the ended
+// workers' GPU memory, and knows how much the workers use their GPUs.
 //
-// Owned by the driver. It asks `ddl-hardware` (hardware_service.hpp) for a reading every few seconds, and more often
-// while a fault is in doubt. Only a fault that lasts reaches the agent. Never blocks.
+// Driver owns this object. It asks the helper `ddl-hardware` (hardware_service.hpp) for a reading every few seconds,
+// and more often while a fault may still be transient. Only a persistent fault is reported. No function blocks.
 #pragma once
 
 #include <functional>
@@ -27,16 +27,17 @@ public:
     [[nodiscard]] bool has_devices() const {
         return has_devices_;
     }
-    void start();  // before the first thread, since it forks
+    void start();  // Forks the helper process, so call this before any thread is started.
     void begin_round(int nodes);
     void on_worker_event(const core::AgentEvent& event);
-    // Sends HardwareChecked, and then calls `ready`, if there is one, once the GPU memory is free. Replaces an earlier
-    // check. Calls `ready` at once if no round has run since the last one.
+    // Checks the hardware and sends HardwareChecked to the sink. If `ready` is set, the check also waits for the GPU
+    // memory to be freed and then calls `ready`. A new call replaces the callback of a check that still runs. If no
+    // round has run since the last check, `ready` is called at once.
     void check(std::function<void()> ready);
-    // Adds the latest reading for these processes, and asks for another if it is old.
+    // Adds the GPU use of `pids` from the latest reading to `usage`. Requests a new reading if that reading is old.
     void measure(const std::vector<pid_t>& pids, wire::Usage& usage);
-    // Returns what the worker's GPUs do, by the latest reading. In a container, the driver may list no worker at all.
-    // All GPUs then count for a worker that `has_gpu_open`.
+    // Returns the activity of the worker's GPUs in the latest reading. In a container, the driver may list no worker at
+    // all. In that case, all GPUs are attributed to any worker for which `has_gpu_open` is true.
     [[nodiscard]] std::optional<GpuActivity> activity(int local_rank, bool has_gpu_open) const;
     void stop();
 
@@ -65,9 +66,9 @@ private:
     HardwareAnswer latest_;
     Instant read_at_{};
     core::LastingFault lasting_;
-    bool has_unchecked_round_ = false;     // a round has begun since the last check
-    bool was_check_inconclusive_ = false;  // the last check timed out, and no fault was known
-    bool is_overdue_ = false;              // the helper has missed a deadline, and has not answered since
+    bool has_unchecked_round_ = false;     // A round has begun since the last check.
+    bool was_check_inconclusive_ = false;  // The last check timed out, and no fault was known.
+    bool is_overdue_ = false;              // The helper has missed a deadline and has not answered since.
     std::optional<Check> check_;
     std::function<void()> ready_;
 };

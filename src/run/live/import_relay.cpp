@@ -14,7 +14,8 @@ ImportRelay::ImportRelay(net::Loop& loop, core::Node& node, int max_nodes, Send 
       timer_(loop) {
 }
 
-// A coordinator waits for the first node's record, since a spare imports anew if two records disagree.
+// Takes the record that this node's workers have produced. A coordinator that is not the first node ignores its own
+// record and waits for the first node's, because a spare must import everything again if it gets two that differ.
 void ImportRelay::offer(const std::string& record, bool is_first_node) {
     if (node_.job_users().size() != 1) {
         return;
@@ -46,7 +47,8 @@ void ImportRelay::tell_coordinator(control::Body body) {
     }
 }
 
-// After a takeover a spare is about to be needed, so the new coordinator's own record must not make it import anew.
+// Answers a spare's poll. After a change of coordinator, a spare is about to be needed and must not start its imports
+// again. So a record that did not come from the first node is sent only to spares that have no record yet.
 void ImportRelay::on_wanted(core::Party from, const control::ImportRecordWanted& wanted) {
     if (!record_.empty() && wanted.known != digest_ && (is_from_first_node_ || wanted.known.empty())) {
         send_(from, {control::ImportRecord{record_}});

@@ -1,8 +1,9 @@
-// Brings the record of a Python program's imports to the nodes that have had no round, so that spares can preload.
+// Sends the record of which modules a Python program imports to spare nodes. A spare has not yet run the program, and
+// needs the record to preload those modules.
 //
-// Owned by LiveJob, and used by Preloader. The round's first node gives its record to the coordinator, and spares ask
-// there now and then. The other nodes keep theirs, in case they take over. A record chooses what a preloader imports,
-// so none travels in a job of several users.
+// LiveJob owns this object, and Preloader uses it. The round's first node sends its record to the coordinator, which
+// the spares poll. The other nodes keep their own records, in case they become the coordinator. A record decides what
+// code a preloader imports, so no record is sent in a job of several users.
 #pragma once
 
 #include <functional>
@@ -22,7 +23,8 @@ public:
     ImportRelay(net::Loop& loop, core::Node& node, int max_nodes, Send send);
 
     void offer(const std::string& record, bool is_first_node);
-    void await(Take take);  // it is called for each new record; nullptr: no longer
+    // Starts polling the coordinator, and calls `take` with each new record. Pass nullptr to stop.
+    void await(Take take);
 
     void on_wanted(core::Party from, const control::ImportRecordWanted& wanted);
     void on_record(const control::ImportRecord& record);
@@ -37,7 +39,7 @@ private:
     Take take_;
     std::string record_;
     std::string digest_;
-    bool is_from_first_node_ = false;  // of record_
+    bool is_from_first_node_ = false;  // Whether record_ came from the round's first node.
     net::Timer timer_;
 };
 

@@ -18,7 +18,9 @@ std::string ranks_on(int first, int count, const std::string& host) {
 void Journal::write_news() {
     for (const wire::JobEvent& news : node_.chronicle().take_news()) {
         const bool for_successor = news.event == wire::EventKind::kNodeLeft && news.host == plan_.node_name;
-        if (!plan_.gather_events || (node_.coordinates() && !for_successor)) {  // else a coordinator writes the same
+        // With --gather-events, only the coordinator writes these events, to avoid duplicates. Its own departure is
+        // written by its successor.
+        if (!plan_.gather_events || (node_.coordinates() && !for_successor)) {
             const bool is_warning = is_failure(news.event) || news.event == wire::EventKind::kStandstill;
             events_.write(news, is_warning ? LogLevel::kWarning : LogLevel::kInfo);
         }

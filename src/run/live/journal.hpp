@@ -1,6 +1,7 @@
-// Writes a job's course down: the events of rounds and happenings, and the line at a round's start. Prunes old logs.
+// Writes the job's events to the event log, builds the line that is printed at the start of a round, and removes the
+// logs of old rounds.
 //
-// Owned by Driver. Decides nothing about the job.
+// Driver owns this object. It makes no decisions about the job.
 #pragma once
 
 #include <cstdint>
@@ -21,9 +22,10 @@ public:
     }
 
     void write_news();
-    // `logs`: this node's folder for the round; empty: none.
+    // Records the start of a round. `logs` is this node's log folder for the round, or empty if no logs are written.
     void begin_round(const core::StartWorkers& start, const std::string& logs);
-    // "round 1: ranks 0-7 on h0, 8-15 on h1; master at h0:31368". Only a coordinator knows the others' ranks.
+    // Returns a line such as "round 1 begins: ranks 0-7 on h0, ranks 8-15 on h1; master at h0:31368; logs in …". Only
+    // the coordinator knows the ranks of other nodes, so any other node lists just its own.
     [[nodiscard]] std::string round_line(const wire::Assignment& round) const;
 
     [[nodiscard]] const std::string& store() const {
@@ -42,10 +44,13 @@ private:
     FileProcess& files_;
     std::string store_;
     std::string logs_;
-    int rounds_ = 0;                    // with --keep-logs
-    bool joined_late_ = false;          // so an earlier agent of this node may have left logs
-    std::vector<std::string> folders_;  // that have not been pruned, the oldest first
-    std::vector<std::string> in_use_;   // by local rank: a worker that stays writes on where it began
+    int rounds_ = 0;  // The number of rounds that this agent has begun. It is counted only with --keep-logs.
+    // This agent joined after the first round, so an earlier agent on this node may have left logs.
+    bool joined_late_ = false;
+    std::vector<std::string> folders_;  // The rounds' log folders that have not been removed yet, oldest first.
+    // The log folder that each local rank writes to. A worker that is kept running across a restart goes on writing to
+    // the folder of the round in which it started.
+    std::vector<std::string> in_use_;
 };
 
 }  // namespace ddl::run

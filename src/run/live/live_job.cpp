@@ -33,7 +33,8 @@ LiveJob::LiveJob(LiveParts parts)
       slurm_timer_(parts_.loop),
       timer_(parts_.loop),
       awaited_timer_(parts_.loop) {
-    if (!slurm_.step().empty()) {  // the first status needs the limit too, but the workers' start goes first
+    // Ask Slurm for the time limit early, so that the first status has it. The delay lets the workers start first.
+    if (!slurm_.step().empty()) {
         slurm_timer_.start(std::chrono::seconds(1), [this] { refresh_time_limit(); });
     }
     parts_.work.when_work_stops([this](std::uint64_t generation) {
@@ -77,7 +78,8 @@ void LiveJob::filter(core::NodeEvent event) {
 
 void LiveJob::on_port_said(core::PortSaid said) {
     if (const auto* chunk = std::get_if<wire::ControlChunk>(&said.message)) {
-        if (!chunk->more || !strangers_.contains(said.peer)) {  // a request is short
+        // A client's request fits into one chunk, so longer messages are accepted only from agents.
+        if (!chunk->more || !strangers_.contains(said.peer)) {
             on_chunk({Way::kPort, said.peer}, *chunk);
         }
         return;
@@ -214,7 +216,8 @@ void LiveJob::on_request(core::Party from, std::uint64_t id, const control::Requ
         const control::Resumes resumes{notes.resumes(wanted->after + 1), view.status.generation,
                                        notes.takes_snapshots(), exit_code_};
         send(from, {resumes, id});
-        stay_for(std::chrono::seconds(wanted->is_last ? 0 : 5));  // a status in between may take 3 s
+        // Keep this agent alive until the client's next poll. The client may fetch a status first, which can take 3 s.
+        stay_for(std::chrono::seconds(wanted->is_last ? 0 : 5));
     } else if (!request.steers() || follows()) {
         deliver(inquiries_.begin(from, id, request, std::move(view), follows(), os::now()));
     } else if (!parts_.node.coordinates() || !parts_.node.chronicle().has_coordinator()) {
@@ -273,11 +276,11 @@ void LiveJob::stay_for(Duration time) {
     is_awaited_ = true;
     awaited_timer_.start(time, [this] {
         is_awaited_ = false;
-        parts_.happened(core::NodeTime{});  // wakes the driver
+        parts_.happened(core::NodeTime{});  // Wake the driver, which may be waiting to exit.
     });
 }
 
-// One agent of a job asks Slurm, since the others pass on the coordinator's status.
+// Only the coordinator asks Slurm for the time limit, because the other agents just relay the coordinator's status.
 void LiveJob::refresh_time_limit() {
     if (parts_.node.coordinates()) {
         slurm_.refresh();
@@ -290,7 +293,8 @@ void LiveJob::announce(wire::JobEvent what) {
     parts_.journal.write_news();
 }
 
-// A node that gets an order learns of the request from that order.
+// Sends a notice about the user's request to the nodes that get no order from `decision`. The other nodes learn of the
+// request from their order.
 void LiveJob::tell_other_nodes(const core::Steering::Decision& decision, const std::vector<PeerId>& peers) {
     std::set<PeerId> told{PeerId::kLocal};
     for (const core::Envelope& order : decision.orders) {
@@ -389,7 +393,8 @@ core::Overview LiveJob::overview() const {
     parts_.node.chronicle().describe(status, kShown, time_of_day_ms({}));
     parts_.snapshots.notes().history().merge_into(status.history);
     if (!parts_.node.coordinates()) {
-        status.nodes.resize(1);  // it is not told who has come back
+        // List only this node. A node that does not coordinate is not told which lost nodes have come back.
+        status.nodes.resize(1);
     }
     return view;
 }

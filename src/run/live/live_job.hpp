@@ -1,7 +1,9 @@
-// Carries control messages (wire/control/message.hpp) to and from this agent, and obeys those for it.
+// Sends and receives this agent's control messages (wire/control/message.hpp), such as status requests, and carries out
+// those that are addressed to this agent.
 //
-// Owned by Driver. It stands between the sockets and core::Node and takes out what is its own, so membership never
-// learns that somebody has asked. It uses the connections that the job has anyway, and is idle until a message comes.
+// Driver owns this object. It sits between the sockets and core::Node and filters out the control messages, so the
+// membership logic never sees a client that only makes a request. It uses the job's existing connections, and is idle
+// until a message arrives.
 #pragma once
 
 #include <cstdint>
@@ -42,11 +44,15 @@ struct LiveParts {
     Neighbours& neighbours;
     ProgressWatch& progress;
     WorkWatch& work;
-    bool by_starter;        // then the token may be one that no person knows
-    bool is_authenticated;  // whoever has a session at the port has proved that they may
+    // Whether another ddlaunch process started this agent. The token may then be a generated one that no person knows,
+    // so local requests do not need it.
+    bool by_starter;
+    // Whether every connection to the agent's port has been authenticated, so that its user needs no further check.
+    bool is_authenticated;
     std::function<void(core::NodeEvent)> happened;
     std::function<void(const std::string&)> say;
-    NoteRelay::Say say_here;  // with an event, whether or not other nodes say the same
+    // Prints a message on this node and logs it as an event, even if other nodes print the same message.
+    NoteRelay::Say say_here;
     std::function<void(const std::string& why, bool job_stops)> leave;
 };
 
@@ -54,13 +60,17 @@ class LiveJob {
 public:
     explicit LiveJob(LiveParts parts);
 
-    void filter(core::NodeEvent event);  // passes on to `happened` what is not its own
-    // As wire::StatusSource says. `window`: see control::GetStatus.
+    // Handles the event if it is a control message, and passes other events on to LiveParts::happened.
+    void filter(core::NodeEvent event);
+    // Collects the job's status and passes it to `done`, following the contract of wire::StatusSource. `window` is the
+    // time over which to sample the workers, as in control::GetStatus.
     void ask(std::function<void(const wire::JobStatus&)> done, std::optional<Duration> window = std::nullopt);
     [[nodiscard]] auto detailed_source() {
         return std::bind_front(&LiveJob::ask, this);
     }
-    void examine_job(bool inspects);  // answers with core::JobExamined
+    // Collects the activity of all ranks to judge whether the job hangs, and delivers the result as a core::JobExamined
+    // event. If `inspects` is set, the nodes also inspect their workers' stacks.
+    void examine_job(bool inspects);
     void check_client(const net::SocketEnd& client, const net::SocketEnd& server, net::ClientVerdict done) {
         client_checks_.ask(client, server, std::move(done));
     }
@@ -71,12 +81,14 @@ public:
     void send(core::Party to, control::Message message);
     // Returns whether another node coordinates.
     [[nodiscard]] bool follows() const;
-    // --gather-events: sends what was held back for want of a coordinator. `last`: what cannot be sent is written here.
+    // For --gather-events: sends the events that were held back while there was no coordinator. If `last` is set and
+    // there is still no coordinator, the events are written to this node's own log.
     void flush_events(bool last = false);
     void on_job_end(int exit_code) {
         exit_code_ = exit_code;
     }
-    [[nodiscard]] bool is_awaited() const {  // by a `ddlaunch restart`, which would miss its verdict if this agent left
+    // Whether a `ddlaunch restart` command is polling this agent, and would miss its result if the agent exited now.
+    [[nodiscard]] bool is_awaited() const {
         return is_awaited_;
     }
 
@@ -112,7 +124,9 @@ private:
     bool is_awaited_ = false;
     std::optional<int> exit_code_;
     int refused_requests_ = 0;
-    std::map<PeerId, core::PortArrived> strangers_;  // at the port; core hears of one when it speaks as an agent
+    // The connections to the agent's port that have not yet sent an agent's message. core::Node is told of a connection
+    // only when it sends such a message.
+    std::map<PeerId, core::PortArrived> strangers_;
     std::map<core::Party, control::Reader> readers_;
     std::map<PeerId, std::unique_ptr<LocalCall>> calls_;
     std::map<PeerId, std::function<void(const wire::JobStatus&)>> own_questions_;

@@ -1,6 +1,7 @@
-// One request that has come to the agent's Unix socket, and the way back for its answer.
+// Reads one request from a connection to the agent's Unix socket, and sends the answer back.
 //
-// Owned by LiveJob, which gets the connection from the WorkerChannel. Never blocks, however slowly the caller reads.
+// LiveJob owns this object, and gets the connection from WorkerChannel. It never blocks, however slowly the caller
+// reads.
 #pragma once
 
 #include <functional>
@@ -16,7 +17,8 @@ namespace ddl::run {
 
 class LocalCall {
 public:
-    // Both callbacks may destroy this. `over`: it was answered, or has failed.
+    // `asked` gets the request. `over` runs when the answer has been sent, or the call has failed or timed out. Both
+    // callbacks may destroy this object.
     LocalCall(net::Loop& loop, os::Fd fd, std::function<void(control::Message)> asked,
               const std::function<void()>& over);
 

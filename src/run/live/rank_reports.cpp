@@ -15,8 +15,8 @@
 namespace ddl::run {
 namespace {
 
-// Of a file that a worker writes itself. No file server is asked, since it may hang: the descriptor needs no look-up,
-// and cached attributes do.
+// Returns the time since the last change of the file that process `pid` has open as `fd`. A file server may hang, so
+// none is contacted: the /proc link needs no path lookup on the server, and cached attributes are used.
 Duration time_since_write(int pid, int fd) {
     const std::string path = "/proc/" + std::to_string(pid) + "/fd/" + std::to_string(fd);
     struct statx info {};
@@ -117,7 +117,8 @@ void RankReports::sample(Ranks& ranks, Duration window, std::size_t stack_bytes)
             rank.profile = sampler_.profile(programs.back(), window, stack_bytes);
         }
     }
-    if (stack_bytes == 0) {  // the request for the stacks is the last one
+    // Keep sampling unless this request fetches the stacks, which a client does only in its last request.
+    if (stack_bytes == 0) {
         sampler_.sample(std::move(programs), window, reader_.sampler_socket());
     }
 }

@@ -1,7 +1,7 @@
-// Looks at this node's workers when somebody asks: their output, their progress, their use of the node,
-// and their stacks.
+// Collects details about this node's workers for a status request: their output, progress, resource use and stacks.
 //
-// Owned by LiveJob. Does nothing unless somebody has asked lately, and tells core nothing of what it finds.
+// LiveJob owns this object. It does nothing unless there was a recent request, and it does not pass its findings to the
+// state machines in core.
 #pragma once
 
 #include <functional>
@@ -33,7 +33,8 @@ public:
           usage_(hardware) {
     }
 
-    // Completes what the chronicle knows. Unless stacks are to be taken or inspected now, `done` runs within this call.
+    // Adds the details that `order` asks for to `ranks`, which come from the job's history (core::Chronicle), and
+    // passes them to `done`. `done` runs within this call, unless stacks must be taken or inspected first.
     void complete(Ranks ranks, const control::ReportRanks& order, std::function<void(Ranks)> done);
 
 private:

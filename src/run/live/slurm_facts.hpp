@@ -1,7 +1,7 @@
-// What a status says about the Slurm job that this agent runs in: its step, and the time until its limit.
+// Provides the facts that a status shows about this agent's Slurm job: the job step, and the time until the time limit.
 //
-// Owned by LiveJob. Slurm before 23.02 puts no end time into the environment, and a limit can be changed later, so the
-// coordinator runs squeue in the background. The answer is only shown: it never changes when the job stops.
+// LiveJob owns this object. Slurm before 23.02 puts no end time into the environment, and a limit can be changed later,
+// so the coordinator runs squeue in the background. The answer is only displayed; it never changes when the job stops.
 #pragma once
 
 #include <memory>
@@ -17,7 +17,8 @@ public:
     // `ends_at` is the job's end as a Unix time, if the environment gives one.
     SlurmFacts(Children& children, std::optional<Duration> ends_at);
 
-    [[nodiscard]] const std::string& step() const {  // "8.0", "8.batch"; empty: not under Slurm
+    // Returns the job step, such as "8.0" or "8.batch". It is empty outside Slurm.
+    [[nodiscard]] const std::string& step() const {
         return step_;
     }
     [[nodiscard]] std::optional<Duration> time_left() const;
@@ -28,7 +29,7 @@ private:
     void on_answer(const CommandResult& result);
 
     Children& children_;
-    std::string job_;  // empty: squeue cannot be asked
+    std::string job_;  // The Slurm job id to pass to squeue. Empty if squeue cannot be used.
     std::string step_;
     std::optional<Instant> ends_at_;
     std::optional<Instant> asked_at_;

@@ -11,7 +11,8 @@
 namespace ddl::run {
 
 std::optional<wire::Usage> UsageMeter::measure(pid_t worker) {
-    static constexpr auto kMaxAge = std::chrono::seconds(35);  // spans the longest --sample
+    // Readings are kept for slightly longer than the longest window that --sample allows.
+    static constexpr auto kMaxAge = std::chrono::seconds(35);
     const Instant now = os::now();
     std::erase_if(last_, [now](const auto& entry) { return now - entry.second.at > kMaxAge; });
     auto last = last_.find(worker);
@@ -27,7 +28,8 @@ std::optional<wire::Usage> UsageMeter::measure(pid_t worker) {
         for (const os::ProcessFacts& process : processes) {
             reading.processes.push_back(process.pid);
             usage.cpu_time += Duration(std::chrono::seconds(1)) / ::sysconf(_SC_CLK_TCK) * process.cpu_ticks;
-            // Forked loaders share most of their pages, so a sum would count those many times.
+            // Take the largest process instead of the sum. Forked data loaders share most of their pages, which a sum
+            // would count many times.
             usage.memory_bytes = std::max(usage.memory_bytes, process.resident_pages * ::sysconf(_SC_PAGESIZE));
         }
         usage.measuring = last == last_.end();

@@ -1,7 +1,7 @@
-// Measures the CPU, memory and GPU use of this node's workers when somebody asks.
+// Measures the CPU, memory and GPU use of this node's workers for a status request.
 //
-// Owned by RankReports. It never waits: CPU use is the difference to an earlier request, so the first answer says
-// `measuring`, and the asker asks again.
+// RankReports owns this object. It never waits. CPU use is computed from the difference to an earlier reading, so the
+// first answer has the flag `measuring` set, which tells the client to ask again.
 #pragma once
 
 #include <map>
@@ -16,7 +16,8 @@ public:
     explicit UsageMeter(HardwareWatch& gpus) : gpus_(gpus) {
     }
 
-    [[nodiscard]] std::optional<wire::Usage> measure(pid_t worker);  // nullopt: it is gone
+    // Returns the usage of the worker and its descendants, or nullopt if the worker is gone.
+    [[nodiscard]] std::optional<wire::Usage> measure(pid_t worker);
 
 private:
     struct Reading {

@@ -17,7 +17,8 @@ namespace {
 
 using MpiKind = wire::MpiRecord::Kind;
 
-// Agents get their assignments at the same time; one that stays away this long does not serve MPI.
+// How long the MPI setup may take. All agents begin a round at the same time, so an agent that has not taken part after
+// this long is assumed not to serve MPI.
 constexpr auto kMpiStartLimit = std::chrono::seconds(30);
 constexpr auto kSlowInit = std::chrono::seconds(60);
 constexpr int kWorldNameBytes = 8;
@@ -50,7 +51,8 @@ MpiRound::MpiRound(Children& children, const plan::LaunchPlan& plan, const wire:
                           "with MPI, and a ddlaunch version that supports --mpi"));
     });
     std::string records = wire::encode_record({MpiKind::kNode, first_rank_, plan.workers, os::host_name()});
-    if (first_rank_ == 0) {  // random: a PMIx client must know it to connect
+    // The first node names the MPI world. The name is random, because it acts as a password for PMIx clients.
+    if (first_rank_ == 0) {
         records += wire::encode_record({MpiKind::kName, 0, 0, "ddlaunch-" + os::random_hex(kWorldNameBytes)});
     }
     if (round.group_world_size == 1) {
@@ -63,13 +65,14 @@ MpiRound::MpiRound(Children& children, const plan::LaunchPlan& plan, const wire:
 MpiRound::~MpiRound() {
     if (pmix_process_) {
         pmix_process_->kill(SIGKILL);
-        pmix_process_->wait(std::chrono::milliseconds(100));  // it must make no file after the directory is gone
+        // Wait for the process to end, so that it cannot create a file after the directory has been removed.
+        pmix_process_->wait(std::chrono::milliseconds(100));
     }
     os::remove_mpi_directory(directory_);
 }
 
-// An all-gather between the agents through the workers' store, so it opens no port. The key is read in a second call,
-// because the store answers further requests while a barrier waits.
+// Does an all-gather of `records` between the agents. It uses the workers' store, so no new port is needed. The result
+// is read in a second call, because the store would answer a Get in the same call before the barrier is passed.
 void MpiRound::exchange(std::string records) {
     if (records.size() > wire::kMaxValueBytes) {
         on_exchanged(fail("this node has more than " + std::to_string(wire::kMaxValueBytes) + " bytes to send"));
@@ -112,7 +115,8 @@ Result<void> MpiRound::start_pmix(const std::string& records) {
     if (!sockets) {
         return unexpected(sockets.error());
     }
-    // Before the start: a write to a process that has failed already would lose its message.
+    // Send the records before spawning the process. If the process failed first, the write would fail and close the
+    // stream, and the process's error message would be lost.
     pmix_ = std::make_unique<net::Stream>(
         children_.loop(), std::move(sockets->ours), [this](std::string_view bytes) { on_pmix(bytes); },
         [this] { on_pmix_lost("the PMIx process has ended"); });
@@ -162,7 +166,7 @@ void MpiRound::on_pmix_lost(const std::string& why) {
     }
 }
 
-// By the timer, so that the callback may destroy this object.
+// Reports the result of the setup, once. `ready` is called from a timer, so that it may safely destroy this object.
 void MpiRound::finish_start(Result<void> result) {
     if (std::exchange(starting_, false)) {
         timer_.start(Duration::zero(), [ready = callbacks_.ready, result = std::move(result)] { ready(result); });

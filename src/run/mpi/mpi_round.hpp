@@ -1,8 +1,8 @@
-// Serves PMI and PMIx to this node's workers for one round.
+// Serves PMI and PMIx, the protocols with which MPI libraries start up, to this node's workers for one round.
 //
-// Owned by run::Workers. It first learns the layout from the other nodes and starts the PMIx process; then the workers
-// may start. It performs the effects of core::MpiWorld, and never blocks. Destruction kills the PMIx process and
-// removes the round's files, so it must follow the workers' end.
+// run::Workers owns this object. It first learns from the other nodes which ranks run where, and starts the PMIx
+// process; then the workers may start. It performs the effects of core::MpiWorld, and never blocks. The destructor
+// kills the PMIx process and removes the round's files, so the workers must have ended before it runs.
 #pragma once
 
 #include <functional>
@@ -22,25 +22,29 @@ namespace ddl::run {
 
 class MpiRound {
 public:
-    // None of them may destroy the round, except `ready`.
+    // Of these callbacks, only `ready` may destroy the MpiRound.
     struct Callbacks {
-        std::function<void(const Result<void>&)> ready;  // once, from the loop. After an error nothing is served
+        // The event loop calls this once, when the workers may start or the setup has failed. After a failure, MPI is
+        // not served.
+        std::function<void(const Result<void>&)> ready;
         std::function<void(const core::MpiRankFailed&)> failed;
         std::function<void(const std::string&)> warn;
     };
 
-    // `directory`: made here. `environment`: of a worker, for the PMIx process.
+    // Creates `directory` for the round's files. `environment` is a worker's environment, which the PMIx process gets.
     MpiRound(Children& children, const plan::LaunchPlan& plan, const wire::Assignment& round, std::string directory,
              std::vector<std::string> environment, Callbacks callbacks);
     MpiRound(const MpiRound&) = delete;
     MpiRound& operator=(const MpiRound&) = delete;
     ~MpiRound();
 
-    // After `ready`: gives a worker its variables and its socket, which must stay open until it is spawned.
+    // Adds a worker's MPI variables and PMI socket to `request`. Call this after `ready`. The caller must keep the
+    // returned socket open until the worker is spawned.
     [[nodiscard]] Result<os::Fd> admit(const plan::RankPlace& place, os::SpawnRequest& request);
-    // Reads what a worker has sent before its end; `failed` may be called.
+    // Processes the messages that a worker sent before it ended. This may call the `failed` callback.
     void drain(int local_rank);
-    // The worker has exited with 0, or has stayed from the round before and so cannot join.
+    // Records that the worker will take no further part in MPI. Either it has exited with 0, or it was kept running
+    // from the previous round and so cannot join this round's MPI world.
     void on_exited(int local_rank);
 
     [[nodiscard]] bool has_joined(int local_rank) const;
@@ -69,17 +73,18 @@ private:
     Callbacks callbacks_;
     net::Timer timer_;
     bool starting_ = true;
-    bool watches_start_ = false;  // of MPI_Init
+    bool watches_start_ = false;  // Whether the timer that warns of a slow MPI_Init has been started.
     net::StoreClient store_;
     std::string key_prefix_;
     int nodes_;
     int exchanges_ = 0;
     std::optional<core::MpiWorld> world_;
-    std::vector<std::unique_ptr<net::Stream>> pmi_;  // by local rank
+    std::vector<std::unique_ptr<net::Stream>> pmi_;  // The PMI connection of each local rank.
     std::unique_ptr<Child> pmix_process_;
     std::unique_ptr<net::Stream> pmix_;
     wire::MpiRecordParser pmix_parser_;
-    std::vector<std::vector<std::string>> pmix_variables_;  // by local rank
+    // The environment variables that libpmix has provided for each local rank.
+    std::vector<std::vector<std::string>> pmix_variables_;
 };
 
 }  // namespace ddl::run

@@ -44,8 +44,9 @@ public:
     }
 
 private:
-    // The first page is left out, because the loader writes it. Where the kernel has no page maps, a needless warning
-    // does less harm than a missing one.
+    // Whether the MPI library's zero-initialized data has been written to, which shows that MPI_Init has run. The first
+    // page is skipped, because the dynamic loader writes to it. If the kernel has no pagemap files, the answer is true,
+    // since a needless warning does less harm than a missing warning.
     [[nodiscard]] bool is_filled(const stacks::AddressRange& data) const {
         constexpr std::uint64_t kMaxPages = 1U << 18U;
         const os::Fd pagemap(::open((folder_ + "/pagemap").c_str(), O_RDONLY | O_CLOEXEC));
@@ -78,7 +79,8 @@ public:
         do {
             if (const std::optional<os::ProcessFacts> found = scan()) {
                 const std::string name = found->command + " (pid " + std::to_string(found->pid) + ")";
-                static_cast<void>(os::send_whole(agent_.get(), name));  // a failure means that the job is over
+                // A failed send means that the job is over, so the result is ignored.
+                static_cast<void>(os::send_whole(agent_.get(), name));
                 return;
             }
         } while (pause());
@@ -99,7 +101,7 @@ private:
         cpu_time_before_ = cpu_time();
     }
 
-    // Blocks. False: the agent has closed the socket.
+    // Blocks until the agent sends another worker's pid. Returns false if the agent has closed the socket.
     bool receive_worker() {
         return ::recv(agent_.get(), &workers_.emplace_back(), sizeof(pid_t), 0) > 0;
     }
@@ -129,7 +131,8 @@ private:
         return all;
     }
 
-    // A memory map is long, so it is read only when the size of the libraries has changed.
+    // Returns a process that has started MPI without a launcher, if there is any. A process's memory map is long, so it
+    // is read again only when the total size of the loaded libraries has changed.
     std::optional<os::ProcessFacts> scan() {
         const std::map<pid_t, Process> before = std::exchange(processes_, {});
         for (const os::ProcessFacts& facts : living_processes()) {
@@ -141,14 +144,16 @@ private:
                 return facts;
             }
             if (process.mpi.has_library() && !std::exchange(has_seen_library_, true)) {
-                restart_pace();  // MPI_Init usually follows at once
+                // Scan frequently again, because MPI_Init usually follows soon after the library is loaded.
+                restart_pace();
             }
             processes_.emplace(facts.pid, std::move(process));
         }
         return std::nullopt;
     }
 
-    // A process that ends during the read shows a part of its variables, or none.
+    // Whether the process's environment shows no MPI launcher. A process that exits during the read shows an incomplete
+    // environment, so the result counts only if the process still has its command line afterwards.
     [[nodiscard]] bool lacks_launcher(pid_t pid) const {
         const std::optional<std::string> environment = os::read_environment(pid);
         return environment && !core::has_mpi_launcher(*environment, ignored_) &&

@@ -13,8 +13,9 @@
 
 namespace ddl::run {
 
-// Each packet from `agent` is the pid_t of a further worker. The only answer names the first process found, as in
-// "train (pid 7)". Returns after it, or when the socket is closed. `ignored`: see core::has_mpi_launcher().
+// Scans `workers` until it finds a process that has started MPI without a launcher, sends its name (as in "train (pid
+// 7)") to `agent`, and returns. It also returns when the socket is closed. Each packet from `agent` is the pid_t of
+// another worker to scan. `ignored` has the environment entries that do not count as a sign of a launcher.
 void scan_for_mpi(const os::Fd& agent, const std::vector<pid_t>& workers, const std::vector<std::string>& ignored);
 
 }  // namespace ddl::run

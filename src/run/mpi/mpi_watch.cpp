@@ -16,11 +16,13 @@ MpiWatch::MpiWatch(Children& children, const plan::LaunchPlan& plan, const std::
           found_ = printable(name);
           warn_if_found();
       }) {
-    // The agent's own launcher can join one worker of each node, but takes several for the same rank.
+    // An MPI launcher that started this agent can serve one worker per node, but would give several workers the same
+    // rank. With several workers, its inherited variables therefore do not count as a launcher.
     if (plan.workers > 1 && !is_served_) {
         ignored_ = inherited;
     }
-    // A coordinator needs about 30 KiB per node. A helper forked after the nodes join would keep a copy of that memory.
+    // In a large job, fork the helper now. A coordinator needs about 30 KiB per node, and a helper that is forked after
+    // the nodes have joined would keep a copy of that memory.
     constexpr int kMaxNodesForLateFork = 100;
     if (plan.rendezvous.max_nodes > kMaxNodesForLateFork) {
         start_helper();
@@ -39,7 +41,8 @@ void MpiWatch::begin_round(int world_size) {
 }
 
 void MpiWatch::add_worker(pid_t worker) {
-    // Workers should not wait for a fork, and none has loaded and started MPI so soon.
+    // The helper's fork is delayed so that it does not hold up the start of the workers. No worker can load and
+    // initialize MPI in this short time.
     constexpr std::chrono::milliseconds kFirstScan(3);
     if (early_workers_) {
         early_workers_->push_back(worker);

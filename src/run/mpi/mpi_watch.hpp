@@ -1,8 +1,8 @@
-// Warns when a worker starts MPI without a launcher, and so is a world of one.
+// Warns when a worker initializes MPI without an MPI launcher, and so forms an MPI world that contains only itself.
 //
-// The workers are only looked at, by a helper process (mpi_scan.hpp): they get no variable and no descriptor. They are
-// never joined into one world, where a rank that does not call MPI_Init would hang the others. Owned by run::Workers
-// for all rounds, because workers can outlive one. Never blocks.
+// A helper process (mpi_scan.hpp) observes the workers from outside; they get no variable and no descriptor. They are
+// never joined into one world automatically, because a rank that does not call MPI_Init would then hang the others.
+// run::Workers owns one MpiWatch for all rounds, because a worker can outlive a round. No function blocks.
 #pragma once
 
 #include <sys/types.h>
@@ -38,8 +38,9 @@ private:
     std::function<void(const std::string&)> warn_;
     bool is_served_;
     int world_size_ = 1;
-    std::string found_;                                               // a process that has not been reported yet
-    std::optional<std::vector<pid_t>> early_workers_{std::in_place};  // unset once the helper was started
+    std::string found_;  // The name of a process that the helper has found, until the warning is printed.
+    // The workers that were added before the helper started. Unset once the helper has been started.
+    std::optional<std::vector<pid_t>> early_workers_{std::in_place};
     net::Timer start_;
     HelperProcess helper_;
 };

@@ -1,7 +1,7 @@
-// The part of libpmix's binary interface that the PMIx process uses.
+// Declares the part of libpmix's binary interface that ddlaunch's PMIx server process uses.
 //
-// Declared here, so that a build needs no PMIx and one binary works with the libpmix that a program brings. The PMIx
-// standard keeps these layouts and numbers stable; a test compares them with the library's headers.
+// With these declarations, a build needs no PMIx headers, and one binary works with whichever libpmix a program brings.
+// The PMIx standard keeps these layouts and numbers stable; a test compares them with the library's headers.
 #pragma once
 
 #include <sys/types.h>
@@ -15,7 +15,8 @@ namespace ddl::run::pmix {
 using Status = int;
 inline constexpr Status kSuccess = 0;
 inline constexpr Status kNotSupported = -47;
-inline constexpr Status kOperationSucceeded = -157;  // at once: the callback is not called
+// The operation has completed immediately, so its completion callback will not be called.
+inline constexpr Status kOperationSucceeded = -157;
 
 inline constexpr std::uint32_t kAllRanks = UINT32_MAX - 1;
 
@@ -66,7 +67,9 @@ struct Host {
     std::array<void*, 13> before_log{};
     void (*log)(const Proc*, const Info* entries, std::size_t count, const Info*, std::size_t infos, Completed,
                 void* context) = nullptr;
-    std::array<void*, 110> unsupported{};  // each release adds entries, and copies as many as it knows
+    // Null entries for all remaining callbacks. Each libpmix release adds callbacks to this struct and copies as many
+    // as it knows, so the padding is generous.
+    std::array<void*, 110> unsupported{};
 };
 
 struct Library {

@@ -25,7 +25,7 @@ namespace {
 
 using Record = wire::MpiRecord;
 
-// Owns what its entries point to.
+// Builds an array of pmix::Info entries, and owns the strings and array headers that the entries point to.
 class InfoList {
 public:
     void number(const char* key, pmix::Type type, std::uint64_t value) {
@@ -67,12 +67,14 @@ struct PendingFence {
     void* context = nullptr;
 };
 
-// libpmix's thread and the main thread share this. A fence's callback carries no pointer of ours.
+// The state that libpmix's thread and the main thread share. It is global, because libpmix passes no user pointer to
+// the fence callback.
 struct PmixState {
     std::mutex mutex;
-    std::deque<PendingFence> fences;  // the agent has been told of the first
+    // The fences that have not completed, oldest first. Only the first has been sent to the agent.
+    std::deque<PendingFence> fences;
     std::size_t world_size = 0;
-    std::thread completing;  // the last of a chain
+    std::thread completing;  // The newest thread of complete_later(). Each of these threads joins its predecessor.
 };
 
 PmixState& pmix_state() {
@@ -122,7 +124,8 @@ pmix::Status on_client(const pmix::Proc* client, void* /*object*/, pmix::Complet
     return pmix::kOperationSucceeded;
 }
 
-// In the order of the calls. libpmix holds locks while it calls us, which a completion takes.
+// Calls `done` on another thread, in the order of the calls to this function. It cannot be called directly, because
+// libpmix holds locks during our callbacks that `done` also takes.
 void complete_later(pmix::Completed done, pmix::Status status, void* context) {
     PmixState& state = pmix_state();
     const std::scoped_lock lock(state.mutex);
@@ -141,7 +144,8 @@ pmix::Status on_abort(const pmix::Proc* client, void* /*object*/, int code, cons
     return pmix::kSuccess;
 }
 
-// Open MPI 5 sends its error messages here. Refused, they go to the worker's own stderr; unanswered, they are lost.
+// Open MPI 5 sends its error messages to this callback. Answering "not supported" makes the worker print them to its
+// own stderr. Without an answer they would be lost.
 void on_log(const pmix::Proc* /*client*/, const pmix::Info* /*entries*/, std::size_t /*count*/,
             const pmix::Info* /*infos*/, std::size_t /*number*/, pmix::Completed done, void* context) {
     complete_later(done, pmix::kNotSupported, context);
@@ -232,7 +236,8 @@ private:
     template <class Call>
     void await(const char* name, const Call& call) const {
         const auto result = std::make_shared<std::promise<pmix::Status>>();
-        results_.push_back(result);  // libpmix's thread may still be inside set_value() when get() returns
+        // Keep the promise alive: libpmix's thread may still be inside set_value() when get() returns.
+        results_.push_back(result);
         const pmix::Status status =
             call([](pmix::Status end, void* to) { static_cast<std::promise<pmix::Status>*>(to)->set_value(end); },
                  result.get());
@@ -250,7 +255,8 @@ private:
         add_map(world, "pmix.pmap", calls_.generate_ppn, join(ranks, ";"));
     }
 
-    // A compressed map has null bytes, and a type of its own.
+    // Has libpmix encode `list` as a node or process map, and adds the map to `world`. A compressed map (prefix "blob")
+    // contains null bytes, so it needs the type kRegex instead of kString.
     void add_map(InfoList& world, const char* key, pmix::Status (*generate)(const char*, char**),
                  const std::string& list) const {
         char* map = nullptr;
@@ -258,7 +264,8 @@ private:
         world.pointer(key, std::string_view(map).starts_with("blob") ? pmix::Type::kRegex : pmix::Type::kString, map);
     }
 
-    // libpmix derives the places of other nodes' ranks from the maps.
+    // Registers the MPI world with libpmix. Only this node's ranks are described one by one; libpmix derives the
+    // locations of the other ranks from the node and process maps.
     void register_world(const core::MpiLayout& layout) const {
         const core::MpiNode& here = layout.here();
         InfoList world;
@@ -316,11 +323,13 @@ private:
 
 void serve_pmix(const std::string& library, const std::string& directory) {
     ::prctl(PR_SET_NAME, "ddl-pmix");
-    // Schedulers signal every process of a job; the workers need this one until they have finalized.
+    // Ignore termination signals. Schedulers signal every process of a job, but the workers need this server until they
+    // have finished MPI_Finalize.
     for (const int number : {SIGPIPE, SIGTERM, SIGINT, SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2}) {
         ::signal(number, SIG_IGN);
     }
-    // The stores in shared memory need client and server of the same release.
+    // Select libpmix's "hash" data store. Its shared-memory stores work only if client and server have the same
+    // release.
     ::setenv("PMIX_MCA_gds", "hash", 0);
     PmixServer server(library, directory);
     wire::MpiRecordParser parser;

@@ -1,7 +1,8 @@
-// The PMIx process: a copy of the launcher that runs libpmix's server for one round of one node.
+// The PMIx process is a second instance of the ddlaunch binary that runs libpmix's server for one round on one node.
 //
 // libpmix starts threads and blocks, so it is kept out of the agent. run::MpiRound starts the process with a socket as
-// os::kPassedDescriptor, and the two exchange wire::MpiRecord. It decides nothing, and ends when the socket closes.
+// os::kPassedDescriptor, over which both sides send wire::MpiRecord messages. The process makes no decisions, and exits
+// when the socket closes.
 #pragma once
 
 #include <string>
@@ -9,7 +10,7 @@
 
 namespace ddl::run {
 
-// ddlaunch --serve-pmix LIBRARY DIRECTORY
+// The flag that makes ddlaunch run as the PMIx process: ddlaunch --serve-pmix LIBRARY DIRECTORY
 inline constexpr std::string_view kServePmix = "--serve-pmix";
 
 [[noreturn]] void serve_pmix(const std::string& library, const std::string& directory);

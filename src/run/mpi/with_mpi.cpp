@@ -22,7 +22,7 @@ namespace {
 constexpr std::size_t kMaxLibraries = 256;
 constexpr std::size_t kMaxLoaderCacheBytes = std::size_t{8} << 20U;
 
-// These never lead to MPI, and are not opened.
+// Name prefixes of libraries that never depend on MPI. The search skips them.
 constexpr auto kRuntimeLibraries =
     std::to_array<std::string_view>({"libc.so", "libm.so", "libdl.so", "librt.so", "libpthread.so", "libgcc_s.so",
                                      "libstdc++.so", "libgomp.so", "ld-linux", "libtinfo.so", "libselinux.so",
@@ -30,7 +30,7 @@ constexpr auto kRuntimeLibraries =
 
 class RegularFile {
 public:
-    // Opening a device or a pipe may have effects.
+    // Opens `path` only if it is a regular file, because opening a device or a pipe may have side effects.
     explicit RegularFile(const std::string& path) {
         struct stat info {};
         if (::stat(path.c_str(), &info) == 0 && S_ISREG(info.st_mode)) {
@@ -57,7 +57,8 @@ private:
 struct ElfFile {
     std::string path;
     stacks::ElfNeeds needs;
-    std::string inherited_rpath{};  // of the files that have led to it, with $ORIGIN replaced
+    // The RPATH of the files through which this file was reached, with $ORIGIN expanded.
+    std::string inherited_rpath{};
 };
 
 std::optional<ElfFile> open_elf(const std::string& path) {
@@ -100,7 +101,8 @@ public:
         return file ? file : in_folders(name, "/usr/lib64:/usr/lib");
     }
 
-    // Breadth first, as the loader does.
+    // Returns the libraries that `program` links, directly or indirectly, in the loader's breadth-first order. Those in
+    // kRuntimeLibraries are skipped, except for the library named `wanted`.
     [[nodiscard]] std::vector<plan::LinkedLibrary> libraries_of(const std::string& program,
                                                                 std::string_view wanted = {}) {
         std::vector<plan::LinkedLibrary> found;
@@ -143,7 +145,8 @@ private:
         return std::nullopt;
     }
 
-    // Every format of the cache holds whole paths as C strings.
+    // Looks up a library in /etc/ld.so.cache. A plain text search suffices, because every version of the cache's format
+    // stores full paths as C strings.
     std::optional<ElfFile> in_cache(const std::string& name) {
         if (!cache_) {
             cache_ = RegularFile("/etc/ld.so.cache").read(0, kMaxLoaderCacheBytes);

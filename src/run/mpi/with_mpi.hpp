@@ -1,7 +1,8 @@
-// Looks at the program's file and its libraries, so that plan::choose_mpi() can decide whether MPI is served.
+// Finds the shared libraries that the program links, so that plan::choose_mpi() can decide whether to serve MPI.
 //
-// Called by main before the launch, so it may block on files. It follows the dynamic loader's search order, and never
-// runs or loads anything. A program that links only the C and C++ runtimes costs a few reads of its own file.
+// main() calls this before the launch, so it may block on files. It follows the dynamic loader's search order, and
+// never runs or loads anything. For a program that links only the C and C++ runtimes, only the program's own file is
+// read.
 #pragma once
 
 #include "base/result.hpp"
@@ -12,7 +13,8 @@ namespace ddl::run {
 
 [[nodiscard]] Result<plan::LaunchPlan> with_mpi(plan::LaunchPlan plan, const plan::HostFacts& host);
 
-// Where the loader would find the library `name` for an ELF file; empty unless that links it, directly or not.
+// Returns the path at which the dynamic loader would find the library `name` for the ELF file `file`. Returns an empty
+// string if `file` does not link that library, directly or indirectly.
 [[nodiscard]] std::string linked_library(const std::string& file, const std::string& name,
                                          const std::string& library_path);
 

@@ -18,10 +18,11 @@
 namespace ddl::run {
 namespace {
 
-constexpr std::size_t kReadBytes = 64 * 1024;  // what a pipe holds
+constexpr std::size_t kReadBytes = 64 * 1024;  // The default capacity of a pipe.
 constexpr auto kStdoutHold = std::chrono::milliseconds(100);
-constexpr auto kTerminalHold = std::chrono::milliseconds(10);  // a line editor echoes keys on stdout
-constexpr std::size_t kMemoryShareOfSpools = 4;                // a quarter
+// How long an unfinished line is held back on a terminal. It is short, because a line editor echoes keys on stdout.
+constexpr auto kTerminalHold = std::chrono::milliseconds(10);
+constexpr std::size_t kMemoryShareOfSpools = 4;  // Spools may use a quarter of the usable memory.
 constexpr int kMaxPasses = 8;
 constexpr int kNoChannel = -2;
 
@@ -46,7 +47,8 @@ void close_pipe(Channel& channel) {
     channel.pipe.reset();
 }
 
-// A terminal hands over what it was given only piece by piece.
+// Reads from the channel's pipe or pseudo-terminal into `room`, and closes it at EOF. A pseudo-terminal returns its
+// data in small pieces, so it is read repeatedly.
 os::Spool::Piece read_pipe(Channel& channel, std::span<char> room) {
     std::size_t size = 0;
     for (bool goes_on = static_cast<bool>(channel.pipe); goes_on;) {
@@ -158,7 +160,7 @@ void Channels::watch(Channel& channel) {
     channel.watch = loop_.watch_readable(channel.pipe.get(), [this, &channel] {
         channel.is_paused = is_held_up(channel);
         if (channel.is_paused) {
-            channel.watch.reset();  // until resume()
+            channel.watch.reset();  // resume() installs the watch again.
         } else if (channel.id >= 0) {
             read_in_turns(channel.id);
         } else {
@@ -177,8 +179,9 @@ void Channels::resume() {
     }
 }
 
-// The channels whose writes have been reported, and then `also`. What is read may hold turns that were reported
-// meanwhile, so those are taken as well.
+// Reads the channels for which writes have been reported, plus the channel with the id `also`, and shows their text in
+// the order of the writes. A read may return text whose write was reported only during this call, so the reports are
+// fetched again after each pass.
 void Channels::read_in_turns(int also) {
     constexpr int kAny = os::WriteNotifier::kAny;
     std::vector<int> writers;
@@ -221,7 +224,8 @@ void Channels::read_spools_soon() {
 std::string_view Channels::take_unless_held_up(Channel& channel) {
     const bool is_held = is_held_up(channel);
     const std::string_view bytes = is_held ? "" : take(channel, kReadBytes);
-    if (channel.spool) {  // a pipe's watch sees to what is left in it
+    // Only a spool needs this care. If data is left in a pipe, the pipe's watch fires again.
+    if (channel.spool) {
         channel.is_paused = is_held;
         if (is_held || bytes.size() == kReadBytes) {
             limit_backlog(channel);
@@ -233,7 +237,8 @@ std::string_view Channels::take_unless_held_up(Channel& channel) {
     return bytes;
 }
 
-// A spool cannot make its worker wait for a disk that has stalled.
+// Drops the oldest unread output of a spool if the backlog takes too much memory. Unlike a pipe, a spool never blocks
+// its writer, so it would grow without limit while the console's disk is stalled.
 void Channels::limit_backlog(Channel& channel) {
     constexpr std::size_t kKept = ConsoleOutput::kFullBytes;
     const std::size_t unread = unread_in(channel);
@@ -267,7 +272,8 @@ void Channels::show(Channel& channel, std::string_view bytes) {
     }
     const bool armed = channel.stream.flush_at().has_value();
     channel.stream.show(bytes, last_output_);
-    // As for `| head`. A lost terminal or reader of stderr alone must not end a worker that is saving its state.
+    // If the reader of a piped stdout has gone, as with `| head`, the worker may have to get a broken pipe. The loss of
+    // a terminal, or of the reader of stderr alone, must not kill a worker that is saving its state.
     if (channel.has_stdout && channel.pipe && !channel.is_terminal && !channel.stream.is_shown()) {
         on_reader_lost(channel);
     }
@@ -276,7 +282,9 @@ void Channels::show(Channel& channel, std::string_view bytes) {
     }
 }
 
-// Until a signal comes, the pipe is hardly read. A program with much to write thus still fails behind `head`.
+// Closes the worker's pipe, unless StdoutReader wants to hide the reader's loss. While it waits for a signal that would
+// explain the loss, reading is mostly suspended. So a program with much output cannot finish in that time, and still
+// gets its broken pipe behind `head`.
 void Channels::on_reader_lost(Channel& channel) {
     constexpr auto kLookForSignal = std::chrono::milliseconds(500);
     if (!reader_.try_to_hide_loss()) {
@@ -293,9 +301,9 @@ void Channels::on_reader_lost(Channel& channel) {
 }
 
 void Channels::read_all(Channel& channel) {
-    read_in_turns(kNoChannel);  // what others wrote earlier comes first
+    read_in_turns(kNoChannel);  // First show what other workers wrote earlier.
     limit_backlog(channel);
-    // What a terminal has just been given is not counted yet.
+    // FIONREAD may not yet count the latest writes to a pseudo-terminal, so a fixed amount is tried there.
     for (std::size_t left = channel.is_terminal ? 2 * kReadBytes : unread_in(channel); left > 0;) {
         const std::string_view bytes = take(channel, left);
         left = bytes.empty() ? 0 : left - bytes.size();
@@ -331,7 +339,7 @@ void Channels::tick(Instant now) {
         if (const auto flush_at = channel.stream.flush_at(); !flush_at || *flush_at > now) {
             continue;
         }
-        // A line that is unfinished because its rest has not been read yet is no prompt.
+        // Do not flush an unfinished line if its rest is just waiting to be read. Flushing is meant for prompts.
         if (channel.is_paused || unread_in(channel) > 0) {
             channel.stream.wait_for_more(now);
         } else {

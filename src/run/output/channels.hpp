@@ -1,8 +1,10 @@
-// The pipes, terminals and spools through which workers' output reaches the agent, and the reading of them.
+// Opens and reads the channels through which the workers' output reaches the agent. A channel is a pipe, a
+// pseudo-terminal, or a spool (an in-memory file, see os::Spool).
 //
-// Owned by LogPump, which decides where each stream goes. The loop reads a channel when it was written to, never by
-// polling, and not while its console or file is full. If the console's reader goes away, a pipe that stands in for
-// stdout is closed when StdoutReader says that its writers must notice. Nothing here blocks.
+// LogPump owns this object and decides where each stream goes. The event loop reads a channel when it was written to,
+// never by polling, and pauses while the channel's console or log file is full. If the reader of the launcher's stdout
+// goes away, StdoutReader decides when a worker's stdout pipe is closed so that the worker notices. Nothing here
+// blocks.
 #pragma once
 
 #include <functional>
@@ -23,18 +25,22 @@ namespace ddl::run {
 
 struct Channel {
     WorkerStream stream;
-    ConsoleOutput* console = nullptr;  // null: shown nowhere
-    std::string log{};                 // path; empty: none
+    ConsoleOutput* console = nullptr;  // Null if the output is not shown on a console.
+    std::string log{};                 // The path of the log file. Empty if there is none.
 
-    std::optional<os::Spool> spool{};  // or:
+    // The worker writes either to `spool` or to `pipe`. `pipe` may also be the agent's end of a pseudo-terminal.
+    std::optional<os::Spool> spool{};
     os::Fd pipe{};
     bool is_terminal = false;
-    int model = -1;                       // the terminal of which it is a copy
-    bool has_stdout = false;              // it stands in for the shell's stdout, alone or besides stderr
-    bool is_paused = false;               // while its console or file is full
-    bool awaits_signal = false;           // its console has no reader, and no signal has explained that yet
-    int id = -1;                          // of its writes in the notifier; negative: they are not reported
-    std::unique_ptr<net::Watch> watch{};  // of the pipe, so it must go first
+    int model = -1;  // The descriptor of the real terminal whose settings the pseudo-terminal copies, or -1.
+    // Whether the channel replaces the stdout that the worker would otherwise inherit. It may carry stderr as well.
+    bool has_stdout = false;
+    bool is_paused = false;  // Reading is paused, usually because the console or the log file is full.
+    // The console's reader has gone, and reading is briefly suspended to see whether a signal to the job explains that.
+    bool awaits_signal = false;
+    // The id under which the WriteNotifier reports writes to this channel. Negative if its writes are not reported.
+    int id = -1;
+    std::unique_ptr<net::Watch> watch{};  // Watches `pipe`, and is declared after it so that it is destroyed first.
     Instant read_at{};
     std::int64_t read_bytes = 0;
 };
@@ -43,27 +49,34 @@ class Channels {
 public:
     Channels(net::Loop& loop, StdoutReader& reader, std::function<void(std::string)> warn);
 
-    // The reference holds until remove(). One of the next two functions must follow.
+    // Adds a channel, and returns a reference that is valid until remove(). The caller must then open the channel with
+    // one of the open_ functions below.
     Channel& add(Channel channel);
-    // These return the worker's end; an empty one: see errno.
+    // Opens the channel as a pipe. Each open_ function returns the worker's end, or an empty Fd with errno set.
     [[nodiscard]] os::Fd open_pipe(Channel& channel);
-    // A pseudo-terminal that changes no byte, and is no copy of the console.
+    // Opens the channel as a pseudo-terminal that passes bytes unchanged and does not copy the console's settings.
     [[nodiscard]] os::Fd open_plain_terminal(Channel& channel);
-    // Of the console's kind, or a pipe if there is none. `takes_turns`: its order among other channels matters.
+    // Opens the channel so that it looks like the console to the worker: a spool for a file, a pseudo-terminal for a
+    // terminal, and otherwise a pipe. Set `takes_turns` if the order of writes across channels must be preserved.
     [[nodiscard]] os::Fd open_stand_in(Channel& channel, bool takes_turns);
-    // Lets stdout into the channel of stderr, whose end is `its_stderr`.
+    // Returns a descriptor with which a worker's stdout goes into the same channel as its stderr. `its_stderr` is the
+    // worker's end of that channel.
     [[nodiscard]] static os::Fd share(Channel& channel, const os::Fd& its_stderr);
-    // `is_kept`: a relay takes over if a process still holds it.
+    // Removes the channel. If `is_kept` is set and a process still writes to the channel, a relay process (relay.hpp)
+    // takes over the reading.
     void remove(Channel& channel, bool is_kept);
 
-    // Of a living worker: what is there, as far as the console takes it.
+    // Reads the pending output of a running worker, unless the console cannot take more.
     void catch_up(Channel& channel);
-    // Of one that has ended: all that is there, whatever others add meanwhile, and an unfinished last line.
+    // Reads all pending output of a worker that has ended, including an unfinished last line. Output that other
+    // processes add to the channel meanwhile is not waited for.
     void drain(Channel& channel);
-    // A console or a file has room again.
+    // Resumes reading the paused channels. Call this when a console or a log file has room again.
     void resume();
 
-    // As LogPump's functions of these names.
+    // last_output() returns when any worker last wrote. next_deadline() returns when tick() must flush unfinished
+    // lines, and `earlier` is called when a new such deadline arises. resize() copies the terminal's new window size to
+    // the pseudo-terminals.
     [[nodiscard]] Instant last_output() const;
     [[nodiscard]] std::optional<Instant> next_deadline() const;
     void tick(Instant now);
@@ -83,7 +96,7 @@ private:
     void read_all(Channel& channel);
     void on_reader_lost(Channel& channel);
     void limit_backlog(Channel& channel);
-    // Both are valid until the next call of either.
+    // These two functions read from the channel into buffer_. The returned view is valid until the next call of either.
     [[nodiscard]] std::string_view take_unless_held_up(Channel& channel);
     [[nodiscard]] std::string_view take(Channel& channel, std::size_t limit);
     void show(Channel& channel, std::string_view bytes);
@@ -92,15 +105,18 @@ private:
     StdoutReader& reader_;
     std::function<void(std::string)> warn_;
     std::function<void()> earlier_;
-    std::optional<os::WriteNotifier> notifier_;  // made when first needed: closing it takes milliseconds
+    // The notifier is created only when it is first needed, because closing it takes milliseconds.
+    std::optional<os::WriteNotifier> notifier_;
     std::unique_ptr<net::Watch> notifier_watch_;
     std::list<Channel> channels_;
     net::Timer soon_;
     net::Timer signal_wait_;
     bool reads_soon_ = false;
-    std::size_t backlog_limit_ = 0;  // bytes, for all spools; 0: not looked up yet
+    // The most unread bytes that all spools together may hold. 0 until it is first computed.
+    std::size_t backlog_limit_ = 0;
     bool backlog_reported_ = false;
-    std::unique_ptr<char[]> buffer_;  // not cleared: few workers ever fill it, and each page that is touched costs
+    // The read buffer is left uninitialized. Few workers ever fill it, and untouched pages cost no memory.
+    std::unique_ptr<char[]> buffer_;
     Instant last_output_{};
 };
 

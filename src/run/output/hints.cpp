@@ -16,8 +16,9 @@ namespace {
 using wire::Death;
 using wire::DeathKind;
 
-// The lines of DeepSpeed and torch.distributed.launch add the argument as a macro. If the user has typed one as well,
-// the error may be about that one.
+// Returns the hint for a script that rejects --local-rank. For DeepSpeed and torch.distributed.launch command lines,
+// ddlaunch adds that argument itself, with the value ${local_rank}. If the user has also typed such an argument, the
+// error may be about the user's, so no hint is given.
 std::string hint_for_rank_argument(const plan::Program& program) {
     std::vector<std::string> arguments = program.argv;
     std::erase_if(arguments, [](const auto& word) { return !starts_with_any(word, {"--local-rank", "--local_rank"}); });
@@ -28,7 +29,8 @@ std::string hint_for_rank_argument(const plan::Program& program) {
                    program.macros == plan::Macros::kNone ? "--no_local_rank" : "--use-env", " and read LOCAL_RANK"});
 }
 
-// The cause is the wrong Python more often than not, and a traceback does not name it.
+// Returns the hint for a missing Python module. The usual cause is the wrong interpreter, so the hint names the
+// interpreter, which a traceback does not.
 std::string hint_for_module(const Death& death, const LocalProgram& local) {
     if (local.program.python_source.empty()) {
         return "";
@@ -120,7 +122,8 @@ std::string hint_for_start(int error) {
     }
 }
 
-// gRPC, which JAX uses, gives no reason. PyTorch's wording depends on its version.
+// Whether a line of output says that a port is in use. gRPC, which JAX uses, only says that it failed to add the port.
+// PyTorch's wording depends on its version.
 bool is_about_taken_port(std::string_view line) {
     constexpr std::array kPhrases{"Failed to add port to server", "ddress already in use", "EADDRINUSE"};
     return std::ranges::any_of(kPhrases, [line](const char* phrase) { return line.find(phrase) != line.npos; });
@@ -139,7 +142,8 @@ bool has_number(std::string_view line, std::string_view number) {
     return false;
 }
 
-// A bare strerror() names no port. It counts only as the last line of rank 0, which is the rank that would listen.
+// Returns a hint if the worker tried to listen on the port where the agent serves the store. A bare "Address already in
+// use" names no port, so it counts only as the last line of rank 0, the rank that would listen.
 std::string hint_for_taken_port(const Death& death, std::string_view served_store) {
     if (served_store.empty()) {
         return "";
@@ -195,7 +199,7 @@ std::string hint_for(const Death& death, std::string_view served_store, const Lo
                                                  "have exited too early with code 0"
                                                : "this rank timed out while it waited for another rank";
     }
-    // Shells and wrappers report the signal of the program inside in their exit code.
+    // Shells and wrappers exit with 128 + N when the program that they run is killed by signal N.
     const bool of_a_child = death.kind == DeathKind::kExited && death.status > 128 && death.status < 128 + 32;
     const std::string hint = death.kind == DeathKind::kSignalled
                                  ? hint_for_signal(death.status, !death.stderr_tail.empty())

@@ -15,8 +15,8 @@ namespace {
 
 using enum ErrorCause;
 
-// The first row that fits counts. So InfiniBand and /dev/shm come before the host's memory and the disk, whose words
-// their errors contain. Each row needs an example in hints_test.cpp.
+// The first matching row wins. The rows for InfiniBand and /dev/shm therefore come before those for host memory and
+// disk, whose patterns would match the same errors. Each row needs an example in hints_test.cpp.
 constexpr auto kKnownErrors = std::to_array<KnownError>({
     {kLockedMemory, "ibv_*Cannot allocate memory"},
     {kLockedMemory, "NCCL*unhandled system error", "NCCL WARN*ibv_*Cannot allocate memory"},
@@ -25,7 +25,7 @@ constexpr auto kKnownErrors = std::to_array<KnownError>({
     {kSharedMemory, "</torch_*No space left"},
     {kSharedMemory, "No space left", "_multiprocessing.SemLock("},
     {kUnknown, "creating shared memory segment*, error:"},
-    {kSharedMemory, "Error while creating shared memory segment"},  // older NCCL gives no reason
+    {kSharedMemory, "Error while creating shared memory segment"},  // Older NCCL gives no reason.
     {kSharedMemory, "NCCL*unhandled system error", "NCCL WARN*No space left"},
     {kSharedMemory, "DataLoader worker (pid", "Bus error"},
     {kKilledLoader, "DataLoader worker (pid", "killed by signal: Killed"},
@@ -34,7 +34,7 @@ constexpr auto kKnownErrors = std::to_array<KnownError>({
     {kDisk, "PytorchStreamWriter*file write failed"},
     {kDisk, "inline_container*unexpected pos"},
     {kDisk, "iostream error", "torch/serialization.py*in _save"},
-    {kUnknown, "cudaHostAlloc"},  // pinned memory is the host's
+    {kUnknown, "cudaHostAlloc"},  // Pinned memory is host memory, so these errors must not match the GPU rows below.
     {kUnknown, "cudaMallocHost"},
     {kUnknown, "CUDA host alloc"},
     {kGpuMemory, "CUDA*out?of?memory"},
@@ -49,7 +49,7 @@ constexpr auto kKnownErrors = std::to_array<KnownError>({
     {kGpuMemory, "RESOURCE_EXHAUSTED*Out of memory while trying to allocate"},
     {kUnknown, "OutOfMemoryError"},
     {kUnknown, "static TLS block"},
-    {kUnknown, "unable to mmap"},  // often the limit on the number of mappings
+    {kUnknown, "unable to mmap"},  // This error often means too many mappings, not too little memory.
     {kHostMemory, "MemoryError"},
     {kHostMemory, "std::bad_alloc"},
     {kHostMemory, "DefaultCPUAllocator: "},

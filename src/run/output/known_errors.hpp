@@ -1,6 +1,7 @@
-// The errors whose cause ddlaunch knows: one table, which is searched for the error that ended a worker.
+// A table of error messages whose cause ddlaunch knows, and the search of that table for a worker's final error.
 //
-// The texts come from the libraries' binaries and from public reports. hints.hpp has the advice for each cause. Pure.
+// The messages come from the libraries' binaries and from public bug reports. hints.hpp has the advice for each cause.
+// This code does no I/O.
 #pragma once
 
 #include <cstdint>
@@ -11,7 +12,8 @@
 namespace ddl::run {
 
 enum class ErrorCause : std::uint8_t {
-    kUnknown,  // The error only resembles that of a later row.
+    // No cause is known. A row with this value keeps an error from matching a later row that it merely resembles.
+    kUnknown,
     kGpuMemory,
     kHostMemory,
     kKilledLoader,
@@ -25,11 +27,13 @@ enum class ErrorCause : std::uint8_t {
     kRankArgument
 };
 
-// Both patterns have a shell's wildcards, ignore case, and may match any part of the text.
+// One row of the table. The patterns `error` and `evidence` use shell wildcards, ignore case, and may match any part of
+// a text.
 struct KnownError {
     ErrorCause cause;
     const char* error;
-    const char* evidence = "";  // Some line of the output must match this too, where the error does not tell its cause.
+    // A pattern that some line of the worker's output must also match. It is used where the error alone is ambiguous.
+    const char* evidence = "";
 };
 
 [[nodiscard]] std::span<const KnownError> known_errors();

@@ -33,14 +33,16 @@ std::optional<std::int64_t> generation_of(const path& folder) {
     return name.starts_with(kPrefix) ? parse_integer(std::string_view(name).substr(kPrefix.size())) : std::nullopt;
 }
 
-// Without the group rank, which may change from round to round.
+// Returns the part of a log folder's name that identifies the node. The leading group rank is cut off, because it may
+// change from round to round.
 std::string node_of(const path& folder) {
     const std::string name = folder.filename();
     const std::size_t dash = name.find('-');
     return dash != std::string::npos && parse_integer(name.substr(0, dash)) ? name.substr(dash) : "";
 }
 
-// Two agents on one host have the same name, and a worker that stays writes on where it began.
+// Lists the files that any process on this machine has open. An old log folder may still be in use: two agents on one
+// host have the same node name, and a worker that is kept across a restart goes on writing to its first folder.
 std::vector<std::string> open_files() {
     std::vector<std::string> files;
     std::error_code error;

@@ -1,6 +1,7 @@
-// The log folders that a node's earlier agents have left in a job, for --keep-logs.
+// Removes the log folders that earlier agents of this node have left in the same job, to enforce --keep-logs.
 //
-// Runs in the file process, since the disk may hang. run/output/log_files.hpp has the layout.
+// This code runs in the helper process for files (file_process.hpp), because the disk may hang. log_files.hpp describes
+// the layout of the folders.
 #pragma once
 
 #include <cstddef>
@@ -8,8 +9,8 @@
 
 namespace ddl::run {
 
-// `own_folder` is this agent's first. Of the same node's folders in earlier generations, those of the last
-// `kept` stay, and any in which a process has a file open.
+// Removes this node's log folders of the rounds before `own_folder`, which is this agent's first log folder. The
+// folders of the last `kept` of those rounds stay, as does any folder in which a process has a file open.
 void remove_earlier_rounds(const std::string& own_folder, std::size_t kept);
 
 }  // namespace ddl::run

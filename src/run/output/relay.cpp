@@ -37,7 +37,8 @@ void keep_only(int source, int console) {
     os::close_from(source + 1);
 }
 
-// A reader that has gone ends it, so that the writers notice as well.
+// Copies from `pipe` to `target` until EOF. It also stops when the reader of `target` has gone, so that the processes
+// which write to `pipe` get a broken pipe too.
 void copy_pipe(int pipe, int target) {
     ::fcntl(pipe, F_SETFL, 0);
     Buffer buffer{};
@@ -62,7 +63,8 @@ void copy_spool(os::Spool& spool, int target) {
 
 }  // namespace
 
-// The agent's signals stay blocked: a SIGTERM to all must not cut off a writer that still has something to say.
+// The relay keeps the agent's signals blocked. A SIGTERM to all processes must not kill the relay while a writer still
+// has output to deliver.
 void start_relay(const Relay& relay) {
     if (has_ended(relay) || ::fork() != 0) {
         return;

@@ -1,8 +1,8 @@
-// Carries on the output of processes that outlive the agent (--keep-children).
+// Keeps forwarding the output of processes that outlive the agent (--keep-children).
 //
-// Channels starts one relay for each stream that such a process still holds. A relay is a fork in a session of its own.
-// It copies bytes as they are, holds nothing else open, and ends when the stream's last writer has closed it. Nobody
-// waits for it.
+// Channels starts one relay for each output stream that a surviving process still has open. A relay is a forked process
+// in its own session. It copies bytes unchanged, keeps no other descriptors open, and exits when the stream's last
+// writer has closed it. Nobody waits for the relay.
 #pragma once
 
 #include <string>
@@ -12,13 +12,13 @@
 namespace ddl::run {
 
 struct Relay {
-    int pipe = -1;  // or the outer end of a copied terminal
+    int pipe = -1;  // The read end of a pipe, or the agent's end of a pseudo-terminal.
     os::Spool* spool = nullptr;
-    std::string log;   // the file to append to; empty: the console
-    int console = -1;  // -1: none
+    std::string log;   // The file to append the output to. If empty, the output goes to `console`.
+    int console = -1;  // The console's descriptor, or -1 if there is none.
 };
 
-// Does nothing if the stream has ended. The caller must not read the stream afterwards.
+// Forks a relay for the stream, unless the stream has already ended. The caller must not read the stream afterwards.
 void start_relay(const Relay& relay);
 
 }  // namespace ddl::run

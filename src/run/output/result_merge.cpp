@@ -41,7 +41,9 @@ void merge_share(ResultJson& shares, const ResultJson& share) {
     shares.push_back(share);
 }
 
-// A node that has missed the last round may speak of another training. JSON's null is less than any other value.
+// Merges the step numbers and the lists of written parts. If `result` is from an earlier round than `other`, its values
+// are replaced, because they may describe another training. std::max() works on unset steps, since JSON's null is less
+// than any other value.
 void merge_steps(ResultJson& result, const ResultJson& other) {
     if (result.at("generation") < other.at("generation")) {
         for (const char* const key : {"generation", "last_step", "disk_step", "snapshot_directory", "shares"}) {

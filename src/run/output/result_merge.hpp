@@ -1,15 +1,16 @@
-// Adds to a job's result what another result of the same job knows about its state.
+// Merges the snapshot information of two results of the same job. This code does no I/O.
 //
-// Pure. A result is written before the last snapshot, because SIGKILL may follow, and the nodes have parted by the time
-// that snapshot is on disk. So each node amends the file, and a snapshot is complete once all its parts are named
-// there.
+// The result file is first written before the last snapshot reaches the disk, because SIGKILL may follow. By the time
+// the snapshot is on disk, the nodes have disconnected from each other. So each node adds its own parts to the result
+// file, and a snapshot counts as complete once the file lists all its parts.
 #pragma once
 
 #include <string>
 
 namespace ddl::run {
 
-// Both are texts of result_json(). If either is of another job or of an older release, `kept` is returned as it is.
+// Returns `kept` with the information of `other` added. Both are texts from result_json(). If they are from different
+// jobs, or one is in an older format, or `other` is from an earlier round, `kept` is returned unchanged.
 [[nodiscard]] std::string merged_results(const std::string& kept, const std::string& other);
 
 }  // namespace ddl::run

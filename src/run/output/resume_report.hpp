@@ -1,6 +1,7 @@
-// What the closing lines of a job say about its resumes: those that differed, and the way back from a bad snapshot.
+// Builds the lines about resumes in a job's final report. They warn of a resume that differed from the run before it,
+// and show how to go back to an earlier snapshot if the job keeps failing from the same one.
 //
-// Called by run::Driver. Pure.
+// run::Driver calls this function. It does no I/O.
 #pragma once
 
 #include <string>
@@ -12,8 +13,9 @@
 
 namespace ddl::run {
 
-// Returns no lines if there is nothing to say. A resume that differed gets only a reminder, unless its verdict is among
-// `unseen`, which this node has not printed yet. `has_worker_failed` says that a worker's failure has ended the job.
+// Returns the report's lines, or none if there is nothing to say. `unseen` has the full warnings about differing
+// resumes that this node has not printed yet; any other differing resume gets only a short reminder.
+// `has_worker_failed` says that a worker's failure has ended the job.
 [[nodiscard]] ReportLines resume_report(const std::vector<wire::ResumeNote>& resumes,
                                         const std::vector<UserMessage>& unseen, bool has_worker_failed,
                                         const plan::TypedCommand& command);

@@ -15,13 +15,14 @@ std::filesystem::path descriptors_of(pid_t pid) {
     return "/proc/" + std::to_string(pid) + "/fd";
 }
 
-// Empty if the descriptor is closed, or belongs to another user.
+// Returns the target of a link in /proc/PID/fd, or "" if the descriptor is closed or belongs to another user.
 std::string name_of_descriptor(const std::filesystem::path& link) {
     std::error_code unreadable;
     return std::filesystem::read_symlink(link, unreadable).string();
 }
 
-// The permissions of a descriptor's link show how it was opened: proc(5).
+// Whether the process has `pipe` open for reading. The permission bits of a link in /proc/PID/fd show the mode in which
+// the descriptor was opened (see proc(5)).
 bool reads_from(pid_t pid, const std::string& pipe) {
     std::error_code error;
     for (std::filesystem::directory_iterator it(descriptors_of(pid), error), end; !error && it != end;
@@ -61,9 +62,11 @@ StreamFacts read_stream_facts(int out, int err) {
 
 bool is_log_pipe(const StreamFacts& facts) {
     const PipeCreator creator = facts.creator.value_or(PipeCreator{});
-    // A program that captures its child's output may parse it. A service starts its child in a new session.
+    // A parent that captures our output may parse it as data. A service also captures output, but only to log it, and
+    // is recognized by starting its child in a new session.
     const bool is_data = creator.shares_stderr || (creator.reads_stderr && creator.is_in_our_session);
-    // Slurm is the exception to both: it keeps a task in its session, and writes its own errors to the task's stderr.
+    // slurmstepd would look like a consumer of data by both tests, although it only logs: it keeps a task in its own
+    // session, and shares the task's stderr to write its own errors there.
     return are_two_pipes(facts) && (!is_data || creator.command == "slurmstepd");
 }
 

@@ -15,7 +15,7 @@ namespace {
 
 constexpr auto kWaitForSignal = std::chrono::seconds(1);
 constexpr auto kLookAtReader = std::chrono::milliseconds(250);
-constexpr int kHeldPipeBytes = 1024 * 1024;  // the default of fs.pipe-max-size
+constexpr int kHeldPipeBytes = 1024 * 1024;  // The default of fs.pipe-max-size.
 
 }  // namespace
 
@@ -26,8 +26,9 @@ void StdoutReader::on_inherited() {
     }
 }
 
-// The reader may be dying right now, so the pipe is held until the next look. It must not fill up meanwhile, because
-// that look would wake a waiting writer with EPIPE.
+// The signal may be killing the reader right now, so the agent holds a read end of the pipe until the next look(). The
+// pipe is enlarged so that it does not fill up meanwhile: look() briefly closes that read end, which would wake a
+// blocked writer with EPIPE.
 void StdoutReader::on_signal(bool is_stopping) {
     explained_until_ = is_stopping ? Instant::max() : os::now() + kWaitForSignal;
     hold_pipe();
@@ -53,7 +54,7 @@ void StdoutReader::hold_pipe() {
 
 void StdoutReader::look() {
     if (!lost_at_) {
-        release();  // our own end would count as a reader
+        release();  // Close our own read end first, because it would count as a reader.
         if (pollfd pipe{stdout_, 0, 0}; ::poll(&pipe, 1, 0) <= 0) {
             watch_ = write_end_ ? loop_.watch_readable(write_end_.get(), [this] { look(); }) : nullptr;
             return;
@@ -66,7 +67,8 @@ void StdoutReader::look() {
     hold_pipe();
     watch_.reset();
     if (read_end_ && is_loss_explained()) {
-        if (explained_until_ != Instant::max()) {  // the job goes on
+        // The signal did not stop the job, so report that its output is being lost.
+        if (explained_until_ != Instant::max()) {
             report_loss_();
         }
         watch_ = loop_.watch_readable(read_end_.get(), [this] {

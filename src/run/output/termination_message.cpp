@@ -18,7 +18,8 @@ namespace {
 
 constexpr std::string_view kOurMessage = "ddlaunch: ";
 
-// Platforms pass the message on as JSON or protobuf, whose strings are UTF-8.
+// Makes `text` valid UTF-8 of at most `most` bytes. Platforms pass the message on as JSON or protobuf, whose strings
+// must be UTF-8.
 void fit_as_utf8(std::string& text, std::size_t most) {
     text = escape_invalid_bytes(text);
     if (text.size() <= most) {
@@ -49,7 +50,8 @@ std::string termination_message(const wire::JobOver& over, int reported) {
 
 void write_termination_message(const std::string& path, std::string text) {
     constexpr std::size_t kLongestMessage = 1024;
-    const bool may_create = !text.empty() && !path.starts_with("/dev/");  // the kubelet mounts its file
+    // Never create a file in /dev. In Kubernetes, the kubelet has already mounted /dev/termination-log.
+    const bool may_create = !text.empty() && !path.starts_with("/dev/");
     const os::Fd file(
         path.empty() ? -1 : ::open(path.c_str(), O_RDWR | O_CLOEXEC | O_NONBLOCK | (may_create ? O_CREAT : 0), 0666));
     std::array<char, kOurMessage.size()> start{};

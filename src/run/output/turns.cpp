@@ -21,7 +21,8 @@ std::vector<Turn> in_turns(const std::vector<int>& writers, const std::map<int, 
             continue;
         }
         std::size_t end = own.turns == 1 ? own.text.size() : 0;
-        // Rounded down: the first turn may be of a write that was read before it was reported.
+        // Round the number of lines down. The first turn may belong to a write whose text was already read in the
+        // previous batch, before the kernel reported it.
         for (auto share = own.turns == 1 ? 0 : own.lines / own.turns; share > 0; --share, --own.lines) {
             end = own.text.find('\n', end) + 1;
         }

@@ -1,8 +1,8 @@
-// Puts the lines of several workers back into the order in which they took turns.
+// Restores the order in which several workers wrote their lines. A "turn" is a run of consecutive writes by one worker.
 //
-// Used by Channels for what it has read in one go. The kernel tells who wrote after whom, but not how much, so a
-// worker's lines are divided evenly among its turns. That is exact if it had one turn, or wrote as many lines in each.
-// Pure.
+// Channels uses this for the output that it has read in one batch. The kernel reports the order of the writers, but not
+// how much each wrote, so a worker's lines are divided evenly among its turns. That is exact if the worker had one
+// turn, or wrote the same number of lines in each. This code does no I/O.
 #pragma once
 
 #include <map>
@@ -17,7 +17,8 @@ struct Turn {
     std::string_view text;  // never empty
 };
 
-// Each of `texts` whose writer is among `writers` comes out complete and in its own order.
+// Splits `texts`, which has each writer's output, into turns in the order given by `writers`. The text of every writer
+// that occurs in `writers` is returned completely, and its lines keep their order.
 [[nodiscard]] std::vector<Turn> in_turns(const std::vector<int>& writers, const std::map<int, std::string>& texts);
 
 }  // namespace ddl::run

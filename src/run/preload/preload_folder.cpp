@@ -16,7 +16,7 @@
 
 namespace ddl::run {
 
-// Names and texts of the files in python/preload/, each ended by a zero byte.
+// The files of python/preload/, embedded in the binary. Names and contents alternate, each ended by a zero byte.
 extern const std::string_view kPreloaderFiles;
 
 PreloadFolder::PreloadFolder(net::Loop& loop, std::string parent, std::string settings, bool dumps, OnNews on_news)

@@ -32,13 +32,17 @@ namespace ddl::run {
 
 namespace {
 
-constexpr auto kImportLimit = std::chrono::seconds(300);  // a cold file server that all nodes ask at once
-constexpr auto kForkLimit = std::chrono::seconds(10);     // from one answer to the next
-constexpr auto kSilentWait = std::chrono::seconds(2);     // a round that waits longer for the imports says so
+// The time limit for importing a list of modules. It allows for a cold file server that all nodes use at once.
+constexpr auto kImportLimit = std::chrono::seconds(300);
+constexpr auto kForkLimit = std::chrono::seconds(10);  // The longest time between two answers to fork requests.
+// If a round waits longer than this for the preloader's imports, the user is told.
+constexpr auto kSilentWait = std::chrono::seconds(2);
 constexpr std::size_t kNonceBytes = 8;
-constexpr auto kPause = std::chrono::seconds(1);  // without news from workers, before we import beside them
-constexpr int kMaxStarts = 8;                     // in one round; each costs all imports once more
-constexpr int kObservers = 2;                     // enough to see what depends on the rank
+// The preloader begins to import once the workers have reported no import for this long.
+constexpr auto kPause = std::chrono::seconds(1);
+constexpr int kMaxStarts = 8;  // The most starts of the preloader in one round. Each start repeats all imports.
+// The number of workers that record their imports. Two are enough to see what depends on the rank.
+constexpr int kObservers = 2;
 constexpr std::string_view kRoleVariable = "DDLAUNCH_PRELOAD_ROLE=";
 constexpr std::string_view kBetween("\0", 1);
 
@@ -49,7 +53,7 @@ bool is_elf_file(const std::string& path) {
     return ::read(file.get(), bytes.data(), bytes.size()) > 0 && std::string_view(bytes.data(), bytes.size()) == kMagic;
 }
 
-// Returns the other end. Both are empty if descriptors have run out.
+// Creates a socket pair, stores one end in `ours` and returns the other. Both are empty if descriptors have run out.
 os::Fd open_pair(os::Fd& ours) {
     std::array<int, 2> ends{};
     if (::socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, ends.data()) != 0) {
@@ -59,7 +63,8 @@ os::Fd open_pair(os::Fd& ours) {
     return os::Fd(ends[1]);
 }
 
-// Empty: the other end is closed. A reset is reported ahead of the messages that are still to be read.
+// Returns the next message, an empty string at EOF, or nullopt if the caller should try again later. ECONNRESET also
+// gives nullopt, because the kernel reports it ahead of messages that can still be read.
 std::optional<std::string> next_message(const os::Fd& socket) {
     std::array<char, 4096> bytes{};
     const ssize_t count = ::recv(socket.get(), bytes.data(), bytes.size(), 0);
@@ -70,7 +75,7 @@ std::optional<std::string> next_message(const os::Fd& socket) {
 }
 
 std::string numbers_text(const std::vector<int>& numbers) {
-    std::string text = " ";  // an empty message would look like the end
+    std::string text = " ";  // Start with a blank, because an empty message would look like EOF.
     for (const int number : numbers) {
         text += std::to_string(number) + " ";
     }
@@ -92,11 +97,12 @@ bool send_request(int socket, const os::SpawnRequest& request) {
            os::send_whole(socket, "stderr", request.standard_err < 0 ? STDERR_FILENO : request.standard_err);
 }
 
-constexpr std::size_t kPlaceholderBytes = 256;  // holds any host name
+constexpr std::size_t kPlaceholderBytes = 256;  // This is enough for any host name.
 
-// As python/preload/__init__.py reads them.
+// Returns the contents of the file "settings", in the format that python/preload/__init__.py reads.
 std::string settings_text(const plan::LaunchPlan& plan, const plan::PreloadEnvironment& environment) {
-    // A fork writes its arguments over these, so none may be longer.
+    // A forked worker overwrites the preloader's command line with its own, which therefore must not be longer. So take
+    // the arguments of the highest local rank, and pad those that have placeholders.
     std::vector<std::string> words = plan::worker_arguments(plan, plan.workers - 1);
     for (std::string& word : words) {
         word.append(plan::has_placeholder(word) ? kPlaceholderBytes : 0, ' ');
@@ -147,7 +153,9 @@ Preloader::Preloader(Children& children, const plan::LaunchPlan& plan, Options o
     request_.environment.push_back(std::string(kRoleVariable) + "start");
     request_.descriptor_limit = options.descriptor_limit;
     if (!plan.placements.empty()) {
-        request_.cpus = plan.placements.front().cpus;  // thread pools are sized by their number
+        // Give the preloader a worker's CPUs, because libraries size their thread pools by the number of CPUs at
+        // import.
+        request_.cpus = plan.placements.front().cpus;
     }
     if (is_listed_) {
         start();
@@ -204,7 +212,8 @@ void Preloader::stop() {
     socket_.reset();
 }
 
-// A user who has listed modules hears of each failure. Other jobs say once what they have got.
+// Reports an outcome at the right log level. If the user has listed modules, every failure is a warning. In auto mode,
+// only the first final success and the first final failure are shown. All else is debug output.
 void Preloader::say_outcome(const std::string& outcome, bool disappoints, bool is_final) {
     LogLevel level = is_listed_ && disappoints ? LogLevel::kWarning : LogLevel::kDebug;
     bool& has_told = disappoints ? has_told_failure_ : has_told_success_;
@@ -218,7 +227,7 @@ void Preloader::say_nothing(const std::string& why, bool is_final) {
     say_outcome("nothing: " + why, true, is_final);
 }
 
-// Waiting workers start fresh.
+// Stops the preloader and reports why. Workers that were waiting to be forked are started fresh instead.
 void Preloader::give_up(const std::string& why, bool is_final) {
     stop();
     if (forked_) {
@@ -234,10 +243,13 @@ void Preloader::observe_anew() {
     pause_.cancel();
 }
 
-// The preloader's own priority could not be raised again, and its forks would inherit it. That of its session can.
-// It counts where the kernel groups processes by session, and not by cgroup.
-// With several nodes it never yields: spares wait for its record, and other nodes' forks would time out on a late one.
-// Nor does it yield once it has been too late for a round, or on a busy machine it might never get ready.
+// Lowers or restores the preloader's CPU priority, through the nice value of its session's autogroup. The process's own
+// nice value could not be restored, and its forks would inherit it. The autogroup has an effect only where the kernel
+// schedules by session and not by cgroup.
+//
+// The priority is never lowered in a job of several nodes: spares wait for this preloader's record, and other nodes'
+// workers would time out waiting for a late node. Nor is it lowered once the preloader has been too late for a round,
+// because on a busy machine it might never get ready.
 void Preloader::yield_to_workers(bool yields) const {
     const os::Fd group(::open(("/proc/" + std::to_string(pid()) + "/autogroup").c_str(), O_WRONLY | O_CLOEXEC));
     if (group) {
@@ -251,7 +263,8 @@ void Preloader::read_news() {
     }
 }
 
-// observer.py and replay.py send them: an import begins, an import ends, a fork differs.
+// Handles a notification from a worker's observer.py or replay.py. `kind` is '+' when an import begins, '-' when it
+// ends, and '!' when a forked worker finds that a preloaded module differs from a fresh import.
 void Preloader::on_news(char kind, const std::string& text) {
     if (kind == '!') {
         stop();
@@ -265,10 +278,12 @@ void Preloader::on_news(char kind, const std::string& text) {
     pause_.start(kPause, [this] { on_pause(); });
 }
 
-// On a spare. The process keeps what it has imported if the new record only adds to that, and else asks to start again.
+// Handles a record of imports that this spare node has received. If the new record only adds modules, the preloader
+// keeps what it has imported. Otherwise the preloader asks to be restarted.
 void Preloader::on_record(const std::string& record) {
     starts_ = 0;
-    if (folder_->record_size() == 0) {  // the folder may have been removed under the process
+    // An empty record may mean that the folder was removed while the preloader ran, so start a new preloader.
+    if (folder_->record_size() == 0) {
         stop();
     }
     if (folder_->make() && folder_->add_to_record(record)) {
@@ -277,7 +292,7 @@ void Preloader::on_record(const std::string& record) {
 }
 
 void Preloader::on_pause() {
-    read_news();  // after a stall the timer may come first
+    read_news();  // If the agent was stalled, this timer may fire before pending notifications have been read.
     if (importing_workers_ > 0 || forked_ || has_differed_ || folder_->record_size() <= record_size_) {
         return;
     }
@@ -317,7 +332,8 @@ void Preloader::on_message() {
     } else {
         is_list_refused_ = word == "nothing" || (message->empty() && importing_);
         give_up(message->empty() ? "the preloader has ended" : text, word == "nothing" || message->empty());
-        pause_.start(kPause, [this] { on_pause(); });  // the record may have grown since the process read it
+        // Check again soon, because the record may have grown since the preloader read it.
+        pause_.start(kPause, [this] { on_pause(); });
     }
 }
 
@@ -334,7 +350,8 @@ void Preloader::on_importing(std::chrono::seconds longest_wait) {
     }
 }
 
-// Only a round that waits sets a limit. Beside busy workers, the imports may take any time.
+// Limits how long a round waits for the preloader's imports. There is no limit while no round waits, because the
+// imports may be arbitrarily slow next to busy workers.
 void Preloader::await_imports() {
     if (longest_wait_ == Duration::zero()) {
         import_limit_.start({}, [this] { miss_round(); });
@@ -347,8 +364,9 @@ void Preloader::await_imports() {
     });
 }
 
-// The process ends, so that it does not slow the fresh workers. The next one starts when their imports pause.
-// Beside workers that live on it continues, because those would not record their imports again.
+// Lets the round start with fresh workers, because the preloader is not ready. The preloader is stopped so that it does
+// not slow them down, and a new one starts when their imports pause. But if workers are kept from the last round, it
+// continues, because those workers would not record their imports again.
 void Preloader::miss_round() {
     has_missed_round_ = true;
     if (keeps_workers_) {
@@ -396,7 +414,8 @@ bool Preloader::begin_round(const wire::Assignment& round, bool keeps_workers) {
         return false;
     }
     const bool may_fork = is_listed_ || !round.without_forks;
-    const bool must_use_old_record = keeps_workers && folder_->record_size() > record_size_;  // see miss_round()
+    // Workers that are kept from the last round do not record their imports again, so the existing record must serve.
+    const bool must_use_old_record = keeps_workers && folder_->record_size() > record_size_;
     if (may_fork && pid() < 0 && (is_listed_ ? !is_list_refused_ : must_use_old_record)) {
         start();
     }
@@ -437,7 +456,8 @@ void Preloader::fork(std::vector<Request> requests, Forked forked) {
     }
 }
 
-// The process answers those that it was asked for before it began to import more.
+// Sends a fork request for each worker that has none yet. Requests that were sent before the preloader began further
+// imports are not repeated, because it still answers them.
 void Preloader::ask_for_forks() {
     for (Fork& one : forks_) {
         const os::Fd theirs = one.socket ? os::Fd() : open_pair(one.socket);
@@ -471,7 +491,8 @@ void Preloader::on_answer(Fork& fork) {
     await_forks();
 }
 
-// All begin together, as ordinary workers do: none can fail before core knows of the others.
+// Waits until all forks have answered, and then lets them run together, as ordinary workers do. That way, no worker can
+// fail before the state machine in core knows about the others.
 void Preloader::await_forks() {
     if (importing_) {
         return;
@@ -488,12 +509,14 @@ void Preloader::release_forks() {
     for (const Fork& one : forks_) {
         os::Fd pidfd = one.pid > 0 ? os::watch_child(one.pid) : os::Fd();
         const std::string go = std::to_string(one.request.local_rank);
-        const bool runs = pidfd && os::send_whole(one.socket.get(), go);  // so it was not reaped as an orphan
+        // A successful send proves that the fork is alive, so its pid has not been reaped as an orphan's and reused.
+        const bool runs = pidfd && os::send_whole(one.socket.get(), go);
         children.push_back(runs ? os::Child{one.pid, std::move(pidfd)} : os::Child());
     }
     const Forked forked = std::move(forked_);
     cancel();
-    if (forked && !may_restart_ && pid() > 0) {  // the forks keep what they share
+    // A job that cannot restart needs no more forks. The workers keep the shared pages when the preloader exits.
+    if (forked && !may_restart_ && pid() > 0) {
         stop();
     }
     if (forked) {

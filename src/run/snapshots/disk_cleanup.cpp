@@ -13,9 +13,10 @@
 namespace ddl::run {
 namespace {
 
-// The part of `keep` just below this node's own was written by another node, which lists this directory or leaves that
-// to one before it. A mistake costs only time, since the next job asks again. After kRemove there is none, so the
-// parts must then be of this round, whose nodes are all there.
+// Whether this node can leave the listing of the directory to another node. That is so if the directory has the part of
+// the snapshot `job.keep` that comes just before this node's own parts: its writer lists the directory, or leaves that
+// to a still earlier node. A wrong answer only delays the cleanup until the next disk job. No job follows kRemove, so
+// there the part counts only if it is from this round, whose nodes are all present.
 bool is_listed_by_another(const DiskJob& job) {
     std::uint64_t lowest = std::min(job.keep.world_size, job.first_rank);
     for (const wire::PartName& name : job.earlier) {
@@ -56,7 +57,8 @@ bool is_removable(const DiskJob& job, const wire::SnapshotId& id) {
 
 static_assert(wire::StoredParts::kMark == os::kInPlaceMark);
 
-// A part that was written in place goes before its mark, so that it never passes for a whole one.
+// Removes the file `name`. If it is the marker of an unfinished in-place write, the marked part is removed first, so
+// that the partial file is never mistaken for a complete part.
 void remove_with_marked_part(const DiskJob& job, const std::string& name, DiskWork& work) {
     const std::string path = concat({job.directory, "/", name});
     std::error_code error;
@@ -70,7 +72,8 @@ void remove_with_marked_part(const DiskJob& job, const std::string& name, DiskWo
     work.on_removed();
 }
 
-// The claims go last, since they keep other nodes from starting on the part meanwhile.
+// Removes this agent's unfinished files and claim files for the cancelled parts. The claims are removed last, because
+// they keep other nodes from starting to write the part in the meantime.
 void release_cancelled(const DiskJob& job, DiskWork& work) {
     for (const wire::PartName& part : job.cancelled) {
         const WriteClaim claim(concat({job.directory, "/", wire::to_text(part)}), job.agent);
@@ -83,7 +86,8 @@ void release_cancelled(const DiskJob& job, DiskWork& work) {
         });
         std::ranges::sort(names, {},
                           [](const std::string& name) { return name.find(kClaimSuffix) != std::string::npos; });
-        if (claim.is_of_this_agent()) {  // another node may have taken over during the listing
+        // Check again, because another node may have taken over the part during the listing.
+        if (claim.is_of_this_agent()) {
             for (const std::string& name : names) {
                 remove_with_marked_part(job, name, work);
             }
@@ -91,7 +95,8 @@ void release_cancelled(const DiskJob& job, DiskWork& work) {
     }
 }
 
-// A node that still writes will tidy up later. Sampling for one spares most nodes of a large job the listing.
+// Whether some node is still writing a part of `job.subject`, judged from a sample of about 32 parts. That node will
+// clean up later, so most nodes of a large job can skip listing the directory.
 bool is_still_being_written(const DiskJob& job) {
     constexpr std::uint64_t kSamples = 32;
     for (std::uint64_t rank = 0; rank < job.subject.world_size; rank += 1 + job.subject.world_size / kSamples) {
@@ -103,10 +108,12 @@ bool is_still_being_written(const DiskJob& job) {
     return false;
 }
 
-// Unfinished files of this run are left to their writers, whose writes would otherwise fail.
+// Removes incomplete snapshots that a later, complete snapshot has replaced. Unfinished files of the current run are
+// left to their writers, whose writes would otherwise fail.
 void remove_fragments(const DiskJob& job, DiskWork& work) {
     const std::vector<std::string>& names = files_of_training(job, work);
-    if (!work.failed_actions.empty()) {  // in half a listing, complete snapshots look like fragments
+    // The listing may be incomplete, which would make complete snapshots look incomplete.
+    if (!work.failed_actions.empty()) {
         return;
     }
     wire::StoredParts parts;
@@ -144,7 +151,8 @@ void clear_directory(const DiskJob& job, const std::filesystem::path& rejected, 
         const std::string file = concat({job.directory, "/", name});
         const auto id = wire::snapshot_in_name(name);
         const bool is_rejected = job.kind == DiskJob::Kind::kReject && id == job.subject;
-        if (is_rejected && wire::failed_loads_in_name(name) == 0) {  // a user may move it back
+        // The files of a rejected snapshot are moved, not deleted, so that a user can move them back.
+        if (is_rejected && wire::failed_loads_in_name(name) == 0) {
             const bool stays = ::rename(file.c_str(), (rejected / name).c_str()) != 0 && errno != ENOENT;
             work.warn_unless_race(stays ? errno : 0, "move a rejected snapshot", job);
             has_unmoved_files = has_unmoved_files || stays;
@@ -155,7 +163,8 @@ void clear_directory(const DiskJob& job, const std::filesystem::path& rejected, 
             work.on_removed();
         }
     }
-    if (has_unmoved_files) {  // the next launch must still pass over them
+    // Mark the snapshot as having failed too often, so that the next launch skips the files that could not be moved.
+    if (has_unmoved_files) {
         const std::string mark = job.directory + "/" + wire::failed_loads_name(job.subject, wire::kMaxFailedLoads);
         work.warn_if_failed(os::write_and_close(mark, O_CREAT | O_TRUNC, ""), "mark a snapshot as rejected", job);
     }
@@ -171,7 +180,8 @@ void run_cleanup(const DiskJob& job, DiskWork& work) {
     }
 }
 
-// The ranks choose a second snapshot only if the first is incomplete, so that one loses its mark.
+// Creates the marker file that protects `job.subject` from removal, and removes that marker from the training's other
+// snapshots. The ranks choose a new snapshot to preserve only if their earlier choice is incomplete.
 Result<void> mark_as_preserved(const DiskJob& job, DiskWork& work) {
     if (const int error = os::write_and_close(preserved_mark_path(job, job.subject), O_CREAT | O_EXCL, "")) {
         return error == EEXIST ? Result<void>() : fail(std::strerror(error));

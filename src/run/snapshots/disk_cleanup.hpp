@@ -1,9 +1,11 @@
-// Removes the files of snapshots that are no longer kept, and marks the one that must stay.
+// Removes the files of snapshots that are no longer kept, and marks the snapshot that must be preserved.
 //
-// Blocks; run_disk_job() calls it. A file that cannot be removed causes a warning, and fails no write.
+// These functions block, and run_disk_job() calls them. A file that cannot be removed causes a warning, but does not
+// fail a write.
 //
-// A node removes the old parts that it has written by name. It lists the directory for all else only if it does not
-// find a part of the nodes before it there, so only the first two of the nodes that share a directory do.
+// A node removes the old parts that it wrote itself by name. To find other old files, it must list the directory. It
+// skips that listing if the directory has a part of the preceding node, so of the nodes that share a directory, only
+// the first two list it.
 #pragma once
 
 #include <cerrno>
@@ -22,10 +24,10 @@
 
 namespace ddl::run {
 
-// What the steps of one process share.
+// The state that all steps of one disk helper process share: warnings already given, and cached directory listings.
 struct DiskWork {
-    // Warns of a failure that leaves the job's parts usable. Nodes that remove the same files cause the errors that
-    // are left out.
+    // Warns of a failure that leaves the job's parts usable. ESTALE, ENOTEMPTY and EBUSY are ignored, because they
+    // occur when several nodes remove the same files at once.
     void warn_unless_race(int error, std::string_view action, const DiskJob& job) {
         if (error != ESTALE && error != ENOTEMPTY && error != EBUSY) {
             warn_if_failed(error, action, job);
@@ -45,7 +47,8 @@ struct DiskWork {
     };
 };
 
-// Removes what the job makes obsolete. A job that rejects a snapshot moves its files to `rejected`.
+// Removes the snapshots that `job` makes obsolete. If `job` rejects a snapshot, that snapshot's files are moved to the
+// folder `rejected`. `must_list` forces a listing of the directory, even if another node would list it.
 void clear_directory(const DiskJob& job, const std::filesystem::path& rejected, DiskWork& work, bool must_list = false);
 
 // Runs a job for which DiskJob::is_cleanup() holds.

@@ -22,7 +22,8 @@
 namespace ddl::run {
 namespace {
 
-// Older snapshots leave room for this many times what a node writes: for that write, and the program's own checkpoints.
+// Older snapshots are removed until the free space is this many times the size of the node's write. That leaves room
+// for the write itself and for the program's own checkpoints.
 constexpr std::uint64_t kRoomInWrites = 3;
 
 bool is_room_short(const DiskJob& job) {
@@ -32,11 +33,13 @@ bool is_room_short(const DiskJob& job) {
         bytes += ::fstat(part.fd, &facts) == 0 ? static_cast<std::uint64_t>(facts.st_size) : 0;
     }
     struct statvfs disk {};
-    const bool has_size = ::statvfs(job.directory.c_str(), &disk) == 0 && disk.f_blocks > 0;  // some mounts tell none
+    // Some mounts report no size.
+    const bool has_size = ::statvfs(job.directory.c_str(), &disk) == 0 && disk.f_blocks > 0;
     return has_size && disk.f_bavail * disk.f_frsize < kRoomInWrites * bytes;
 }
 
-// A quota, and what other nodes write at the same time, show only when a write fails.
+// Removes old snapshots as needed, then writes the job's parts. The free space does not reveal a quota or the
+// concurrent writes of other nodes, so after ENOSPC or EDQUOT all of `job.older` is removed and the write is retried.
 Result<void> make_room_and_write(DiskJob& job, const std::filesystem::path& target, DiskWork& work,
                                  const std::function<void(std::uint64_t)>& on_progress) {
     clear_directory(job, target, work);
@@ -68,16 +71,19 @@ Result<void> make_room_and_write(DiskJob& job, const std::filesystem::path& targ
     return fail(error == kOtherWritersFailed ? "several other nodes have failed to write it" : std::strerror(error));
 }
 
-// Tells a worker that has moved a part to disk not to free its memory yet.
+// Takes a read lock on a part that is in memory. The lock tells a worker that has moved the part to disk that it must
+// not free the memory yet.
 void lock_for_reading(const DiskJob::Part& part) {
     struct flock lock {};
     lock.l_type = F_RDLCK;
-    if (::fcntl(part.fd, F_GET_SEALS) >= 0) {  // it is in memory
+    // Only a file in memory supports seals.
+    if (::fcntl(part.fd, F_GET_SEALS) >= 0) {
         ::fcntl(part.fd, F_SETLK, &lock);
     }
 }
 
-// Without rename, the record is copied. Returns 0 or errno.
+// Renames a training's record file. If the rename fails, as on a file system that lacks it, the file is copied and then
+// removed. Returns 0 or errno.
 int move_record(const std::string& from, const std::string& to) {
     if (::rename(from.c_str(), to.c_str()) == 0) {
         return 0;
@@ -91,8 +97,8 @@ int move_record(const std::string& from, const std::string& to) {
     return error != 0 ? error : os::remove_file(from);
 }
 
-// The record comes first, and the snapshots stay if it cannot be moved. Otherwise the next launch would take the
-// training for an unfinished one without state.
+// Marks each job's training as finished by renaming its record file, and then removes its snapshots. If the record
+// cannot be renamed, the snapshots stay. Otherwise the next launch would find an unfinished training without state.
 void finish_trainings(const std::vector<DiskJob>& jobs, DiskWork& work,
                       const std::function<void(std::uint64_t)>& on_progress) {
     std::vector<DiskJob> finished;
@@ -100,7 +106,8 @@ void finish_trainings(const std::vector<DiskJob>& jobs, DiskWork& work,
         const std::string stem = concat({job.directory, "/", wire::training_name(job.subject.key)});
         const std::string record = concat({stem, wire::kRecordSuffix});
         const int error = move_record(record, concat({stem, wire::kFinishedSuffix}));
-        if (error == 0 || error == ENOENT || os::is_absent(record)) {  // another node may have moved it
+        // If the record is gone, another node may have renamed it already.
+        if (error == 0 || error == ENOENT || os::is_absent(record)) {
             finished.push_back(job);
         } else {
             work.warn_if_failed(error, "mark the training as finished", job);
@@ -109,7 +116,8 @@ void finish_trainings(const std::vector<DiskJob>& jobs, DiskWork& work,
     }
     for (const DiskJob& job : finished) {
         clear_directory(job, job.directory, work);
-        ::rmdir(job.directory.c_str());  // a library of 0.3.0 keeps no record there
+        // This succeeds only if the directory is empty, as with the 0.3.0 library, which keeps no record file there.
+        ::rmdir(job.directory.c_str());
         on_progress(0);
     }
 }
@@ -125,7 +133,7 @@ Result<void> run_disk_job(DiskJob job, const std::function<void(std::uint64_t)>&
         return {};
     }
     if (job.is_cleanup()) {
-        // A long clean-up must not pass for a disk that hangs.
+        // Report progress after each removal, so that a long cleanup is not mistaken for a hanging disk.
         work.on_removed = [&on_progress] {
             on_progress(0);
         };
@@ -143,7 +151,8 @@ Result<void> run_disk_job(DiskJob job, const std::function<void(std::uint64_t)>&
     }
     std::error_code error;
     if (std::filesystem::create_directories(target, error)) {
-        const int unsynced = os::sync_directory(target / "..");  // the user may not be allowed to read the parent
+        // Sync the parent directory. EACCES is ignored, because the user may not be allowed to read the parent.
+        const int unsynced = os::sync_directory(target / "..");
         work.warn_if_failed(unsynced == EACCES ? 0 : unsynced, "sync the new directory", job);
     } else if (error) {
         return fail(error.message());
@@ -160,7 +169,8 @@ Result<void> run_disk_job(DiskJob job, const std::function<void(std::uint64_t)>&
                             "write the notes on a snapshot", job);
     }
     const int unsynced = os::sync_directory(target);
-    if (job.kind == DiskJob::Kind::kNote) {  // the keeper does not report such a job
+    // SnapshotKeeper does not report the failure of a kNote job, so warn here.
+    if (job.kind == DiskJob::Kind::kNote) {
         work.warn_if_failed(unsynced, "write the notes on a snapshot", job);
     }
     return unsynced == 0 ? Result<void>() : fail(std::strerror(unsynced));

@@ -1,7 +1,9 @@
-// What the process `ddl-snapshots` does in a directory of snapshots: it writes held parts, and removes old ones.
+// Carries out one DiskJob in a snapshot directory: writes the parts that the agent holds in memory, and removes old
+// snapshots.
 //
-// Blocks; SnapshotService runs it in a helper process. A job succeeds when all its parts are durable under their final
-// names, whichever node wrote them (part_writer.hpp). Files of other trainings, and with other names, are left alone.
+// This code blocks, so SnapshotService runs it in the helper process `ddl-snapshots`. A job succeeds when all its parts
+// are durable under their final names, whichever node wrote them (part_writer.hpp). Files of other trainings, and files
+// that are not named like snapshots, are left alone.
 #pragma once
 
 #include <cstdint>
@@ -16,8 +18,9 @@ namespace ddl::run {
 using core::DiskJob;
 using OnDiskWarning = std::function<void(const std::string& line)>;
 
-// `on_progress` gets the bytes of the job's parts that any node has written, on the caller's thread, when they have
-// changed. They fall if a part has to be begun again. `on_warning` hears of errors that do not fail the job.
+// Runs the job. `on_progress` is called on the caller's thread with the number of bytes of the job's parts that any
+// node has written, whenever that number changes. It decreases if a part must be written again. `on_warning` gets the
+// errors that do not fail the job.
 [[nodiscard]] Result<void> run_disk_job(DiskJob job, const std::function<void(std::uint64_t)>& on_progress,
                                         const OnDiskWarning& on_warning = {});
 

@@ -12,7 +12,8 @@
 namespace ddl::run {
 namespace {
 
-// Each message of the process begins with one of these. The bytes that are done follow, or a text.
+// The first byte of each message from the helper. A progress message continues with the number of bytes written, and
+// the other messages with a text.
 constexpr char kProgressMessage = 'p';
 constexpr char kDiskWarningMessage = 'w';
 constexpr char kResultMessage = '=';
@@ -27,7 +28,7 @@ void run_in_helper(DiskJob job, const os::Fd& socket) {
     }
     Instant next_progress;
     const auto on_progress = [&socket, &next_progress](std::uint64_t bytes_done) {
-        // Progress is told only while the socket is writable, which leaves room for the result.
+        // Send progress only while the socket is writable, so that its buffer still has room for the final result.
         if (pollfd room{socket.get(), POLLOUT, 0}; os::now() >= next_progress && ::poll(&room, 1, 0) > 0) {
             next_progress = os::now() + kProgressEvery;
             static_cast<void>(os::send_whole(socket.get(), kProgressMessage + wire::encode_words({bytes_done})));

@@ -1,7 +1,7 @@
-// The process `ddl-snapshots`, which carries out one DiskJob so that the agent never waits for a disk.
+// Runs one DiskJob at a time in the helper process `ddl-snapshots`, so that the agent never waits for a disk.
 //
-// Owned by SnapshotService. The callbacks run from the loop, or from read() when the loop has ended. Destroying the
-// object kills the process.
+// SnapshotService owns this object. The callbacks run from the event loop, or from read() once the loop has ended.
+// Destroying the object kills the process.
 #pragma once
 
 #include <cstdint>
@@ -17,18 +17,22 @@ class DiskProcess {
 public:
     struct Callbacks {
         std::function<void(std::uint64_t bytes_done)> on_progress;
-        std::function<void(const std::string& error)> on_ended;  // the error is empty on success; it may start() again
+        // Called when the job has ended, with an empty `error` on success. The callback may call start() again.
+        std::function<void(const std::string& error)> on_ended;
         OnDiskWarning on_warning;
     };
 
     DiskProcess(Children& children, Callbacks callbacks);
 
     [[nodiscard]] Result<void> start(DiskJob job);
-    // For DiskJob::Kind::kFree: the agent has closed the parts, so the process is the last one to have them.
+    // For DiskJob::Kind::kFree: tells the helper that the agent has closed its descriptors of the parts. The helper
+    // then closes the last ones, so that the helper and not the agent waits while the kernel frees the memory.
     void tell_parts_are_closed() const;
-    void kill() const;  // on_ended follows when the process is gone, which takes long on a disk that hangs
+    // Kills the helper. on_ended is called when the process is gone, which can take long if the disk hangs.
+    void kill() const;
 
-    [[nodiscard]] int fd() const {  // call read() when it is readable; -1: no job runs
+    // Returns the helper's socket, or -1 if no job is running. Call read() when the socket is readable.
+    [[nodiscard]] int fd() const {
         return helper_.fd();
     }
     void read();
@@ -38,7 +42,7 @@ private:
 
     Callbacks callbacks_;
     HelperProcess helper_;
-    std::uint64_t agent_;  // for DiskJob::agent
+    std::uint64_t agent_;  // The random id by which this agent recognizes its own claim files (DiskJob::agent).
 };
 
 }  // namespace ddl::run

@@ -8,10 +8,11 @@
 namespace ddl::run {
 namespace {
 
-// Between two messages to all nodes: a program may save in every step.
+// The pause between two broadcasts, per node of the job. It limits the traffic if a program saves in every step.
 constexpr auto kPausePerNode = std::chrono::milliseconds(1);
 
-// Nodes may be launched in different directories, so a working directory counts only if the worker has changed it.
+// Returns the job-wide name of a mark, which includes the worker's working directory only if the worker has changed
+// that directory. Nodes may be launched in different directories, and must still arrive at the same name.
 std::uint64_t name_within_job(std::uint64_t name, std::string_view working_directory) {
     std::error_code error;
     const std::string own = std::filesystem::current_path(error).string().substr(0, wire::kMaxMarkDirectoryBytes);
@@ -41,7 +42,8 @@ void MarkRelay::on_marks(core::Party from, std::string_view encoded) {
     if (memory_.marks().merge(encoded) && from != core::kRemoteCoordinator) {
         spread();
     } else if (from == core::kRemoteCoordinator) {
-        static_cast<void>(memory_.marks().take_news());  // they need not go back
+        // These marks came from the coordinator, so they need not be sent back to it.
+        static_cast<void>(memory_.marks().take_news());
     }
 }
 

@@ -55,7 +55,8 @@ std::optional<std::int64_t> MemoryAdvisor::count_snapshot_bytes() {
         fs::directory_iterator file(fs::path("/proc") / std::to_string(pid) / "fd", error);
         if (!error) {
             holders_.insert(pid);
-        } else if (pid == 0 || error != std::errc::no_such_file_or_directory) {  // 0 is in another PID namespace
+        } else if (pid == 0 || error != std::errc::no_such_file_or_directory) {
+            // The process's buffers cannot be counted. SO_PEERCRED gives pid 0 for a process in another PID namespace.
             is_known = false;
         }
         for (; file != end(file); file.increment(error)) {

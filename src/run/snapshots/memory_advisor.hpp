@@ -1,7 +1,8 @@
-// Answers a worker that asks how much memory it may take: reads the limits, and lets core::MemoryPolicy judge them.
+// Answers a worker that asks how much memory it may use for snapshots. It reads the node's memory limits and passes
+// them to core::MemoryPolicy, which decides.
 //
 // SnapshotService owns this class. It reads only the kernel's files and the staging directory, and it reads nothing
-// until a worker asks.
+// until it is asked.
 #pragma once
 
 #include <sys/types.h>
@@ -36,7 +37,7 @@ private:
     [[nodiscard]] std::optional<std::int64_t> count_snapshot_bytes();
 
     std::string staging_directory_;
-    std::set<pid_t> holders_;  // these processes have asked for memory, and so may hold snapshot buffers
+    std::set<pid_t> holders_;  // The processes that have asked for memory, and so may hold snapshot buffers.
     std::optional<os::MemoryMeter> meter_;
     core::MemoryPolicy policy_;
 };

@@ -134,7 +134,8 @@ void NoteRelay::on_launch_replaced() {
 
 std::vector<wire::ResumeNote> NoteRelay::resumes(std::uint64_t first_generation) const {
     std::vector<wire::ResumeNote> resumes;
-    std::set<std::pair<std::uint64_t, std::string>> seen;  // the latest resume may also be the latest that differed
+    // Skip duplicates. One resume may be stored in two notes: as the latest resume, and as the latest that differed.
+    std::set<std::pair<std::uint64_t, std::string>> seen;
     std::vector<wire::JobNote> notes = memory_.notes().with_prefix(wire::kResumeNotePrefix);
     std::ranges::sort(notes, {}, &wire::JobNote::time);
     for (const wire::JobNote& note : notes) {
@@ -192,7 +193,7 @@ void NoteRelay::tell_launch(core::Party to) {
 }
 
 void NoteRelay::tell(core::Party to, const std::vector<wire::JobNote>& notes) {
-    constexpr std::ptrdiff_t kNotesPerMessage = 256;  // at most 1 MiB
+    constexpr std::ptrdiff_t kNotesPerMessage = 256;  // This keeps a message within 1 MiB.
     for (auto next = notes.begin(); next != notes.end();) {
         const auto first = std::exchange(next, std::ranges::next(next, kNotesPerMessage, notes.end()));
         send_(to, {control::Notes{wire::encode_fields(wire::NoteAnswer{{first, next}}), memory_.launch()}});

@@ -1,7 +1,9 @@
-// Answers the workers' requests of wire/job_note.hpp, and spreads their notes to all agents, spares included.
+// Answers the workers' requests to store and list notes, and distributes the notes to all agents, including spares. A
+// note is a short text under a key that outlives its worker (wire/job_note.hpp).
 //
-// Owned by SnapshotService. A new note goes to the coordinator, and from there to every node. A node and its
-// coordinator exchange all their notes when they meet. Notes change a few times in a training, so nothing is batched.
+// SnapshotService owns this object. A new note goes to the coordinator, and from there to every node. A node and its
+// coordinator exchange all their notes when they connect. Notes change only a few times in a training, so updates are
+// not batched.
 #pragma once
 
 #include <functional>
@@ -26,25 +28,28 @@ public:
     using NeedsChanged = std::function<void(const core::SnapshotNeeds&)>;
     using SparesCalled = std::function<void(const wire::JobNote&)>;
 
-    // `follows`: whether another node coordinates.
+    // `follows` returns whether another node is the coordinator.
     NoteRelay(std::string host, core::JobMemory& memory, Send send, std::function<bool()> follows, Say say,
               NeedsChanged needs_changed, SparesCalled spares_called);
 
-    // A worker's request without its magic. Returns the answer; empty: the request is damaged.
+    // Handles a worker's request, given without its leading magic bytes. Returns the encoded answer, or an empty string
+    // if the request is malformed.
     [[nodiscard]] std::string on_request(std::string_view request);
     void on_notes(core::Party from, std::string_view encoded);
     void put(const wire::JobNote& note);
-    void record(wire::EventKind kind, const std::string& warning);  // adds it to the history on all nodes
+    // Adds the warning to the job's history on all nodes.
+    void record(wire::EventKind kind, const std::string& warning);
 
     void on_round(const wire::Assignment& round);
-    void on_welcome();  // a coordinator has admitted this node
+    void on_welcome();  // Call this when a coordinator has admitted this node.
     void on_node_ready(PeerId node);
     void on_node_gone(PeerId node);
-    // The memory has just been emptied for another launch.
+    // Call this after the JobMemory has been cleared because this agent now belongs to a different launch of the job.
     void on_launch_replaced();
 
-    [[nodiscard]] std::vector<wire::ResumeNote> resumes(std::uint64_t first_generation = 0) const;  // earliest first
-    // Returns the verdicts "differs" that only other nodes have printed.
+    // Returns the job's resumes from `first_generation` on, earliest first.
+    [[nodiscard]] std::vector<wire::ResumeNote> resumes(std::uint64_t first_generation = 0) const;
+    // Returns the warnings that a resume differed from the run before it, as far as this node has not printed them.
     [[nodiscard]] std::vector<UserMessage> unseen_differences() const;
     [[nodiscard]] const core::StateHistory& history() const {
         return history_;
@@ -73,8 +78,8 @@ private:
     core::SnapshotNeeds needs_;
     bool has_warned_ = false;
     wire::JobNote fault_history_;
-    std::set<std::string> own_differences_;  // the verdicts "differs" that this node has printed
-    std::set<PeerId> nodes_;                 // the nodes that this node coordinates
+    std::set<std::string> own_differences_;  // The warnings about differing resumes that this node has printed.
+    std::set<PeerId> nodes_;                 // The nodes that this node coordinates.
 };
 
 }  // namespace ddl::run

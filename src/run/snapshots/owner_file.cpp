@@ -19,8 +19,9 @@
 namespace ddl::run {
 namespace {
 
-// A trainer leaves the link .out.snapshots when its snapshots move to out/_snapshots. Nodes may write through that link
-// until all trainings there have finished and their owners have gone.
+// Removes `directory` if it is a symlink that is no longer needed. A trainer leaves the link .out.snapshots when it
+// moves its snapshots to out/_snapshots. Nodes may write through that link until all trainings there have finished and
+// their owner files are gone.
 void remove_unused_link(const std::filesystem::path& directory) {
     std::error_code error;
     const std::filesystem::path target = std::filesystem::read_symlink(directory, error);
@@ -37,8 +38,9 @@ void remove_unused_link(const std::filesystem::path& directory) {
     }
 }
 
-// Returns 0 or errno. Mountpoint for S3 can only replace a file. The new text names no kernel, because the lock may not
-// cover the new file.
+// Updates the owner file's modification time, and returns 0 or errno. Mountpoint for S3 cannot set times, so there the
+// file is replaced. The new text leaves out the id of this machine's kernel, with which another job on this machine
+// would rely on the file's lock, because the lock may not cover the new file.
 int touch_owner_file(const std::string& path, bool is_ending) {
     if (::utimensat(AT_FDCWD, path.c_str(), nullptr, 0) == 0) {
         return 0;
@@ -49,8 +51,9 @@ int touch_owner_file(const std::string& path, bool is_ending) {
     return os::write_and_close(path, O_TRUNC, is_ending ? wire::kOwnerIsEnding : "alive\n");
 }
 
-// A message from the agent announces the job's end. The agent closes the socket when it has ended. It gets an errno as
-// one byte, where ENOENT means that another job has taken over.
+// The helper's main loop, which touches the owner file until the agent closes the socket. Any message from the agent
+// means that the job is stopping. Errors are sent to the agent as an errno in one byte, where ENOENT means that another
+// job has taken over.
 void keep_touching(const std::string& path, const std::string& record, const os::Fd& socket) {
     constexpr int kFailuresUntilWarning = 4;
     bool is_ending = false;
@@ -61,7 +64,7 @@ void keep_touching(const std::string& path, const std::string& record, const os:
                 break;
             }
             is_ending = true;
-            // If this fails, the next job says that the training is running, and does not wait for it.
+            // If this write fails, the next job reports that the training is still running, instead of waiting for it.
             static_cast<void>(os::write_all(Children::kFirstKept, wire::kOwnerIsEnding));
             ::fdatasync(Children::kFirstKept);
         }
@@ -75,7 +78,8 @@ void keep_touching(const std::string& path, const std::string& record, const os:
             continue;
         }
         const bool has_record = ::access(record.c_str(), F_OK) == 0;
-        if (!has_record) {  // a trainer may just be moving the directory
+        // A trainer may be in the middle of moving the directory, so wait before trying again.
+        if (!has_record) {
             ::poll(&agent, 1, wire::kOwnerHeartbeat.count());
         }
         if (touch_owner_file(path, is_ending) == ENOENT) {
@@ -85,8 +89,9 @@ void keep_touching(const std::string& path, const std::string& record, const os:
             return;
         }
     }
-    ::close(Children::kFirstKept);  // NFS would otherwise keep the open file under another name
-    ::unlink(path.c_str());         // a file that stays is taken for a dead owner's
+    // Close the file before removing it. NFS would otherwise keep the open file under another name.
+    ::close(Children::kFirstKept);
+    ::unlink(path.c_str());  // If the removal fails, the next job treats the file as that of a dead owner.
     remove_unused_link(std::filesystem::path(path).parent_path());
 }
 

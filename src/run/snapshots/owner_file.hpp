@@ -1,7 +1,7 @@
 // Shows other jobs that this job owns a training, by touching its owner file every second (state/training/README.md).
 //
-// Owned by SnapshotService. A helper process does the work, since the disk may hang. It also holds the file's lock, and
-// it removes the file when this object or the whole agent is gone.
+// SnapshotService owns this object. A helper process does the touching, because the disk may hang. The helper also
+// holds the file's lock, and removes the file when this object is destroyed or the agent dies.
 #pragma once
 
 #include <functional>
@@ -15,19 +15,20 @@ namespace ddl::run {
 class OwnerFile {
 public:
     struct Callbacks {
-        // The file has vanished while the file `record` stays, so another job has taken this one for dead.
+        // Called if the owner file has vanished while the training's record file still exists. That means that another
+        // job has presumed this job dead and has taken over the training.
         std::function<void()> on_taken_over;
-        std::function<void(const std::string& reason)> on_failure;  // the file cannot be touched
+        std::function<void(const std::string& reason)> on_failure;  // Called if the owner file cannot be touched.
     };
 
-    // `lock` is open on the file at `path`.
+    // `path` is the owner file, and `lock` is an open descriptor of it. `record` is the path of the training's record.
     OwnerFile(Children& children, const std::string& path, const std::string& record, const os::Fd& lock,
               Callbacks callbacks);
     OwnerFile(const OwnerFile&) = delete;
     OwnerFile& operator=(const OwnerFile&) = delete;
-    ~OwnerFile();  // waits up to a second for the removal
+    ~OwnerFile();  // Waits up to a second for the helper to remove the file.
 
-    // Tells other jobs that this one is being stopped, so that they wait for it.
+    // Notes in the owner file that this job is stopping, so that another job that wants the training waits for it.
     void announce_end() const;
 
 private:

@@ -45,7 +45,7 @@ public:
     }
 
     [[nodiscard]] int run();
-    // Another thread calls these two.
+    // heartbeat() and done_bytes() are called from another thread while run() is running.
     void heartbeat() {
         if (const std::uint64_t done = done_bytes_; std::exchange(bytes_at_heartbeat_, done) != done) {
             progress_at_ = os::now();
@@ -77,20 +77,22 @@ private:
     StripedFile::Source source_;
     WriteClaim claim_;
     bool is_divisible_ = false;
-    std::optional<StripedFile> joined_;  // the file of another node, of which this one has written stripes
+    std::optional<StripedFile> joined_;  // Another node's striped file, if this node is helping to write it.
     std::atomic<std::uint64_t> done_bytes_ = 0;
-    // Only heartbeat() uses these two.
+    // Only heartbeat() uses bytes_at_heartbeat_ and progress_at_, so they need no lock.
     std::uint64_t bytes_at_heartbeat_ = 0;
     Instant progress_at_ = os::now();
 };
 
-// An NFS client remembers that a name is missing until it sees the directory change. Opening that makes it look.
+// Whether the part's file exists and is complete. An NFS client caches that a name is missing until it sees the
+// directory change, so the directory is opened first, which makes the client check with the server.
 bool PartWrite::is_on_disk() const {
     const os::Fd directory(::open(directory_.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
     return ::access(source_.path.c_str(), F_OK) == 0 && os::is_absent(concat({source_.path, os::kInPlaceMark}));
 }
 
-// Returns 0 if a resume would find the part that has just been written. Another node may have removed it meanwhile.
+// Removes the marker of an in-place write, and returns 0 if a resume would now find the part that was just written.
+// Another node may have removed the part in the meantime.
 int PartWrite::confirm() const {
     if (const int error = os::remove_file(concat({source_.path, os::kInPlaceMark}))) {
         return error == EPERM || error == EACCES ? kMarkStays : error;
@@ -100,10 +102,14 @@ int PartWrite::confirm() const {
 
 int PartWrite::run() {
     const int error = write_or_wait();
-    if (error != 0 && !is_on_disk()) {  // a node that took over may have finished, and removed this one's files
+    // An error does not count if the part is on disk. Another node may have taken over, finished the part, and removed
+    // this node's temporary files.
+    if (error != 0 && !is_on_disk()) {
         return error;
     }
-    if (joined_) {  // this node's last mark may have kept the responsible one from removing the folder
+    // Remove the stripes' folder here too. A marker file that this node created late may have kept the responsible node
+    // from removing it.
+    if (joined_) {
         joined_->remove_folder();
     }
     done_bytes_ = source_.size;
@@ -137,7 +143,8 @@ int PartWrite::write_or_wait() {
 }
 
 int PartWrite::write_as_responsible() {
-    if (source_.size == 0) {  // the worker has given the memory back
+    // The worker has taken back the part's memory.
+    if (source_.size == 0) {
         return ENODATA;
     }
     if (auto striped = is_divisible_ ? StripedFile::create_or_join(source_) : std::nullopt) {
@@ -146,7 +153,7 @@ int PartWrite::write_as_responsible() {
         return error;
     }
     os::DurableWriter writer;
-    // Every file system that supports stripes also supports rename, and needs no probe.
+    // Find out whether rename works here. Every file system that supports stripes supports rename, and needs no probe.
     if (!supports_stripes(directory_)) {
         writer.probe_rename(source_.path);
     }
@@ -159,7 +166,8 @@ int PartWrite::write_as_responsible() {
     });
 }
 
-// Helps the node that has the claim, and returns when it has ended or died.
+// Waits for the node that holds claim number `attempt`, and helps it with stripes if possible. Returns when that node
+// has released the claim or is presumed dead.
 PartWrite::OtherWriter PartWrite::follow(unsigned attempt) {
     joined_.reset();
     std::optional<ClaimState> last;
@@ -167,7 +175,8 @@ PartWrite::OtherWriter PartWrite::follow(unsigned attempt) {
     for (auto pause = kFirstClaimPoll;; pause = std::min(pause + pause / 4, kClaimHeartbeat)) {
         if (is_divisible_ && !joined_) {
             joined_ = StripedFile::join(source_);
-            if (joined_) {  // after an error, the responsible node writes the stripe
+            // Errors are ignored here, because the responsible node writes any stripe that is left unfinished.
+            if (joined_) {
                 static_cast<void>(joined_->write_unclaimed(progress_setter()));
             }
         }
@@ -229,7 +238,7 @@ int write_parts(const std::string& directory, const std::vector<DiskJob::Part>& 
     };
     std::vector<std::future<void>> threads(std::min(parts.size(), kMaxWriterThreads));
     for (std::future<void>& thread : threads) {
-        thread = std::async(work);  // if no thread can be started, get() does the work
+        thread = std::async(work);  // If no thread can be started, std::async defers the work, and get() runs it.
     }
     Instant heartbeat_at = os::now() + kClaimHeartbeat;
     for (std::future<void>& thread : threads) {

@@ -22,16 +22,19 @@ namespace {
 
 namespace series_effect = core::series_effect;
 
-constexpr auto kDiskTimeout = std::chrono::seconds(120);  // without progress
+// At the job's end, the agent stops waiting for a disk that has made no progress for this long.
+constexpr auto kDiskTimeout = std::chrono::seconds(120);
 constexpr auto kSlowFlush = std::chrono::seconds(2);
-constexpr auto kPromptRestart = std::chrono::seconds(5);  // a job that has all its nodes restarts within this time
+// A job that has all its nodes restarts within this time. If the wait is longer, snapshots are written to disk.
+constexpr auto kPromptRestart = std::chrono::seconds(5);
 
 std::uint64_t size_of_part(const os::Fd& part) {
     struct stat facts {};
     return ::fstat(part.get(), &facts) == 0 ? static_cast<std::uint64_t>(facts.st_size) : 0;
 }
 
-// The socket cannot take a long text at once.
+// Writes `text` into the memory file that the worker has passed, because a long text does not fit into the socket at
+// once. If that fails, the text goes into the answer itself.
 wire::PartAnswer answer_through(os::Fd file, const std::string& text) {
     const bool is_written = os::is_memory_file(file.get()) && os::write_all(file.get(), text) == 0;
     return {.text = is_written ? "" : text};
@@ -79,7 +82,8 @@ void SnapshotService::answer(int connection, const wire::PartRequest& sent, os::
     }
     core::SeriesTable::Reply reply = table_.on_request(request, os::now());
     if (table_.keeper_of(request.series) != nullptr) {
-        resources_.try_emplace(request.series, *this, request.series);  // a spare also serves a series without parts
+        // Create the entry even if no part is held, because a spare also serves the series' files on disk.
+        resources_.try_emplace(request.series, *this, request.series);
     }
     if (std::holds_alternative<core::request::Poll>(request.action)) {
         reply.answer = memory_.answer(connection);
@@ -100,12 +104,15 @@ void SnapshotService::begin_round(const wire::Assignment& round) {
     notes_.on_round(round);
 }
 
-// A timer decides, because a node that has lost its coordinator is not told which copies are left.
+// Has the newest snapshots written to disk if the next round does not begin soon. A timer decides, because a node that
+// has lost its coordinator is not told which copies in other nodes' memory are left.
 void SnapshotService::await_round() {
     wait_timer_.start(kPromptRestart, [this] { perform(table_.on_long_wait(os::now())); });
 }
 
-// Until a worker has resumed a series, none can give its memory back, and programs often have a peak as they start.
+// While memory is short, writes to disk and frees the series that no worker of this round has resumed. The agent must
+// do this itself, because no worker can free a series before resuming it, and programs often need the most memory as
+// they start.
 void SnapshotService::watch_memory() {
     for (const core::SeriesKey& key : table_.unused_series_in_memory()) {
         const wire::MemoryAdvice advice = memory_.advice();
@@ -191,7 +198,8 @@ void SnapshotService::on_spares_called(const wire::JobNote& call) {
         notes_.put(
             {std::string(wire::kSpareCountKey), wire::encode_fields(wire::SpareCount{*spares}), call.generation});
     }
-    if (table_.is_ending()) {  // a node that leaves would vanish during the load
+    // A node that is leaving does not offer its parts, because it could vanish while they are being loaded.
+    if (table_.is_ending()) {
         return;
     }
     state::SpareParts all;
@@ -311,7 +319,7 @@ void SnapshotService::finish(bool has_job_succeeded, int signals, const std::fun
     resources_.clear();
 }
 
-// Returns when all is written, or when the disk is not waited for any longer.
+// Blocks until all disk jobs have ended. Gives up after kDiskTimeout without progress, or when `hurry` returns true.
 void SnapshotService::await_disk(int signals, const std::function<bool()>& hurry) {
     const Instant began = os::now();
     bool has_said_so = false;

@@ -1,8 +1,9 @@
-// Everything that an agent does for its workers' snapshots: it holds their parts (wire/part_request.hpp), has them
-// written, spreads the notes and marks that a resume needs, and serves the parts while this node is a spare.
+// Does all of an agent's work for its workers' snapshots. It holds their parts in memory (wire/part_request.hpp), has
+// them written to disk, distributes the notes and checkpoint marks that a resume needs, and serves the parts to other
+// nodes while this node is a spare.
 //
-// Owned by Driver. A core::SeriesTable decides what is written, freed and deleted, and this class has the descriptors,
-// processes and timers for that. It never reads a part. Only finish() blocks.
+// Driver owns this object. A core::SeriesTable decides what is written, freed and deleted, and this class has the
+// descriptors, processes and timers to carry that out. It never reads a part's contents. Only finish() blocks.
 #pragma once
 
 #include <cstdint>
@@ -40,10 +41,11 @@ public:
     SnapshotService(Children& children, const plan::LaunchPlan& plan, core::SeriesTable::Settings settings,
                     std::string staging_directory, Callbacks callbacks);
 
-    // `passed` came with the request. The caller then closes the connection.
+    // Answers a worker's request on `connection`. `passed` is the descriptor that came with the request, if any. The
+    // caller closes the connection afterwards.
     void answer(int connection, const wire::PartRequest& sent, os::Fd passed);
 
-    // SeriesTable describes these events.
+    // The following functions report events of the job to the core::SeriesTable, whose header describes their effects.
     void begin_round(const wire::Assignment& round);
     void await_round();
     void on_worker_ended(const core::WorkerEnded& ended);
@@ -51,13 +53,14 @@ public:
     void on_notice(Duration left);
     void on_stopping();
 
-    // A coordinator has admitted this node.
+    // Call this when a coordinator has admitted this node.
     void on_welcome();
     void on_marks(core::Party from, const control::Marks& marks);
     void on_notes(core::Party from, const control::Notes& notes);
-    // The coordinator here has opened this round, and has not told any node yet. The call may be repeated.
+    // Call this when this node, as coordinator, has opened `round` and has not yet told any other node. Repeated calls
+    // for the same round are harmless.
     void on_round_opened(Generation round);
-    // These two are for the nodes that this node coordinates.
+    // The coordinator calls on_node_ready() when one of its nodes is ready, and on_node_gone() when a node disconnects.
     void on_node_ready(PeerId node);
     void on_node_gone(PeerId node);
 
@@ -73,14 +76,16 @@ public:
     [[nodiscard]] const core::SeriesTable& table() const {
         return table_;
     }
-    // Adds what this node knows of the training that has resumed last. The report has the workers' snapshot already.
+    // Adds to `report` the disk state and the work at risk of the training that was resumed last. The caller must
+    // already have set `report.snapshot` from the workers' data.
     void describe(wire::control::NodeReport& report, std::int64_t first_step, std::int64_t last_step) const;
 
-    // The job is over for this node: writes all that is held, unless `hurry` says otherwise when `signals` is readable.
+    // Writes all held parts to disk when the job is over for this node, and blocks until that is done. The wait ends
+    // early if the descriptor `signals` is readable and `hurry` returns true.
     void finish(bool has_job_succeeded, int signals, const std::function<bool()>& hurry);
 
 private:
-    // What the agent has open for one series of the table.
+    // The helper processes and descriptors for one series, that is, for the snapshots of one training in one directory.
     struct Resources {
         Resources(SnapshotService& service, const core::SeriesKey& key);
 
@@ -90,7 +95,8 @@ private:
     };
 
     [[nodiscard]] Resources& resources_of(const core::SeriesKey& key);
-    // Returns the descriptor that goes with the answer to a request, given the one that has come with it.
+    // Performs the effects. `passed` is the descriptor that came with a worker's request, and the result is the
+    // descriptor to send with the answer.
     os::Fd perform(core::SeriesEffects effects, os::Fd passed = {});
     void start_job(const core::SeriesKey& key, DiskJob job);
     void take_ownership(const core::series_effect::TakeOwnership& effect, const os::Fd& lock);

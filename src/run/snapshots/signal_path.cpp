@@ -18,10 +18,10 @@ namespace ddl::run {
 namespace {
 
 constexpr std::array kShellNames = {"sh", "ash", "bash", "dash", "ksh", "zsh", "csh", "tcsh"};
-// As a container's first process, these pass a signal on to their child.
+// Init programs for containers. As a container's first process, they forward signals to their child.
 constexpr std::array kInitNames = {"tini", "docker-init", "dumb-init", "catatonit", "podman-init"};
 
-// ProcessFacts::command would name a script, and not its interpreter.
+// Returns the file name in the process's argv[0]. ProcessFacts::command would name a script instead of its interpreter.
 std::string program_name_of(const os::ProcessFacts& process) {
     const std::string arguments = os::read_whole("/proc/" + std::to_string(process.pid) + "/cmdline").value_or("");
     return std::filesystem::path(arguments.substr(0, arguments.find('\0'))).filename();
@@ -32,7 +32,8 @@ bool is_shell_or_init(const os::ProcessFacts& process) {
     return std::ranges::count(kShellNames, name) > 0 || std::ranges::count(kInitNames, name) > 0;
 }
 
-// Returns the processes from `top` down to this one, or none if `top` is not above it.
+// Returns the chain of processes from the ancestor `top` down to the current process, or an empty list if `top` is not
+// an ancestor.
 std::vector<os::ProcessFacts> process_chain_from(std::int64_t top) {
     std::vector<os::ProcessFacts> chain;
     for (auto process = os::read_process(::getpid()); process; process = os::read_process(process->parent)) {
@@ -54,11 +55,13 @@ std::string warning_for_chain(const std::vector<os::ProcessFacts>& chain, std::s
             continue;
         }
         const bool survives = os::catches(parent.pid, SIGTERM) || os::blocks_or_ignores(parent.pid, SIGTERM);
-        // An interactive shell gives each command its own process group.
+        // Do not warn if the parent survives SIGTERM and either is no shell, so that it may forward the signal, or is
+        // an interactive shell. An interactive shell is recognized by giving each command its own process group.
         if (survives && (!is_shell || child.group != parent.group)) {
             return "";
         }
-        // A shell runs no trap while it waits for a command in the foreground. A command with "&" ignores SIGQUIT.
+        // A shell's trap can forward the signal only if the command runs in the background, because no trap runs during
+        // a foreground command. A command that was started with "&" is recognized by ignoring SIGQUIT.
         if (survives && (child.ignored_signals & (1U << (SIGQUIT - 1U))) != 0) {
             continue;
         }
@@ -77,7 +80,8 @@ std::string check_signal_path() {
         const std::string warning = warning_for_chain(chain, "Slurm");
         return warning.empty() ? "" : warning + ", or let srun start ddlaunch directly";
     }
-    // Below any other program, such as systemd, sshd or a notebook, this job is not a container's command.
+    // The job is a container's command only if all its ancestors are shells or container inits. Under any other
+    // program, such as systemd, sshd or a notebook, there is nothing to check.
     const auto chain = process_chain_from(1);
     const bool is_command = !chain.empty() && std::all_of(chain.begin(), chain.end() - 1, is_shell_or_init);
     return is_command ? warning_for_chain(chain, "the container's runtime") : "";

@@ -12,7 +12,8 @@
 namespace ddl::run {
 namespace {
 
-// The workers' variables hold the key for TLS, and name the network for copies.
+// The main function of ddl-spare. It first sets the workers' environment variables, because they hold the TLS key and
+// name the network over which parts are copied.
 void run_spare_server(const plan::LaunchPlan& plan, const state::SpareParts& parts, const wire::SpareCall& call,
                       const os::Fd& socket) try {
     for (const plan::Variable& variable : plan::worker_environment(plan, {}, {})) {
@@ -55,7 +56,8 @@ void SpareProcess::on_call(const wire::JobNote& call, state::SpareParts parts) {
     }
 }
 
-// Several agents of one host have the same node name.
+// Publishes the helper's address, or an error text, as a note to the job. The key includes the agent's pid, because
+// several agents on one host have the same node name.
 void SpareProcess::answer(std::string_view text) {
     put_note_({concat({wire::kSpareContactPrefix, plan_.node_name, "/", std::to_string(::getpid())}), std::string(text),
                generation_});

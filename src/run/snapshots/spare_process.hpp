@@ -1,7 +1,8 @@
-// The process `ddl-spare`, through which a round reads the parts that this node has in memory or on disk.
+// Runs the helper `ddl-spare`, from which the workers of other nodes read the snapshot parts that this spare node has
+// in memory or on disk.
 //
-// Owned by SnapshotService. It starts when a round calls the spares (wire/spare_notes.hpp), and ends at the next
-// round's call, or when this node gets workers.
+// SnapshotService owns this object. The helper starts when a round asks the spares for their parts
+// (wire/spare_notes.hpp). It ends when the next round asks, or when this node gets workers of its own.
 #pragma once
 
 #include <functional>
@@ -21,7 +22,8 @@ public:
     SpareProcess(Children& children, const plan::LaunchPlan& plan, PutNote put_note);
 
     void begin_round(std::uint64_t generation);
-    // Does nothing if this node is in the round that calls, or has answered it.
+    // Starts the helper to serve `parts` to the round that sent `call`. Does nothing if this node takes part in that
+    // round, or has already answered it.
     void on_call(const wire::JobNote& call, state::SpareParts parts);
 
 private:
@@ -30,7 +32,7 @@ private:
     const plan::LaunchPlan& plan_;
     PutNote put_note_;
     HelperProcess helper_;
-    std::uint64_t generation_ = 0;  // of the last round that this node was in, or has answered
+    std::uint64_t generation_ = 0;  // The generation of the last round that this node took part in or answered.
 };
 
 }  // namespace ddl::run

@@ -23,7 +23,8 @@ namespace {
 constexpr char kStripedData[] = "data";
 constexpr char kStripeDone[] = ".done";
 
-// The last word of a part's header is a checksum that covers the size and the checksum of the data.
+// Returns the path of the folder for the part's stripes, or "" if the header is unreadable. The name ends in the last
+// word of the part's header, which is a checksum that covers the data's size and checksum.
 std::string stripe_folder_of(const StripedFile::Source& source) {
     constexpr std::size_t kHeaderWords = 8;
     std::string header(kHeaderWords * wire::kWordBytes, '\0');
@@ -114,7 +115,7 @@ int StripedFile::create_mark(const std::string& name) const {
     return mark ? 0 : errno;
 }
 
-// A listing that is out of date only costs work.
+// Updates stripes_ from the marker files in the folder. A stale listing is harmless; it only causes duplicate work.
 void StripedFile::read_marks() {
     const int folder = ::openat(folder_.get(), ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     const std::unique_ptr<DIR, int (*)(DIR*)> listing(::fdopendir(folder), ::closedir);
@@ -145,11 +146,13 @@ int StripedFile::write_stripe(std::size_t stripe, bool is_duplicate, const OnPro
         return errno;
     }
     stripes_[stripe] = Stripe::kDone;
-    static_cast<void>(create_mark(mark));  // without it the stripe is written again
+    // If the marker cannot be created, the only effect is that another node may write the stripe again.
+    static_cast<void>(create_mark(mark));
     return 0;
 }
 
-// The random order and the listings keep many nodes from trying the same claims.
+// The stripes are tried in random order, and the markers are read again after each, so that many nodes do not all
+// compete for the same stripe.
 int StripedFile::write_unclaimed(const OnProgress& on_progress) {
     std::vector<std::size_t> order(stripes_.size());
     std::iota(order.begin(), order.end(), 0);
@@ -187,7 +190,7 @@ int StripedFile::complete(const OnProgress& on_progress) {
 }
 
 void StripedFile::remove_folder() {
-    file_.reset();  // NFS keeps a name for a file that is open
+    file_.reset();  // Close the file first, because NFS would keep an open file under a temporary name.
     // Files that cannot be removed now are removed later, with their snapshot.
     std::error_code ignored;
     std::filesystem::remove_all(folder_path_, ignored);

@@ -1,9 +1,10 @@
-// One file that several nodes write together, each from its own copy of the same bytes.
+// Lets several nodes write one file together. Each node has a copy of the same bytes, and writes some stripes (ranges).
 //
-// The folder PART.partial-CHECKSUM holds the file, an empty "N" for each stripe that a node has claimed, and "N.done"
-// once that stripe is durable. A node with other bytes has another checksum, and does not find the folder. Only the
-// maker of the folder creates the file, and all names are relative to the open folder, so no mark can describe another
-// file. Nobody waits: writing a stripe twice is harmless. Used by write_parts(). All calls block.
+// The folder PART.partial-CHECKSUM holds the file, an empty marker "N" for each stripe N that a node has claimed, and
+// "N.done" once that stripe is durable. A node with different bytes has another checksum, and does not find the folder.
+// Only the node that created the folder creates the file, and all names are opened relative to the folder's descriptor,
+// so a marker can never refer to a different file. No node waits for another, because writing a stripe twice is
+// harmless. write_parts() uses this class. All calls block.
 #pragma once
 
 #include <cstdint>
@@ -17,7 +18,7 @@
 
 namespace ddl::run {
 
-// A stripe's size is a multiple of 1 MiB, so that no two nodes write to one page. Pure.
+// Returns the stripe size for a file of this size. It is a multiple of 1 MiB, so that no two nodes write to one page.
 [[nodiscard]] std::uint64_t stripe_bytes_for(std::uint64_t file_bytes);
 
 // Whether the file system is known to merge what several nodes write to one file. Mounts of object stores do not.
@@ -26,18 +27,20 @@ namespace ddl::run {
 class StripedFile {
 public:
     struct Source {
-        std::string path;  // the final name
-        int fd = -1;       // the bytes are read from this sealed part
+        std::string path;  // The path that the file gets when it is complete.
+        int fd = -1;       // The sealed memory file from which the bytes are read.
         std::uint64_t size = 0;
     };
-    using OnProgress = std::function<void(std::uint64_t done_bytes)>;  // by all nodes, as far as this one knows
+    // Receives the number of bytes that all nodes together have written, as far as this node knows.
+    using OnProgress = std::function<void(std::uint64_t done_bytes)>;
 
     [[nodiscard]] static std::optional<StripedFile> create_or_join(const Source& source);
     [[nodiscard]] static std::optional<StripedFile> join(const Source& source);
 
-    // write_unclaimed() and complete() return 0 or errno.
+    // Claims and writes every stripe that no node has claimed yet. Returns 0 or errno.
     [[nodiscard]] int write_unclaimed(const OnProgress& on_progress);
-    // Also writes the stripes that other nodes have claimed and not finished, and gives the file its name.
+    // Writes all stripes that are not done, even those that other nodes have claimed, and renames the file to its final
+    // path. Returns 0 or errno.
     [[nodiscard]] int complete(const OnProgress& on_progress);
     void remove_folder();
 

@@ -12,7 +12,8 @@
 namespace ddl::run {
 namespace {
 
-// Lists where the package is in a build tree, after `pip install --target`, in an installation, and in a wheel's.
+// Lists the folders that may hold the Python package, given the launcher's folder `bin`. They cover a build tree, `pip
+// install --target`, a regular installation, and an installed wheel.
 std::vector<std::filesystem::path> package_places(const std::filesystem::path& bin) {
     std::vector<std::filesystem::path> places = {bin / "python", bin / "..", bin / DDLAUNCH_PYTHON_PATH};
     for (const char* const libraries : {"../lib", "../lib64"}) {
@@ -28,7 +29,8 @@ std::vector<std::filesystem::path> package_places(const std::filesystem::path& b
     return places;
 }
 
-// An agent that was started through a hostfile finds the variable in its own environment, not in its plan.
+// Whether the job was started with an ft_launcher command line, which sets kFtTimeoutsVariable. An agent that was
+// started through a hostfile finds that variable in its own environment, not in its plan.
 bool is_ft_launcher_job(const plan::LaunchPlan& plan, const plan::HostFacts& host) {
     return std::ranges::count(plan.fixed_environment, plan::kFtTimeoutsVariable, &plan::Variable::name) > 0 ||
            (host.by_starter && plan::lookup(host.environment, plan::kFtTimeoutsVariable).found);
@@ -71,19 +73,23 @@ Result<plan::LaunchPlan> with_trainer_hook(plan::LaunchPlan plan, const plan::Ho
     };
     set("DDLAUNCH_HOOK", *folder);
     if (!plan.job.snapshots) {
-        set("DDLAUNCH_FT_CLIENT", "only");  // the hook then serves RankMonitorClient, and leaves trainers alone
+        // The hook then only provides ft_launcher's RankMonitorClient, and does not add snapshots to trainers.
+        set("DDLAUNCH_FT_CLIENT", "only");
     } else if (!value_of("DDLAUNCH_FT_CLIENT").empty()) {
-        set("DDLAUNCH_FT_CLIENT", "");  // clear the value inherited from an enclosing job
+        set("DDLAUNCH_FT_CLIENT", "");  // Clear the value that was inherited from an enclosing job.
     }
     if (plan.worker_variables == plan::WorkerVariables::kUnlessAlone && plan.workers == 1) {
-        set("DDLAUNCH_LONE_WORKER", "1");  // with RANK and its relatives, the program would form a process group
+        // Tell ddlaunch's library that this worker is the job's only process. The worker gets no RANK or related
+        // variables, because with them the program would form a process group.
+        set("DDLAUNCH_LONE_WORKER", "1");
     }
 
     const std::string library = preloadable_path("ddlaunch-hook.so");
     if (const std::string others = value_of("LD_PRELOAD"); !library.empty()) {
         set("LD_PRELOAD", others.empty() ? library : others + ":" + library);
     }
-    // A wrapper may act on whether PYTHONPATH is set, so the library is left to set it for the wrapper's Python.
+    // A wrapper script may behave differently if PYTHONPATH is set. So if the variable is unset and the program is not
+    // Python, ddlaunch-hook.so sets it later, only for the Python that the wrapper starts.
     if (const std::string others = value_of("PYTHONPATH"); !others.empty()) {
         set("PYTHONPATH", *folder + ":" + others);
     } else if (library.empty() || !plan.program.python_source.empty()) {

@@ -1,7 +1,7 @@
-// Sets the variables that make each worker's Python load the import hook, for --snapshots and for ft_launcher jobs.
+// Sets the variables that make each worker's Python load ddlaunch's import hook, for --snapshots and ft_launcher jobs.
 //
-// Called by main() after make_plan(). The hook is part of the Python package that was installed with this launcher
-// (python/README.md). Nothing is written, and no Python is started.
+// main() calls this after make_plan(). The hook is part of the Python package that was installed with this launcher
+// (python/README.md). No file is written, and no Python is started.
 #pragma once
 
 #include "base/result.hpp"
@@ -10,10 +10,11 @@
 
 namespace ddl::run {
 
-// The folder `_hook` in the Python package that was installed with this launcher.
+// Returns the path of the folder `_hook` in the Python package that was installed with this launcher.
 [[nodiscard]] Result<std::string> find_hook_folder();
 
-// Other jobs' plans are unchanged. Error: the package is missing, or PYTHONPATH cannot name its folder.
+// Returns `plan` with the hook's variables added, or unchanged if the job needs no hook. Fails if the Python package is
+// missing, or if its path contains ':' and so cannot be put into PYTHONPATH.
 [[nodiscard]] Result<plan::LaunchPlan> with_trainer_hook(plan::LaunchPlan plan, const plan::HostFacts& host);
 
 }  // namespace ddl::run

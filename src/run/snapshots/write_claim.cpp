@@ -15,7 +15,7 @@ std::string WriteClaim::path_of(unsigned attempt) const {
     return part_path_ + kClaimSuffix + std::to_string(attempt);
 }
 
-// If this fails, another node takes over.
+// Writes state_ to the claim file. Errors are ignored: without updates, another node takes over the part.
 void WriteClaim::store(int file) const {
     static_cast<void>(
         os::write_all(file, wire::encode_words({state_.writer, state_.heartbeats, state_.done_bytes, agent_})));
@@ -39,14 +39,16 @@ void WriteClaim::release() {
     ::unlink(std::exchange(held_path_, {}).c_str());
 }
 
-// NFS shows a write to other nodes only if they open the file after the writer has closed it.
+// The file is opened and closed for each heartbeat, because NFS shows a write to other nodes only if they open the file
+// after the writer has closed it.
 void WriteClaim::heartbeat(std::uint64_t done_bytes) {
     const std::lock_guard lock(mutex_);
     if (held_path_.empty()) {
         return;
     }
     os::Fd file(::open(held_path_.c_str(), O_WRONLY | O_CLOEXEC));
-    if (!file) {  // a mount of S3 can only replace a file
+    // An S3 mount cannot modify a file, only replace it.
+    if (!file) {
         file.reset(::open(held_path_.c_str(), O_WRONLY | O_TRUNC | O_CLOEXEC));
     }
     ++state_.heartbeats;
@@ -68,7 +70,8 @@ std::optional<ClaimState> WriteClaim::read(unsigned attempt) const {
 }
 
 bool WriteClaim::is_of_this_agent() const {
-    constexpr unsigned kMaxAttempts = 64;  // in a directory that cannot be read, every claim seems to exist
+    // The loop needs a bound, because every claim seems to exist in a directory that cannot be read.
+    constexpr unsigned kMaxAttempts = 64;
     bool is_own = false;
     for (unsigned attempt = 0; attempt < kMaxAttempts; ++attempt) {
         const std::optional<ClaimState> state = read(attempt);

@@ -1,8 +1,9 @@
-// Decides which of the nodes that hold a part, and share a directory, is responsible for the part's file.
+// Decides which node writes a part's file, when several nodes hold the part and share the directory.
 //
-// The node that creates PART.partial-claim0 is; O_EXCL is atomic on NFS since version 3. It keeps rewriting the claim
-// with its progress. When that stops, the others compete for claim 1, and so on. A claim only saves work: two nodes
-// that both take themselves for responsible still produce a correct file. Used by write_parts(). All calls block.
+// The node that creates the claim file PART.partial-claim0 is responsible; O_EXCL is atomic on NFS since version 3.
+// That node keeps rewriting the claim file with its progress. If the updates stop, the other nodes compete for
+// PART.partial-claim1, and so on. A claim only saves work: if two nodes both consider themselves responsible, they
+// still produce a correct file. write_parts() uses this class. All calls block.
 #pragma once
 
 #include <cstdint>
@@ -16,10 +17,12 @@ namespace ddl::run {
 inline constexpr char kClaimSuffix[] = ".partial-claim";
 
 struct ClaimState {
-    std::uint64_t writer = 0;  // differs from one holder of the claim to the next; 0: it has written nothing yet
+    // Identifies the holder of the claim, and differs for each new holder. 0 if the claim file is still empty.
+    std::uint64_t writer = 0;
     std::uint64_t heartbeats = 0;
     std::uint64_t done_bytes = 0;
-    std::uint64_t agent = 0;  // DiskJob::agent; 0 in the claims of release 0.4.0
+    // The id of the holder's agent (DiskJob::agent). It is 0 in claim files written by release 0.4.0.
+    std::uint64_t agent = 0;
 
     friend bool operator==(const ClaimState&, const ClaimState&) = default;
 };
@@ -30,12 +33,16 @@ public:
         : part_path_(std::move(part_path)), agent_(agent) {
     }
 
-    [[nodiscard]] int acquire(unsigned attempt);  // 0 or errno; EEXIST: another node has it
+    // Tries to create claim number `attempt`. Returns 0 or errno; EEXIST means that another node holds the claim.
+    [[nodiscard]] int acquire(unsigned attempt);
     void release();
-    void heartbeat(std::uint64_t done_bytes);  // from any thread; does nothing unless the claim is held
+    // Writes the progress to the claim file, if the claim is held. Any thread may call this.
+    void heartbeat(std::uint64_t done_bytes);
 
-    [[nodiscard]] std::optional<ClaimState> read(unsigned attempt) const;  // nullopt: nobody has it
-    [[nodiscard]] bool is_of_this_agent() const;  // one of its processes has claimed the part, and no node took over
+    // Reads claim number `attempt`. Returns nullopt if no node holds it.
+    [[nodiscard]] std::optional<ClaimState> read(unsigned attempt) const;
+    // Whether a helper process of this agent has claimed the part, and no other node has taken over since.
+    [[nodiscard]] bool is_of_this_agent() const;
 
 private:
     [[nodiscard]] std::string path_of(unsigned attempt) const;
@@ -43,8 +50,8 @@ private:
 
     const std::string part_path_;
     const std::uint64_t agent_;
-    std::mutex mutex_;       // for what follows
-    std::string held_path_;  // empty: no claim is held
+    std::mutex mutex_;       // Guards held_path_ and state_.
+    std::string held_path_;  // Empty while no claim is held.
     ClaimState state_;
 };
 

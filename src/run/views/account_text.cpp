@@ -10,7 +10,7 @@
 namespace ddl::run {
 namespace {
 
-constexpr Duration kShortestShown = std::chrono::milliseconds(50);  // a shorter time would read "0.0s"
+constexpr Duration kShortestShown = std::chrono::milliseconds(50);  // A shorter time would be shown as "0.0s".
 
 std::string account_time(Duration time) {
     const std::int64_t ms = time / std::chrono::milliseconds(1);

@@ -1,6 +1,7 @@
-// A job's account in a few lines for people: at the end of a job, in `ddlaunch status` and on the timeline.
+// Formats a job's account, the summary of its training time, lost time and failures, as a few lines of text. They are
+// shown at the end of a job, in `ddlaunch status` and on the timeline.
 //
-// Pure. Node names come out as plain text.
+// This code does no I/O. Control characters in node names are made harmless.
 #pragma once
 
 #include <string>
@@ -10,8 +11,8 @@
 
 namespace ddl::run {
 
-// "ran for 2h 10m in 4 rounds: 2h 05m of training (96 %)", "time lost: ...", "failures by node: ...", and what the
-// latest failures have in common.
+// Returns the lines "ran for 2h 10m in 4 rounds: 2h 05m of training (96 %)", "time lost: ..." and "failures by node:
+// ...", followed by what the latest failures have in common. Lines with nothing to say are left out.
 [[nodiscard]] std::vector<std::string> account_lines(const wire::JobAccount& account);
 
 }  // namespace ddl::run

@@ -18,16 +18,18 @@ namespace {
 
 constexpr auto kQuietTime = std::chrono::seconds(2);
 constexpr auto kRedrawTime = std::chrono::seconds(1);
-constexpr auto kRedrawTimePerNode = std::chrono::milliseconds(10);  // each is asked each time
+// Each redraw queries every node, so larger jobs redraw less often.
+constexpr auto kRedrawTimePerNode = std::chrono::milliseconds(10);
 
-// Its reader, such as tee, may write to the terminal at any time.
+// Whether stdout is a pipe or socket. The program that reads it, such as tee, may write to the terminal at any time.
 bool stdout_has_a_reader() {
     struct stat info {};
     return ::fstat(STDOUT_FILENO, &info) != 0 || S_ISFIFO(info.st_mode) || S_ISSOCK(info.st_mode);
 }
 
-// Line editors and password prompts change the mode. Linux lets one process at a time read a terminal, so a read of no
-// bytes fails while another one waits for a line.
+// Whether some program is waiting for input from the terminal. Line editors and password prompts are recognized by the
+// changed terminal mode. A plain read is recognized too: Linux lets only one process read a terminal at a time, so a
+// non-blocking read of zero bytes fails while another process waits for a line.
 bool is_asked_for_input(int terminal) {
     constexpr tcflag_t kUsual = ICANON | ECHO;
     termios mode{};
@@ -37,7 +39,8 @@ bool is_asked_for_input(int terminal) {
 
 }  // namespace
 
-// What a script starts with "&" shares the foreground with others, but has no stdin.
+// Stdin must be the terminal too. A command that a script starts with "&" shares the foreground with other commands,
+// and is recognized by not having the terminal as its stdin.
 bool LiveLine::is_wanted(const plan::LaunchPlan& plan) {
     return plan.views.live_line && plan.log_level <= LogLevel::kInfo && os::is_our_terminal(STDERR_FILENO) &&
            os::is_our_terminal(STDIN_FILENO);
@@ -89,7 +92,8 @@ std::string LiveLine::make_way_for(std::string_view output) {
             in_line_ = c != '\n';
         } else if (c != '[' && (c < '0' || c > ';')) {
             in_escape_ = false;
-            given_up_ = given_up_ || (c != 'm' && c != 'K');  // colours and erasing leave the cursor where it is
+            // Of the escape sequences, only colours ('m') and erasing ('K') are known to leave the cursor in place.
+            given_up_ = given_up_ || (c != 'm' && c != 'K');
         }
     }
     return std::exchange(eraser_, {});
@@ -104,7 +108,8 @@ bool LiveLine::may_draw() {
         terminal_.reset(::open("/dev/tty", O_RDWR | O_NONBLOCK | O_CLOEXEC));
     }
     if (!os::is_our_terminal(terminal_.get())) {
-        eraser_.clear();  // the shell has written since
+        // The job is in the background, so the shell has written to the terminal and the line must not be erased.
+        eraser_.clear();
         return false;
     }
     return !is_asked_for_input(terminal_.get());
@@ -134,7 +139,7 @@ void LiveLine::draw(const wire::JobStatus& status) {
         erase();
         return;
     }
-    // Cursor and colours are saved and restored; between them nothing wraps.
+    // The escape sequences save the cursor and colours, turn off line wrapping, draw the line, and restore everything.
     const std::string bytes = filled("\0337\033[?7l\033[0;36m{}\033[K\033[m\033[?7h\0338",
                                      {cut_to_columns(status_line(status), size.ws_col - 1U)});
     if (const ssize_t count = ::write(terminal_.get(), bytes.data(), bytes.size()); count > 0) {

@@ -1,9 +1,10 @@
-// One line of status on a terminal where nothing else has been printed for two seconds.
+// Shows a one-line status on the terminal when nothing else has been printed for two seconds.
 //
-// Owned by Driver, if it runs in a terminal's foreground. The line lies to the right of the cursor, which stays where
-// it is, and is erased in front of the next output. So it is shown only while all output passes through this process:
-// not while workers have the terminal as their stdout. It also keeps away from an unfinished line, from a terminal
-// that somebody reads or has set to raw mode, and for good from output that moves the cursor. Never blocks.
+// Driver owns this object if it runs in a terminal's foreground. The line is drawn to the right of the cursor without
+// moving it, and is erased before the next output. That works only while all output passes through this process, so the
+// line is hidden while workers have the terminal as their stdout. It is also hidden after an unfinished line, and while
+// a program reads the terminal or has set it to raw mode. Output that moves the cursor turns it off permanently. This
+// class never blocks.
 #pragma once
 
 #include <functional>
@@ -28,8 +29,8 @@ public:
     LiveLine(const LiveLine&) = delete;
     LiveLine& operator=(const LiveLine&) = delete;
 
-    void workers_start();  // before they do
-    void wake();           // workers may have ended
+    void workers_start();  // Erases the line. Call this before workers are started.
+    void wake();           // Resumes drawing if that is allowed again. Call this when workers may have ended.
 
 private:
     [[nodiscard]] std::string make_way_for(std::string_view output);
@@ -43,8 +44,8 @@ private:
     wire::StatusSource source_;
     std::function<bool()> workers_have_stdout_;
     net::Timer timer_;
-    os::Fd terminal_;     // non-blocking, opened for the first line
-    std::string eraser_;  // what takes the line away; empty: it is not there
+    os::Fd terminal_;     // A non-blocking descriptor of /dev/tty, opened when the line is first drawn.
+    std::string eraser_;  // The bytes that erase the line. Empty while the line is not shown.
     Instant last_output_;
     bool in_line_ = false;
     bool in_escape_ = false;

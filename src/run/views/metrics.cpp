@@ -9,10 +9,11 @@
 namespace ddl::run {
 namespace {
 
-using Series = std::map<std::string, std::int64_t>;  // by labels
+// The values of one metric, keyed by their label text, such as {node="h0"}.
+using Series = std::map<std::string, std::int64_t>;
 
-// As is Prometheus's custom, the end of a name tells type and unit. Seconds and other fractions are given in
-// thousandths.
+// Appends one metric to `text`. By Prometheus's convention, the name's suffix gives the type and unit. For seconds and
+// ratios, `series` holds thousandths, which are printed as decimal fractions.
 void add_metric(std::string& text, std::string_view name, const char* help, const Series& series) {
     text += filled("# HELP ddlaunch_{} {}\n# TYPE ddlaunch_{} {}\n",
                    {name, help, name, name.ends_with("_total") ? "counter" : "gauge"});
@@ -38,7 +39,8 @@ std::string state_label(State state) {
     return filled("{state={}}", {string_literal(name_of(state))});
 }
 
-// A series that appears only when it is 1 is of no use to an alert.
+// Returns a series with the value 0 for every known state. Alert rules need a series to exist all the time, not only
+// while its value is 1.
 template <class State>
 Series zero_for_each() {
     Series series;
@@ -92,7 +94,7 @@ void add_account_metrics(std::string& text, const wire::JobStatus& status, const
     add_metric(text, "failures_total", "Rounds that failed.", account.failures);
     add_metric(text, "restarts_in_window", "Restarts that count against max_restarts.",
                status.restart_window ? status.restarts_in_window : status.restart_count);
-    // Gauges, because a failure moves time from training to its causes.
+    // These times are gauges, not counters, because they can decrease: a failure reclassifies training time as lost.
     add_metric(text, "job_seconds", "Time since the job began.", thousandths(account.total));
     add_metric_if(!account.unknown, text, "training_seconds", "Time spent in training, if the program reports steps.",
                   thousandths(account.training));

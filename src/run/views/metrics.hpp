@@ -1,7 +1,7 @@
-// A job's status in Prometheus's text format, version 0.0.4.
+// Formats a job's status in Prometheus's text format, version 0.0.4.
 //
-// Pure; served by WebViews. docs/reference/outputs.md lists the metrics. No series comes twice, even if nodes share a
-// name.
+// This code does no I/O; WebViews serves the text. docs/reference/outputs.md lists the metrics. No time series appears
+// twice, even if nodes share a name.
 #pragma once
 
 #include <string>

@@ -83,7 +83,8 @@ std::string_view colour_of(wire::Pace pace) {
     return pace == wire::Pace::kHung ? kRed : pace == wire::Pace::kEven ? kGreen : kYellow;
 }
 
-// 0.1.0 sends no round numbers. Its generation counts the rounds in the last six digits.
+// Returns the round number to display. An agent of release 0.1.0 sends no round number, but the last six digits of its
+// generation count the rounds.
 std::int64_t round_shown(int round, std::uint64_t generation) {
     return round > 0 ? round : static_cast<std::int64_t>(generation % 1'000'000);
 }
@@ -95,7 +96,7 @@ std::string words_for(Kind kind) {
     return words;
 }
 
-// Lines of coloured pieces, cut at the terminal's edge.
+// Builds the output line by line from coloured pieces of text. add() cuts a piece off at the terminal's right edge.
 class Screen {
 public:
     explicit Screen(const TableStyle& style) : style_(style) {
@@ -109,7 +110,7 @@ public:
         text_ += painted(shown, colour);
         return *this;
     }
-    // Never cut: words that do not fit go below the first one.
+    // Adds text without cutting it off. Words that do not fit wrap to the next line, aligned with the first word.
     Screen& add_whole(std::string_view words, std::string_view colour = {}) {
         const std::size_t indent = column_;
         const std::string plain = plain_text(words);
@@ -143,7 +144,8 @@ public:
             add_whole(line).end_line();
         }
     }
-    // A fact is wrapped, unless the lines are counted.
+    // Adds a line with a label and its text, unless the text is empty. Long text is wrapped, or cut off if the height
+    // is limited.
     void add_fact(std::string_view name, std::string_view text, std::string_view colour = {},
                   std::string_view name_colour = kDim) {
         if (!text.empty()) {
@@ -195,7 +197,7 @@ std::string duration_text(Duration time) {
     return span_text(time / std::chrono::milliseconds(1));
 }
 
-// Without its stdout, the time of a rank's last output is not known.
+// Returns the time since the rank's last output. It is unknown if the rank's stdout does not pass through the agent.
 std::optional<Duration> known_silence(const wire::RankStatus& rank) {
     return rank.stdout_seen ? rank.silent_for : std::nullopt;
 }
@@ -226,7 +228,7 @@ bool is_in_round(const wire::NodeStatus& node) {
     return node.group_rank >= 0 && !node.is_gone();
 }
 
-// The cells that stand once for each node.
+// Fills in the cells that describe the node, which appear only in the node's first row.
 void add_node_cells(TableRow& row, const wire::NodeStatus& node, const wire::JobStatus& status) {
     row.cells[kAddress] = node.address;
     row.cells[kFailures] = failures_cell(status, node);
@@ -328,7 +330,8 @@ std::vector<TableRow> table_rows(const wire::JobStatus& status, std::size_t room
     return rows;
 }
 
-// A place's stack is drawn once. `first_ranks` has, for each place's id, the rank below which it stands.
+// Draws the stacks in which the rank was sampled. Each stack is drawn in full only once, and later ranks refer to it.
+// `first_ranks` maps a place's id to the rank under which its stack was drawn.
 void draw_places(Screen& screen, const wire::RankStatus& rank, std::map<std::string, int>& first_ranks) {
     if (!rank.profile) {
         return;
@@ -442,7 +445,7 @@ std::string round_summary(const wire::JobStatus& status) {
                   {round, running, counted_text(status.world_size, "rank"), counted_text(nodes, "node")});
 }
 
-// The median of the ranks that know their rate.
+// Returns the median steps per second of the ranks that report a rate, or "" if none does.
 std::string pace_text(const wire::JobStatus& status) {
     std::vector<double> rates;
     for (const wire::NodeStatus& node : status.nodes) {
@@ -572,7 +575,8 @@ void draw_history(Screen& screen, const wire::JobStatus& status, std::size_t mos
     for (const wire::JobEvent& one : status.history) {
         const bool routine = one.event == wire::EventKind::kWaiting || one.event == wire::EventKind::kRoundStopping ||
                              (one.event == wire::EventKind::kNodeJoined && one.generation == 0);
-        if (one.event == wire::EventKind::kWarning) {  // each round may repeat it
+        // Every round may repeat the same warning, so show only its latest occurrence.
+        if (one.event == wire::EventKind::kWarning) {
             std::erase_if(notable, [&one](const wire::JobEvent* earlier) { return earlier->text == one.text; });
         }
         if (!routine) {
@@ -611,7 +615,8 @@ std::string status_table(const wire::JobStatus& status, const TableStyle& style)
     const bool unlimited = style.height == 0;
     draw_history(bottom, status, unlimited ? kShownHappenings : std::min(kShownHappenings, style.height / 6),
                  unlimited);
-    const std::size_t taken = top.lines() + bottom.lines() + 2;  // the headings, and the cursor's line
+    // The two extra lines are for the table's headings and the cursor.
+    const std::size_t taken = top.lines() + bottom.lines() + 2;
     const std::size_t room = unlimited ? SIZE_MAX : std::max(style.height, taken + 2) - taken;
     draw_rows(top, table_rows(status, room), room);
     draw_stacks(top, status);

@@ -1,6 +1,7 @@
-// A job's status for a terminal: the table of `ddlaunch status`, and the text of the live line.
+// Formats a job's status for a terminal: the table of `ddlaunch status`, and the one-line status of LiveLine.
 //
-// Reads no clock and no terminal; times of day are in this machine's zone. Users' text cannot affect the terminal.
+// This code reads no clock and no terminal. Times of day are in this machine's time zone. Control characters in text
+// from users are escaped, so they cannot affect the terminal.
 #pragma once
 
 #include <cstddef>
@@ -12,9 +13,12 @@ namespace ddl::run {
 
 struct TableStyle {
     bool colour = false;
-    std::size_t width = 0;   // text wraps, and the table leaves out columns that do not fit; 0: no limit
-    std::size_t height = 0;  // if a row per rank does not fit: a row per node, troubled ones first; 0: no limit
-    bool places = false;     // show where each rank was sampled
+    // The terminal's width, or 0 for no limit. Text is wrapped, and the table leaves out columns that do not fit.
+    std::size_t width = 0;
+    // The terminal's height, or 0 for no limit. If a row per rank does not fit, the table has a row per node, with the
+    // nodes that have problems first.
+    std::size_t height = 0;
+    bool places = false;  // Whether to show, below each rank, the stacks in which it was sampled.
 };
 
 [[nodiscard]] std::string status_table(const wire::JobStatus& status, const TableStyle& style = {});

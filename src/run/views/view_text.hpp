@@ -1,6 +1,6 @@
-// Texts that several views of a job need: times for people, and users' text made safe for each format.
+// Text helpers that several views of a job share: readable durations, and escaping of users' text for each format.
 //
-// Pure. Whatever bytes come in, valid UTF-8 without control characters comes out.
+// These functions do no I/O. The escaping functions turn any bytes into valid UTF-8 without control characters.
 #pragma once
 
 #include <concepts>
@@ -12,7 +12,7 @@
 
 namespace ddl::run {
 
-// A text or a number that goes into filled(), for the time of that call.
+// An argument of filled(), either a text or a number. It does not own the text, so it must not outlive that call.
 class Filling {
 public:
     Filling(const char* text) : text_(text) {
@@ -32,13 +32,14 @@ private:
     bool is_number_ = false;
 };
 
-// Each "{}" of the pattern is replaced by the next filling.
+// Returns `pattern` with each "{}" replaced by the next element of `fillings`.
 [[nodiscard]] std::string filled(std::string_view pattern, std::initializer_list<Filling> fillings);
 
 [[nodiscard]] std::string span_text(std::int64_t milliseconds);  // "7s", "3m 05s", "2h 10m", "4d 03h"
 
 [[nodiscard]] std::string plain_text(std::string_view text);
-[[nodiscard]] std::string string_literal(std::string_view text);  // with quotes, for JSON and Prometheus alike
+// Returns the text escaped and in double quotes, valid both as a JSON string and as a Prometheus label value.
+[[nodiscard]] std::string string_literal(std::string_view text);
 [[nodiscard]] std::string xml_text(std::string_view text);
 
 }  // namespace ddl::run

@@ -44,7 +44,8 @@ WebViews::Answer WebViews::answer(const std::string& path, bool with_page) {
     if (with_page && path == "/") {
         return web_answer("text/html; charset=utf-8", std::string(kStatusPage));
     }
-    if (path == "/healthz") {  // asks no other node: a probe must not kill a pod for what another one does
+    // The health check asks no other node, so that a liveness probe never kills this pod for another pod's trouble.
+    if (path == "/healthz") {
         return web_answer("text/plain", "ok\n");
     }
     const bool is_json = with_page && path == "/status.json";
@@ -57,7 +58,8 @@ WebViews::Answer WebViews::answer(const std::string& path, bool with_page) {
     }
     if (!status_) {
         if (!std::exchange(asking_, true)) {
-            // A scraper asks all day, so only an open page has stacks sampled.
+            // Sample stacks only while the status page is open. A metrics scraper polls all day and must not cause
+            // sampling.
             const bool samples = page_seen_at_ && os::now() - *page_seen_at_ < kPageWindow;
             source_([this](const wire::JobStatus& status) { take(status); }, samples ? kPageWindow : Duration::zero());
         }

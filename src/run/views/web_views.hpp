@@ -1,7 +1,8 @@
-// --metrics-port and --status-page: the job's status over HTTP.
+// Serves the job's status over HTTP, for --metrics-port and --status-page.
 //
-// Owned by Driver, if one of them is asked for. The job is asked only when a client waits, and once a second at most,
-// however many clients there are. Nothing here can change the job; a port that cannot be had is a warning.
+// Driver owns this object if either option is given. The status is collected only when a client waits for it, and at
+// most once a second, however many clients there are. No request can change the job. If a port cannot be opened, the
+// job continues with a warning.
 #pragma once
 
 #include <optional>
@@ -15,11 +16,12 @@
 
 namespace ddl::run {
 
-extern const std::string_view kStatusPage;  // status_page.html
+extern const std::string_view kStatusPage;  // The contents of status_page.html.
 
 class WebViews {
 public:
-    // A wire::StatusSource with the ranks' figures, and with stack samples of that window unless it is zero.
+    // Collects the job's status, including the ranks' resource use, and passes it to `done`, as a wire::StatusSource
+    // does. Unless `window` is zero, the status also has stack samples over that time.
     using Source = std::function<void(std::function<void(const wire::JobStatus&)> done, Duration window)>;
 
     WebViews(net::Loop& loop, const plan::ViewPlan& plan, Source source, const Console& console);
@@ -33,9 +35,9 @@ private:
     Source source_;
     std::optional<Instant> page_seen_at_;
     bool asking_ = false;
-    std::optional<wire::JobStatus> status_;  // while it is fresh
-    Answer metrics_;                         // of status_, once somebody has wanted it
-    Answer json_;                            // likewise
+    std::optional<wire::JobStatus> status_;  // The cached status. It is cleared after a second.
+    Answer metrics_;                         // The answer to /metrics, built from status_ on the first request.
+    Answer json_;                            // The answer to /status.json, built from status_ on the first request.
     net::Timer expiry_;
     net::WebServer metrics_server_;
     net::WebServer page_server_;

@@ -26,7 +26,8 @@ void preload_shim(os::SpawnRequest& request, const std::string& shim, int record
     }
     struct stat info {};
     ::fstat(record, &info);
-    // LogPump gives a worker a descriptor for a log. An inherited stdout may carry data, and keeps its buffer.
+    // Ask the shim for line buffering only if LogPump has given the worker a stdout that leads to a log. An inherited
+    // stdout may carry data, so it keeps its normal buffering.
     struct stat out {};
     const bool wants_lines = request.standard_out >= 0 && ::fstat(request.standard_out, &out) == 0 &&
                              (S_ISREG(out.st_mode) || S_ISFIFO(out.st_mode));
@@ -35,7 +36,8 @@ void preload_shim(os::SpawnRequest& request, const std::string& shim, int record
                 std::to_string(info.st_ino), " ", std::to_string(wants_lines ? out.st_ino : 0)}));
 }
 
-// Python's libraries say why they abort.
+// Returns advice on how to get a stack for a crash that left none. A Python program that aborts needs no advice,
+// because its libraries print the reason.
 std::string advice_for(stacks::ShimTarget target, int signal) {
     if (target == stacks::ShimTarget::kPython) {
         return signal == SIGABRT
@@ -47,7 +49,7 @@ std::string advice_for(stacks::ShimTarget target, int signal) {
 
 }  // namespace
 
-// The loader splits its list at blanks and colons, and expands words with a dollar.
+// The dynamic loader splits LD_PRELOAD at blanks and colons and expands $ tokens, so such paths are skipped.
 std::string preloadable_path(std::string_view module) {
     for (const std::string& folder : os::module_folders()) {
         std::string path = concat({folder, "/", module});
@@ -98,7 +100,8 @@ CrashCatcher::CrashCatcher(net::Loop& loop, StackReader& reader, ShimLookup& shi
 
 void CrashCatcher::add_stack(core::WorkerEnded ended, const std::function<void(core::AgentEvent)>& sink) {
     constexpr auto kLimit = std::chrono::seconds(3);
-    constexpr auto kRecent = std::chrono::seconds(10);  // a script may survive a crash, and fail for another reason
+    // An older crash record is ignored, because a script may survive a child's crash and later fail for another reason.
+    constexpr auto kRecent = std::chrono::seconds(10);
     constexpr int kShellsOffset = 128;
     const int signal = ended.status - (ended.signalled ? 0 : kShellsOffset);
     const bool is_crash = std::ranges::count(stacks::kCrashSignals, signal) > 0;
@@ -106,7 +109,8 @@ void CrashCatcher::add_stack(core::WorkerEnded ended, const std::function<void(c
     ::fstat(record_.get(), &info);
     const bool is_recent = os::wall_now().time_since_epoch() - std::chrono::seconds(info.st_mtim.tv_sec) < kRecent;
     const bool has_record = info.st_size > 0 && (is_crash || (!ended.signalled && is_recent));
-    if (!has_record && !(is_crash && mode_ == plan::CrashStacks::kTrace)) {  // then the reader may know why
+    // With --crash-stacks=trace, ask the stack reader even without a record, because it may know why there is none.
+    if (!has_record && !(is_crash && mode_ == plan::CrashStacks::kTrace)) {
         ended.stack.source = is_crash && mode_ == plan::CrashStacks::kAuto ? advice_for(target_, signal) : "";
         sink(std::move(ended));
         return;
@@ -120,7 +124,7 @@ void CrashCatcher::add_stack(core::WorkerEnded ended, const std::function<void(c
         dated.error_age = ended.error_age.value_or(Duration::zero()) + (os::now() - ended_at);
         sink(std::move(dated));
     };
-    // Files and lines may take too long, so names are asked for first.
+    // Resolving source files and line numbers may take too long, so first ask for the function names alone.
     for (const bool with_lines : {false, true}) {
         const stacks::StackRequest request{
             .kind = stacks::StackRequest::Kind::kCrash, .record = record_.get(), .with_lines = with_lines};

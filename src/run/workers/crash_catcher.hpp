@@ -1,7 +1,8 @@
-// Arranges for one worker to leave a record if it crashes, and makes a stack of that record.
+// Makes one worker leave a crash record if it crashes, and turns that record into a stack trace.
 //
-// Owned by Workers, one for each worker. By default the shim (src/modules/shim.cpp) is preloaded where
-// that is harmless; with --crash-stacks=trace the stack reader follows the worker instead. Never blocks.
+// Workers owns one CrashCatcher for each worker. By default, the shim library (src/modules/shim.cpp), which writes the
+// record, is added to LD_PRELOAD where that is harmless. With --crash-stacks=trace, the stack reader process traces the
+// worker instead. This class never blocks.
 #pragma once
 
 #include <functional>
@@ -14,33 +15,38 @@
 
 namespace ddl::run {
 
-// The path of one of our modules for LD_PRELOAD. Empty if it is missing, or if that list cannot name it.
+// Returns the path of one of ddlaunch's shared libraries, for use in LD_PRELOAD. Returns "" if the library is missing,
+// or if its path has characters that LD_PRELOAD cannot hold.
 [[nodiscard]] std::string preloadable_path(std::string_view module);
 
-// Where the shim is, and which programs can load it. Each file is read once, so a round needs a new object.
+// Finds the shim library, and determines which programs can load it. Results are cached and the files may change, so
+// each round needs a new object.
 class ShimLookup {
 public:
-    [[nodiscard]] const std::string& path();  // empty if there is none that the loader could take
+    // Returns the shim's path, or "" if there is no shim that can be preloaded.
+    [[nodiscard]] const std::string& path();
     [[nodiscard]] stacks::ShimTarget target_of(const std::vector<std::string>& arguments,
                                                const std::vector<std::string>& environment);
 
 private:
     std::optional<std::string> path_;
-    std::map<std::pair<std::string, std::string>, stacks::ShimTarget> targets_;  // by program and PATH
+    // The key is the program and the value of PATH.
+    std::map<std::pair<std::string, std::string>, stacks::ShimTarget> targets_;
 };
 
-// A static program cannot load the shim, and its stdio writes whole lines at once only to a terminal.
+// Whether the program needs a pseudo-terminal to get line-buffered output. That is so for a statically linked program:
+// it cannot load the shim, which turns on line buffering, and its stdio is line-buffered only on a terminal.
 [[nodiscard]] bool needs_terminal(const plan::LaunchPlan& plan, const std::vector<std::string>& environment,
                                   ShimLookup& shim);
 
 class CrashCatcher {
 public:
-    // Changes `request`, which must be spawned next.
+    // Adds the shim or the tracer to `request`. The caller must spawn that request next.
     CrashCatcher(net::Loop& loop, StackReader& reader, ShimLookup& shim, plan::CrashStacks mode,
                  os::SpawnRequest& request);
 
-    // Passes on the end of a worker that has failed: at once, or within 3 s if it has left a record. `sink` may destroy
-    // this object.
+    // Adds the crash stack to a failed worker's `ended` event, and passes the event to `sink`. That happens at once, or
+    // within 3 s if a crash record must be read. `sink` may destroy this object.
     void add_stack(core::WorkerEnded ended, const std::function<void(core::AgentEvent)>& sink);
 
 private:

@@ -8,7 +8,7 @@
 
 namespace ddl::run {
 
-// A script that goes on to another command had not been dying.
+// If a wrapper script goes on to another command, only its previous command was exiting, so dying_at_ is reset.
 void ExitWatch::look(pid_t worker) {
     const pid_t program = os::program_of(worker);
     if (!os::is_dying(program)) {
@@ -27,8 +27,9 @@ std::optional<os::ExitStatus> ExitWatch::failure_of_wrapped(pid_t worker) const 
     return os::pending_failure(program_);
 }
 
-// It began between two looks. A crash or a kill is seldom the result of another death, so it gets the earlier time,
-// unless it was over so fast that it cannot have been under way for long.
+// The worker began to die at some time between two calls of look(). A crash or a kill is seldom caused by another
+// worker's death, so it is dated to the earlier call, which favours it as the first cause. The added time is at most
+// the observed time, because a death that ended quickly cannot have been under way for long.
 Duration ExitWatch::time_dying(os::ExitStatus status) const {
     if (!dying_at_) {
         return {};

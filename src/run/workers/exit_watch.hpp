@@ -1,7 +1,8 @@
-// Notes when a worker begins to die. The kernel reports only the end, which a GPU or a core dump puts off for minutes.
+// Records when a worker begins to die. The kernel reports only the completed exit, which a GPU driver or a core dump
+// can delay for minutes.
 //
-// One for each worker, owned by Workers, which calls look() a few times a second. It reads only /proc/PID/stat and
-// status, which need no lock of the process's memory.
+// Workers owns one ExitWatch for each worker, and calls look() a few times a second. It reads only /proc/PID/stat and
+// /proc/PID/status, which do not take the lock on the process's memory.
 #pragma once
 
 #include <sys/types.h>
@@ -18,15 +19,17 @@ public:
     static constexpr auto kLookPause = std::chrono::milliseconds(300);
 
     void look(pid_t worker);
-    // Before the worker is signalled: how the program that it wraps is ending, if that has been dying of a failure.
+    // If the worker is a wrapper whose program is already dying of a failure, returns that program's exit status. Call
+    // this before the worker is signalled.
     [[nodiscard]] std::optional<os::ExitStatus> failure_of_wrapped(pid_t worker) const;
-    // For a worker that has just been reaped.
+    // Estimates how long the worker took to die. Call this right after the worker has been reaped.
     [[nodiscard]] Duration time_dying(os::ExitStatus status) const;
 
 private:
     Instant alive_at_{};
     std::optional<Instant> dying_at_;
-    pid_t program_ = 0;  // that was dying then: the worker, or what it wraps
+    // The process that look() checked last: the worker itself, or the program that the worker wraps.
+    pid_t program_ = 0;
 };
 
 }  // namespace ddl::run

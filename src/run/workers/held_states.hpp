@@ -1,7 +1,7 @@
-// The workers' states in memory (docs/library/python.md): descriptors that the agent holds until it ends.
+// Holds the descriptors of the states that workers save in memory (docs/library/python.md), until the agent ends.
 //
-// Owned by WorkerChannel. Never reads, maps or copies a state. One that is replaced goes back to the worker, since
-// whoever closes it last waits while the kernel frees its pages.
+// WorkerChannel owns this object. It never reads, maps or copies a state. When a state is replaced, the old descriptor
+// is sent back to the worker, because the process that closes it last must wait while the kernel frees its pages.
 #pragma once
 
 #include <cstdint>
@@ -16,7 +16,8 @@ namespace ddl::run {
 
 class HeldStates {
 public:
-    // `passed` came with the request, and `generation` is the current one. The caller then closes the connection.
+    // Answers a request with the state that is held under the requested name, and stores `passed` in its place if the
+    // request came with a descriptor. `generation` is the current round's. The caller closes the connection afterwards.
     void answer(int connection, const wire::StateRequest& request, os::Fd passed, std::uint64_t generation) {
         const auto held = states_.find(request.name);
         const bool known = held != states_.end();
@@ -40,7 +41,7 @@ private:
         static_cast<void>(os::send_whole(connection, {&byte, 1}, state));
     }
 
-    std::map<std::uint64_t, os::Fd> states_;  // by name
+    std::map<std::uint64_t, os::Fd> states_;  // The key is the state's name (StateRequest::name).
 };
 
 }  // namespace ddl::run

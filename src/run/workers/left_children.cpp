@@ -11,7 +11,8 @@
 namespace ddl::run {
 namespace {
 
-// Parts of the names or command lines of helpers that end by themselves, up to some seconds after their worker.
+// Substrings of the names or command lines of Python's and PyTorch's helper processes. These helpers exit by themselves
+// within a few seconds of their worker, so they are not reported.
 constexpr std::array kWorkersHelpers = {".resource_tracker import", "multiprocessing.forkserver import",
                                         "pt_data_worker", "torch_shm_manager", "_inductor/compile_worker"};
 

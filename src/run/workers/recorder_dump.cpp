@@ -11,7 +11,8 @@
 namespace ddl::run {
 namespace {
 
-// The thread greets with one byte. It cannot while a thread that hangs holds Python's lock.
+// How long to wait for the one byte with which the recorder thread greets. The thread cannot send it while a hung
+// thread holds Python's GIL.
 constexpr auto kGreetingLimit = std::chrono::seconds(2);
 constexpr auto kDumpLimit = std::chrono::seconds(15);  // PyTorch's default for TORCH_FR_WAIT_TIMEOUT_DUMP_MILSEC
 constexpr std::size_t kMaxAnswerBytes = 4096;

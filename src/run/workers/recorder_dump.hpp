@@ -1,6 +1,7 @@
-// Has one worker dump PyTorch's flight recorder, through the thread that python/preload/recorder.py starts.
+// Asks one worker to dump PyTorch's flight recorder, its log of recent collectives. The request goes to a thread that
+// python/preload/recorder.py starts in the worker.
 //
-// Owned by Tracer while a round hangs. Never blocks.
+// Tracer owns this object while it examines a hung round. It never blocks.
 #pragma once
 
 #include <sys/types.h>
@@ -16,14 +17,16 @@ namespace ddl::run {
 
 class RecorderDump {
 public:
-    // Null: the process has no such thread. `done` runs once, from the loop.
+    // Requests a dump from process `pid`. Returns null if the process has no recorder thread. Otherwise the event loop
+    // calls `done` once, when the dump is finished or has timed out.
     [[nodiscard]] static std::unique_ptr<RecorderDump> ask(net::Loop& loop, pid_t pid, std::function<void()> done);
     RecorderDump(net::Loop& loop, os::Fd socket, std::function<void()> done);
 
     [[nodiscard]] bool is_open() const {
         return done_ != nullptr;
     }
-    [[nodiscard]] std::string path() const;  // without the rank at its end; empty: there is no dump
+    // Returns the path of the dump without the rank at its end, or "" if there is no dump.
+    [[nodiscard]] std::string path() const;
 
 private:
     void finish();

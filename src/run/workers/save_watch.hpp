@@ -1,7 +1,7 @@
 // Finds out whether workers that were asked to end for a restart may still be saving their work.
 //
-// Owned by Driver. It samples every process in a worker's process group, since that is what a SIGKILL would hit, and
-// leaves the judgement to core::SaveSigns. Reads /proc for some milliseconds; never signals.
+// Driver owns this object. It samples every process in a worker's process group, because a SIGKILL would hit them all,
+// and core::SaveSigns judges the samples. It reads /proc for some milliseconds and never sends a signal.
 #pragma once
 
 #include <sys/types.h>
@@ -19,7 +19,7 @@ public:
     [[nodiscard]] core::SavesSeen look(const core::LookForSaves& effect, const std::function<pid_t(int)>& first_group);
 
 private:
-    std::map<pid_t, core::SaveSigns> signs_;  // of the processes in the last look
+    std::map<pid_t, core::SaveSigns> signs_;  // The state of each process that the last look() sampled.
 };
 
 }  // namespace ddl::run

@@ -13,13 +13,16 @@
 namespace ddl::run {
 namespace {
 
-// Closing an inotify descriptor with watches takes milliseconds, longer than a whole short job.
+// Watches are added only after this delay. Closing an inotify descriptor that has watches takes milliseconds, which is
+// longer than a very short job runs.
 constexpr auto kBeforeWatching = std::chrono::milliseconds(50);
 
-// Whoever removes a whole tree, as in `rm -r $TMPDIR`, would fail if a directory came back in the middle of it.
+// How long to wait after a removal before restoring directories. A command that removes a whole tree, such as `rm -r
+// $TMPDIR`, would fail if a directory reappeared while it runs.
 constexpr auto kRemovalTime = std::chrono::milliseconds(250);
 
-// These are emptied, but never removed themselves.
+// Whether `path` is directly in /dev/shm or /tmp. Those folders get emptied but are never removed themselves, so a path
+// in them can be restored without delay.
 bool is_in_system_folder(const std::string& path) {
     const std::filesystem::path parent = std::filesystem::path(path).parent_path();
     return parent == "/dev/shm" || parent == "/tmp";
@@ -27,8 +30,8 @@ bool is_in_system_folder(const std::string& path) {
 
 }  // namespace
 
-// Linux closes a dead process's descriptors from the highest down. Opened now, the slow one comes after the sockets
-// that tell other nodes of the death.
+// The inotify descriptor is opened early, so that it gets a low number. Linux closes a dead process's descriptors from
+// the highest down, so its slow close does not delay closing the sockets that tell other nodes of the agent's death.
 ScratchKeeper::ScratchKeeper(net::Loop& loop, WorkerChannel& channel, Directories directories,
                              std::function<void(const std::string&)> warn)
     : loop_(loop),
@@ -56,7 +59,8 @@ void ScratchKeeper::on_change() {
     }
 }
 
-// The watch before the check sees a removal that follows the check; the one after it is for what was made.
+// Recreates what is missing. Each path is watched twice: before the check, to catch a removal right after the check,
+// and again afterwards, to cover a newly created file or directory.
 void ScratchKeeper::restore(Scope scope) {
     watch(channel_.path());
     restore_socket();
@@ -76,8 +80,9 @@ void ScratchKeeper::restore_socket() {
     report(channel_.path(), restored);
 }
 
-// The kernel reports no IN_DELETE_SELF for what is still in use. The removal of a bound socket shows in its link count,
-// and that of a directory with an open file in the removal of that file.
+// Adds an inotify watch for the removal of `path`. The kernel sends no IN_DELETE_SELF for a file that is still in use.
+// So the bound socket is also watched for a change of its link count (IN_ATTRIB), and a directory, which may have an
+// open file, for the removal of its files (IN_DELETE).
 void ScratchKeeper::watch(const std::string& path) {
     const std::uint32_t while_in_use = path == channel_.path() ? IN_ATTRIB : IN_DELETE;
     if (changes_ && !path.empty()) {

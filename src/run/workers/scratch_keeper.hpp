@@ -1,8 +1,8 @@
-// Makes the agent's socket and its workers' temporary directories again when they are removed under a running job.
+// Recreates the agent's socket and its workers' temporary directories if they are removed while the job runs.
 //
-// systemd-logind empties /dev/shm when a user's last session ends, and cleaners empty /tmp. Owned by Workers. Learns of
-// a removal from inotify, so nothing is polled; without inotify only the start of a round repairs. Never removes or
-// replaces anything.
+// systemd-logind empties /dev/shm when a user's last session ends, and cleanup jobs empty /tmp. Workers owns this
+// object. It learns of a removal from inotify, so nothing is polled. Without inotify, the files are restored only at
+// the start of a round. It never removes or replaces anything.
 #pragma once
 
 #include <functional>
@@ -19,12 +19,13 @@ namespace ddl::run {
 
 class ScratchKeeper {
 public:
-    using Directories = std::function<std::vector<std::string>()>;  // those that running workers were given
+    // Returns the temporary directories that the running workers were given.
+    using Directories = std::function<std::vector<std::string>()>;
 
     ScratchKeeper(net::Loop& loop, WorkerChannel& channel, Directories directories,
                   std::function<void(const std::string&)> warn);
 
-    void restore_socket();  // before a round's workers start
+    void restore_socket();  // Recreates the agent's socket if it is missing. Call this before a round's workers start.
     void on_worker_started();
 
 private:

@@ -35,16 +35,18 @@ bool StackReader::start() {
     }
     sampler_ = std::make_shared<const os::Fd>(std::move(sampler->ours));
     spawns_ = std::move(spawns->ours);
-    const timeval kSpawnLimit{1, 0};  // the agent waits with its child
+    // Limit how long a new child waits for the tracer's answer, because the agent is blocked until the child execs.
+    const timeval kSpawnLimit{1, 0};
     ::setsockopt(spawns_.get(), SOL_SOCKET, SO_RCVTIMEO, &kSpawnLimit, sizeof kSpawnLimit);
     return true;
 }
 
-// What libdw has read may take gigabytes, so an idle reader ends as well.
+// Sets the deadline after which the helper is killed. An idle helper is killed too, unless it traces workers, because
+// the debug information that libdw has loaded may take gigabytes.
 void StackReader::limit() {
     constexpr auto kLimit = std::chrono::seconds(30);
     if (helper_.fd() < 0 || helper_.is_busy()) {
-        return;  // the deadline of an open request is not put off
+        return;  // Do not extend the deadline of a request that is still open.
     }
     helper_.set_deadline(kLimit, [this] {
         if (helper_.is_busy() || !follows_workers_) {

@@ -1,6 +1,7 @@
-// Asks the stack reader (stacks/stack_service.hpp) for stacks of native code.
+// Requests stack traces of native code from the stack reader, a helper process (stacks/stack_service.hpp).
 //
-// Owned by Driver. The process is started at first use, and ended when it is idle or does not answer. Never blocks.
+// Driver owns this object. The helper is started on first use, and is killed when it is idle or does not answer. This
+// class never blocks.
 #pragma once
 
 #include <functional>
@@ -15,16 +16,18 @@ namespace ddl::run {
 class StackReader {
 public:
     using Done = std::function<void(stacks::StackAnswer)>;
-    using Pending = std::shared_ptr<Done>;  // dropping it cancels the call
+    using Pending = std::shared_ptr<Done>;  // A handle for an open request. Dropping the handle cancels the callback.
 
-    // `warn` gets the first reason why no stack can be read.
+    // `warn` is called at most once, with the first error that prevented reading a stack.
     StackReader(Children& children, std::function<void(const std::string&)> warn);
 
-    // `done` runs once, from the loop, and without threads if the reader has failed. Null: it cannot be started.
+    // Sends a request. The event loop calls `done` once; the answer has no threads if the helper has failed. Returns
+    // null if the helper cannot be started or reached.
     [[nodiscard]] Pending ask(const stacks::StackRequest& request, Done done);
-    // For StackSampler's thread, which may block on it. Null as above.
+    // Returns a socket to the helper on which StackSampler's thread may block, or null if the helper cannot be started.
     [[nodiscard]] std::shared_ptr<const os::Fd> sampler_socket();
-    // For os::SpawnRequest::tracer; the reader then stays. -1 as above.
+    // Returns the socket for os::SpawnRequest::tracer, or -1 if the helper cannot be started. After this call the
+    // helper traces workers, so it is no longer killed for being idle.
     [[nodiscard]] int spawn_socket();
 
 private:

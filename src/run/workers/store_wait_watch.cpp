@@ -14,10 +14,12 @@ namespace ddl::run {
 namespace {
 
 constexpr Duration kFirstStoreLook = std::chrono::seconds(5);
-constexpr Duration kLongestStoreLook = std::chrono::minutes(30);  // PyTorch's own timeout has ended the wait by then
+// Checking stops when its interval reaches this length. PyTorch's own timeout has ended the wait by then.
+constexpr Duration kLongestStoreLook = std::chrono::minutes(30);
 constexpr std::size_t kMaxProcessesRead = 8;
 
-// The worker may be a wrapper around Python. (source: torch/distributed/rendezvous.py)
+// Whether the worker's Python is in _create_c10d_store (torch/distributed/rendezvous.py). Descendants are checked too,
+// because the worker may be a wrapper around Python.
 bool connects_to_a_store(pid_t worker) {
     std::vector<pid_t> pids = {worker};
     for (const os::ProcessFacts& process : os::descendants_of(worker, {})) {
@@ -46,7 +48,8 @@ void StoreWaitWatch::begin_round(const plan::LaunchPlan& plan, const wire::Assig
     }
 }
 
-// A worker may be seen just before it reaches the right store, so it takes two looks.
+// Schedules the next check. The warning needs two checks in a row that find the worker connecting, because a single
+// check may catch it just before it reaches the right store.
 void StoreWaitWatch::look_after(Duration wait) {
     timer_.start(was_connecting_ ? kFirstStoreLook : wait, [this, wait] {
         const std::vector<TraceTarget> targets = workers_.targets();

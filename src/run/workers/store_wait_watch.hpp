@@ -1,8 +1,9 @@
-// Tells the user when a worker waits for a store that nobody serves, because its script has changed MASTER_PORT.
+// Warns when a worker waits for a store that nobody serves, because its script has changed MASTER_PORT.
 //
-// Where the agent serves the store, PyTorch's rank 0 serves none, at whatever port. Owned by Driver. Many programs
-// never use the store, so an unused one proves nothing: the worker's Python stack must show that it is connecting.
-// Looks ever more seldom, and no more once the store has a client. Ends nothing.
+// When the agent serves the store, PyTorch's rank 0 does not start one, whatever the port. Many programs never use the
+// store, so a store without clients proves nothing: the worker's Python stack must show that it is connecting. The
+// checks become less frequent over time, and stop once the store has a client. Driver owns this object, which never
+// stops a worker.
 #pragma once
 
 #include <functional>

@@ -30,18 +30,21 @@ bool has_terminal(pid_t group) {
     return ::tcgetpgrp(kHelpersTerminal) == group;
 }
 
-// The kernel has stopped this helper's group, because a member used the terminal from the background.
+// Handles SIGTTIN and SIGTTOU, with which the kernel stops this helper's group when a member uses the terminal from the
+// background. If the other group has the terminal, the helper takes it and continues its own group.
 void claim_terminal(pid_t other_group, bool is_with_worker) {
     const pid_t own_group = ::getpgrp();
     pass_terminal(kHelpersTerminal, other_group, own_group);
     if (has_terminal(own_group)) {
         ::killpg(own_group, SIGCONT);
-    } else if (is_with_worker) {  // the job is in the background, and its shell must see it stop
+    } else if (is_with_worker) {
+        // The job is in the background. Stop the launcher too, so that the shell notices.
         ::killpg(other_group, SIGTSTP);
     }
 }
 
-// Returns at once in a group that no shell could continue, as under `ssh -t`: the kernel does not stop such a group.
+// Stops this process with SIGTSTP until it is continued. Returns at once in an orphaned process group, as under `ssh
+// -t`: no shell could continue that group, so the kernel does not stop it.
 void suspend_until_continued() {
     ::raise(SIGTSTP);
     mask_signal(SIG_UNBLOCK, SIGTSTP);
@@ -54,7 +57,8 @@ void relay_signal(const os::CaughtSignal& signal, pid_t other_group, bool is_wit
         return;
     }
     const pid_t own_group = ::getpgrp();
-    // If the agent leads the session, its own SIGHUP looks like a shell's. That signal must not return to the agent.
+    // Signals that the agent (this helper's parent) has sent are not forwarded back to it. If the agent leads the
+    // session, a SIGHUP from it would otherwise look like a shell's.
     const bool is_from_terminal = signal.reached_group && signal.sender != ::getppid();
     const bool suspends_foreground = signal.number == SIGTSTP && has_terminal(own_group);
     const bool continues_launcher = signal.number == SIGCONT && !is_with_worker;
@@ -63,7 +67,7 @@ void relay_signal(const os::CaughtSignal& signal, pid_t other_group, bool is_wit
     }
     const bool suspends_launcher = signal.number == SIGTSTP && !is_with_worker;
     if (suspends_launcher && (has_terminal(own_group) || has_terminal(other_group))) {
-        suspend_until_continued();  // the worker stays stopped only as long as the launcher's group does
+        suspend_until_continued();  // The worker stays stopped only as long as the launcher's group does.
         ::killpg(other_group, SIGCONT);
     }
 }
@@ -78,7 +82,8 @@ Result<Helper> start_signal_relay(Children& children, pid_t other_group, bool is
                 relay_signal(*signal, other_group, is_with_worker);
             }
         }
-        if (is_with_worker) {  // the agent may have been killed
+        // Give the terminal back here too, because the agent cannot if it was killed.
+        if (is_with_worker) {
             pass_terminal(kHelpersTerminal, ::getpgrp(), other_group);
         }
     };
@@ -106,7 +111,8 @@ Result<std::unique_ptr<TerminalGroup>> TerminalGroup::open(Children& children) {
 TerminalGroup::~TerminalGroup() {
     pass_terminal(STDIN_FILENO, id(), ::getpgrp());
     with_worker_.socket.reset();
-    with_worker_.process->wait(std::chrono::seconds(1));  // it may have yet to pass on the Ctrl-C that ended the worker
+    // Wait for the helper, which may still have to forward the Ctrl-C that ended the worker.
+    with_worker_.process->wait(std::chrono::seconds(1));
 }
 
 }  // namespace ddl::run

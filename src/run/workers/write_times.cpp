@@ -14,7 +14,8 @@
 namespace ddl::run {
 namespace {
 
-// Closing an inotify instance takes the kernel some milliseconds, which a job that is over at once need not pay.
+// Watching begins only after this delay. Closing an inotify instance takes the kernel some milliseconds, which would
+// slow down a job that ends at once.
 constexpr auto kBeforeWatching = std::chrono::milliseconds(20);
 constexpr auto kReadPause = std::chrono::milliseconds(20);
 
@@ -34,7 +35,8 @@ void WriteTimes::watch(int slot, const std::string& path) {
     }
 }
 
-// Looking up a directory blocks if its file server hangs. What was written before counts as written now.
+// Adds the missing inotify watches. That goes through bounded_read(), because looking up a directory blocks if its file
+// server hangs. Writes before the watch was added are treated as happening now.
 void WriteTimes::begin() {
     will_begin_ = false;
     if (!inotify_) {
@@ -52,7 +54,8 @@ void WriteTimes::begin() {
     }
 }
 
-// A write within the pause is dated at its beginning: it is mostly the rest of the same message.
+// Waits for the next write. After each write, events are left unread for kReadPause. Writes during that pause get the
+// time of the first write, since they are usually the rest of the same message.
 void WriteTimes::listen() {
     paused_at_.reset();
     if (!inotify_) {

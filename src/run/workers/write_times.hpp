@@ -1,7 +1,9 @@
-// When workers wrote last to the files that date their errors, by this machine's clock.
+// Records, by this machine's clock, when each worker last wrote to its error file and to its stderr file. These times
+// are used to date the workers' errors.
 //
-// A file's own time will not do: Lustre keeps whole seconds, and a file server has another clock. inotify reports the
-// writes of this machine on any file system. Owned by LogPump; it wakes the agent 50 times a second at most.
+// A file's modification time is not good enough: Lustre keeps whole seconds, and a file server has its own clock.
+// inotify reports this machine's writes on any file system. LogPump owns this object. It wakes the agent at most 50
+// times a second.
 #pragma once
 
 #include <map>
@@ -19,15 +21,17 @@ class WriteTimes {
 public:
     explicit WriteTimes(net::Loop& loop);
 
-    // The file need not exist yet, but its directory must. It replaces the file that had this `slot`.
+    // Starts watching the file at `path`, in place of any file that had this `slot` before. The file need not exist
+    // yet, but its directory must.
     void watch(int slot, const std::string& path);
-    // nullopt: no write is known, as where the user's inotify instances have run out.
+    // Returns the time since the last write to the file in `slot`. Returns nullopt if no write is known, for example
+    // because the user has run out of inotify instances.
     [[nodiscard]] std::optional<Duration> age(int slot);
 
 private:
     struct File {
         std::string path;
-        int id = -1;  // of its directory's watch
+        int id = -1;  // The inotify watch descriptor of the file's directory.
         std::optional<Instant> written_at{};
     };
 
