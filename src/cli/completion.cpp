@@ -16,7 +16,7 @@ namespace ddl::cli {
 
 namespace {
 
-// The flags of a subcommand, or of a launch.
+// The flags of one subcommand, or the flags for launching a job. The latter set is named "launch".
 struct FlagSet {
     std::string_view name;
     std::vector<OptionInfo> flags;
@@ -25,7 +25,7 @@ struct FlagSet {
 struct Completions {
     std::string_view program;
     std::span<const plan::SubcommandInfo> subcommands;
-    std::vector<FlagSet> sets;  // the first is that of a launch
+    std::vector<FlagSet> sets;  // The first set holds the flags for launching a job.
 };
 
 Completions completions_of(CalledAs called_as) {
@@ -101,7 +101,7 @@ std::vector<std::string> spellings_of(const OptionInfo& flag) {
     return spellings;
 }
 
-// Replaces %0 to %9 with these parts.
+// Returns `script` with each placeholder from %0 to %9 replaced by the element of `parts` with that index.
 std::string filled_script(std::string_view script, const std::vector<std::string_view>& parts) {
     std::string text;
     for (std::size_t i = 0; i < script.size(); ++i) {
@@ -240,7 +240,8 @@ std::string zsh_flag(const OptionInfo& flag) {
     for (const std::string& spelling : spellings_of(flag)) {
         text += line("*", spelling);
     }
-    std::string underscored = flag.name;  // understood, but not offered
+    // zsh recognizes the spelling with underscores, but does not offer it as a completion.
+    std::string underscored = flag.name;
     std::ranges::replace(underscored, '-', '_');
     return underscored == flag.name ? text : text + line("!*", concat({"--", underscored}));
 }
@@ -316,7 +317,8 @@ std::string fish_script(const Completions& all) {
                                        snapshot_verbs()});
 }
 
-// torchrun offers tcsh. Its rules see only the neighbouring words, so they cover just the flags of a launch.
+// Returns the completion script for tcsh, a shell that torchrun supports too. A tcsh rule sees only the words next to
+// the cursor, so this script completes the flags for launching a job, and no subcommands.
 std::string tcsh_script(const Completions& all) {
     std::string rules;
     std::vector<std::string> names;

@@ -1,7 +1,8 @@
-// The scripts of --print-completion, for bash, zsh, fish and tcsh.
+// Generates the shell completion scripts that --print-completion prints for bash, zsh, fish and tcsh.
 //
-// Pure. A script never runs ddlaunch. A flag's values come from its placeholder: FILE, DIR, HOST, or the lower-case
-// alternatives of "N|auto|cpu".
+// This file does no I/O, and the generated scripts never run ddlaunch. The values that a script offers for a flag
+// follow from the flag's placeholder in the help: FILE, DIR and HOST complete to files, directories and hosts, and a
+// list such as "N|auto|cpu" completes to its lower-case alternatives.
 #pragma once
 
 #include <string>
@@ -11,7 +12,7 @@
 
 namespace ddl::cli {
 
-// As torchrun, ddlaunch has no subcommands.
+// The command name that a script completes. When ddlaunch is called under the name torchrun, it has no subcommands.
 enum class CalledAs { kDdlaunch, kTorchrun };
 
 [[nodiscard]] Result<std::string> completion_script(std::string_view shell, CalledAs called_as);

@@ -1,6 +1,7 @@
-// Flags and arguments in one form, whether plan's flag table or a subcommand's parser declares them.
+// Describes a flag or a positional argument in one common form, whether it is declared in plan::flag_table() or by the
+// parser of a subcommand.
 //
-// The help, the reference, the man page and the completion scripts are all made from these.
+// The help, the reference, the man page and the completion scripts are all generated from these descriptions.
 #pragma once
 
 #include <string>
@@ -13,12 +14,14 @@ namespace ddl::cli {
 
 struct OptionInfo {
     char letter = '\0';
-    std::string name;   // without dashes in front; empty for a positional argument
-    std::string value;  // the placeholder; empty for a switch
+    std::string name;  // The flag's name without leading dashes. It is empty for a positional argument.
+    // The placeholder for the value, such as "FILE". It is empty for a flag that takes no value.
+    std::string value;
     std::string meaning;
-    std::string variable;  // that sets it, if any
+    std::string variable;  // The environment variable that sets this flag, if there is one.
 
-    [[nodiscard]] std::string usage() const;  // "-r, --redirects SPEC", "NODE"
+    // Returns the option as the help shows it, such as "-r, --redirects SPEC" or "NODE".
+    [[nodiscard]] std::string usage() const;
 };
 
 struct OptionGroup {
@@ -28,7 +31,7 @@ struct OptionGroup {
 
 [[nodiscard]] OptionInfo option_info(plan::Flag flag);
 
-// The flags of a launch, without the hidden ones.
+// Returns the flags for launching a job, grouped as in the help. Hidden flags are left out.
 [[nodiscard]] std::vector<OptionGroup> launch_options();
 
 }  // namespace ddl::cli

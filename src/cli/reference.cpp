@@ -25,8 +25,10 @@ struct Definition {
 struct Section {
     std::string title;
     bool nested = false;
-    std::string text = {};            // paragraphs, and items that begin with "- "; code is in backticks
-    std::string_view term_kind = {};  // the heading of the first column
+    // The section's body. It consists of paragraphs and of list items that begin with "- ". Code is in backticks.
+    std::string text = {};
+    // The heading of the first column in the table of `definitions`, such as "Flag".
+    std::string_view term_kind = {};
     std::vector<Definition> definitions = {};
 };
 
@@ -157,7 +159,8 @@ std::string markdown_table(const Section& section) {
     return text;
 }
 
-// Code becomes bold. Characters that roff would typeset stay as they must be typed.
+// Converts one line of text to roff for the man page. Code in backticks becomes bold. Characters such as - and ~ are
+// escaped, so that roff prints them as the user must type them instead of in a typographic form.
 std::string roff_line(std::string_view text) {
     std::string line = text.starts_with('.') ? "\\&" : "";
     bool in_code = false;
@@ -201,7 +204,8 @@ std::string roff_commands(std::string_view commands) {
 
 std::string roff_section(const Section& section) {
     std::string capitals = section.title;
-    for (std::size_t i = 0; i < capitals.size() && capitals[i] != '-'; ++i) {  // a flag's name keeps its case
+    // Convert the title to upper case only up to the first dash, so that a flag's name in it keeps its case.
+    for (std::size_t i = 0; i < capitals.size() && capitals[i] != '-'; ++i) {
         capitals[i] = static_cast<char>(std::toupper(static_cast<unsigned char>(capitals[i])));
     }
     std::string text = section.nested ? ".SS " + roff_line(section.title) : ".SH " + roff_line(capitals);

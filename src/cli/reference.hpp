@@ -1,6 +1,7 @@
-// The command-line reference, as docs/reference/cli.md and as the man page.
+// Generates the command-line reference, both as Markdown (docs/reference/cli.md) and as the man page.
 //
-// Pure. Both are made from the tables that the launcher itself uses, and printed by `ddlaunch help`.
+// This file does no I/O; `ddlaunch help` prints the texts. Both texts are generated from the tables of flags,
+// subcommands and variables that the launcher itself uses.
 #pragma once
 
 #include <string>

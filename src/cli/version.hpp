@@ -1,13 +1,14 @@
-// The line that `ddlaunch --version` prints.
+// Provides the line that `ddlaunch --version` prints.
 //
-// It has a file of its own so that a new commit compiles nothing else.
+// The line contains the commit hash. It has its own source file so that a new commit recompiles only that file.
 #pragma once
 
 #include <string_view>
 
 namespace ddl::cli {
 
-// "ddlaunch 0.2.0 (commit 0123456789ab)", with a newline. The second word is always the version alone.
+// Returns a line such as "ddlaunch 0.2.0 (commit 0123456789ab)", with a newline at its end. The second word is always
+// the bare version number.
 [[nodiscard]] std::string_view version_line();
 
 }  // namespace ddl::cli
