@@ -17,7 +17,8 @@ namespace ddl::plan {
 
 namespace {
 
-// Only flags that a training script is unlikely to have itself.
+// Returns the first launcher flag that the user has put after the script, or an empty string. It looks only for flags
+// that a training script is unlikely to define itself.
 std::string launcher_flag_behind_script(const Asked& asked) {
     constexpr std::array kOfLaunchers = {Flag::kNprocPerNode, Flag::kNnodes, Flag::kStandalone, Flag::kRdzvEndpoint,
                                          Flag::kMaxRestarts};
@@ -32,9 +33,11 @@ std::string launcher_flag_behind_script(const Asked& asked) {
     return "";
 }
 
-// A script may have flags of these names too, so a flag counts only if its value implies more than one node.
+// Whether this argument of the script looks like a launcher flag for a multi-node job. A script may define flags with
+// these names too, so a flag counts only if its value implies more than one node.
 bool speaks_of_other_nodes(const std::string& flag, const std::string& value) {
-    const std::int64_t number = parse_integer(value.substr(value.rfind(':') + 1)).value_or(0);  // npos + 1 is 0
+    // Parse the number after the last colon. Without a colon, npos + 1 is 0, so the whole value is parsed.
+    const std::int64_t number = parse_integer(value.substr(value.rfind(':') + 1)).value_or(0);
     if (flag == "--nnodes" || flag == "--num-nodes" || flag == "--num-machines") {
         return number > 1;
     }
@@ -60,7 +63,8 @@ std::string node_flag_behind_script(const std::vector<std::string>& program) {
 void note_misplaced_words(const Asked& asked, LaunchPlan& plan) {
     const std::vector<std::string>& program = asked.program();
     if (const std::string launcher = launcher_in_program(program, asked.on(Flag::kModule)); !launcher.empty()) {
-        if (plan.workers > 1) {  // with one worker, the user may want one launcher on each node
+        // A single worker gets no note, because the user may want to start one inner launcher on each node.
+        if (plan.workers > 1) {
             plan.notes.push_back(quoted(launcher) + " is a launcher too, so each of the " +
                                  std::to_string(plan.workers) +
                                  " workers starts workers of its own; remove it and its flags");
@@ -68,7 +72,7 @@ void note_misplaced_words(const Asked& asked, LaunchPlan& plan) {
         return;
     }
     if (program.empty() || (asked.on(Flag::kNoPython) && !is_python_name(program.front()))) {
-        return;  // the program may start a launcher
+        return;  // A program other than Python may pass these flags on to a launcher that it starts.
     }
     const std::string passed = " is passed to the program, since it comes after it";
     if (const std::string flag = node_flag_behind_script(program); !flag.empty() && plan.rendezvous.max_nodes == 1) {
@@ -88,11 +92,13 @@ void note_idle_log_directory(const Asked& asked, LaunchPlan& plan) {
     }
 }
 
-// The variable that `name` was meant to be: the same with another prefix, or one that is spelled almost like it.
-// DDLAUNCH_ has variables of its own, so it is only checked for the first.
+// Returns the environment variable that the user probably meant by `name`, or nullopt. That is a known variable which
+// differs only in its prefix, or is spelled almost the same. A name that begins with DDLAUNCH_ is not checked for
+// misspellings of flag variables, because ddlaunch has other variables with that prefix.
 std::optional<std::string> meant_variable(std::string_view name) {
     const std::string_view flag_part = name.substr(name.find('_'));
-    if (nearest_name(flag_part, {"_TOKEN"})) {  // without it a job would run unprotected
+    // Catch near misses of the token variable under any prefix, because such a typo leaves the job unprotected.
+    if (nearest_name(flag_part, {"_TOKEN"})) {
         return name == kTokenVariable ? std::nullopt : std::optional(std::string(kTokenVariable));
     }
     std::vector<std::string> known;

@@ -1,6 +1,6 @@
-// What newcomers type that runs, but not as they meant it.
+// Detects common beginners' mistakes in a command that runs, but does not do what the user meant.
 //
-// Pure. Notes change nothing: the line does what it does under torchrun.
+// This file does no I/O. It only adds notes for the user, so the command still behaves as it does under torchrun.
 #pragma once
 
 #include <string>
@@ -12,7 +12,7 @@
 
 namespace ddl::plan {
 
-// For make_plan(), when the logs are planned.
+// Adds a note to `plan` for each likely mistake. make_plan() calls this after it has filled in plan.logs.
 void note_first_mistakes(const Asked& asked, const HostFacts& host, LaunchPlan& plan);
 
 }  // namespace ddl::plan

@@ -9,7 +9,8 @@
 namespace ddl::plan {
 namespace {
 
-// Beginnings of names. I_MPI_PMI and I_MPI_PMI_LIBRARY lead Intel MPI to Slurm's library.
+// The prefixes of the NAME=VALUE entries that connect an MPI process to the launcher that started it. I_MPI_PMI and
+// I_MPI_PMI_LIBRARY are included because they make Intel MPI use Slurm's PMI library.
 constexpr auto kLauncherTies = std::to_array<std::string_view>({"PMI_",
                                                                 "PMIX_",
                                                                 "OMPI_COMM_WORLD_",
@@ -52,7 +53,8 @@ void set_pmi_variables(std::vector<std::string>& environment, const MpiAccess& a
     environment.push_back("PMI_SIZE=" + std::to_string(place.world_size));
     environment.push_back("MPI_LOCALRANKID=" + std::to_string(place.local_rank));
     environment.push_back("MPI_LOCALNRANKS=" + std::to_string(workers));
-    if (!access.pmix.empty()) {  // newer MPICH refuses to choose between the two
+    // If both PMI and PMIx are offered, newer MPICH releases refuse to choose, so select PMI-1 for them.
+    if (!access.pmix.empty()) {
         suggest_variable(environment, "MPIR_CVAR_PMI_VERSION", "1");
     }
 }
@@ -62,21 +64,23 @@ void set_pmix_variables(std::vector<std::string>& environment, const MpiAccess& 
     for (const std::string& variable : access.pmix) {
         replace_variable(environment, variable);
     }
-    // Programs read these to choose a GPU before MPI_Init.
+    // Programs read the following OMPI_COMM_WORLD_ variables to choose a GPU before they call MPI_Init.
     environment.push_back("OMPI_COMM_WORLD_RANK=" + std::to_string(place.rank));
     environment.push_back("OMPI_COMM_WORLD_SIZE=" + std::to_string(place.world_size));
     environment.push_back("OMPI_COMM_WORLD_LOCAL_RANK=" + std::to_string(place.local_rank));
     environment.push_back("OMPI_COMM_WORLD_NODE_RANK=" + std::to_string(place.local_rank));
     environment.push_back("OMPI_COMM_WORLD_LOCAL_SIZE=" + std::to_string(workers));
-    // Open MPI 4 runs as a world of one under a launcher that it does not know, asks Slurm in a job step, and binds
-    // itself to a core. (source: orte/mca/schizo and orte/mca/ess of Open MPI 4.1)
+    // The next three settings turn off defaults of Open MPI 4. It would otherwise run each process as a world of size 1
+    // under an unknown launcher, contact Slurm inside a job step, and bind each process to a core. (See orte/mca/schizo
+    // and orte/mca/ess in the sources of Open MPI 4.1.)
     replace_variable(environment, "OMPI_MCA_schizo=ompi");
     replace_variable(environment, "OMPI_MCA_pmix=^s1,s2,cray,flux,isolated");
     environment.emplace_back("OMPI_MCA_orte_bound_at_launch=1");
     for (const std::string component : {"btl_vader", "btl_sm", "osc_sm", "osc_rdma", "osc_ucx"}) {
         suggest_variable(environment, "OMPI_MCA_" + component + "_backing_directory", access.directory);
     }
-    suggest_variable(environment, "OMPI_MCA_opal_base_help_aggregate", "0");  // each rank shows its own errors
+    // Make each rank print its own error messages, instead of sending them to the launcher.
+    suggest_variable(environment, "OMPI_MCA_opal_base_help_aggregate", "0");
     if (access.oversubscribed) {
         suggest_variable(environment, "OMPI_MCA_mpi_yield_when_idle", "1");
     }

@@ -1,7 +1,7 @@
-// --mpi, and the variables by which an MPI library finds its launcher.
+// Parses --mpi, and sets the environment variables through which an MPI library finds its launcher.
 //
-// Pure. parse_mpi() is called by make_plan(), the rest by run::MpiRound and --dry-run, and only where MPI is served:
-// other workers see none of these variables.
+// This file does no I/O. make_plan() calls parse_mpi(). run::MpiRound and --dry-run set the variables, but only if the
+// agent acts as the job's MPI launcher. The workers of other jobs get none of these variables from ddlaunch.
 #pragma once
 
 #include <string>
@@ -13,20 +13,24 @@
 
 namespace ddl::plan {
 
-// "auto", "on", "pmi", "pmix" or "off".
+// Parses the value of --mpi, which is "auto", "on", "pmi", "pmix" or "off".
 [[nodiscard]] Result<MpiPlan> parse_mpi(std::string_view text);
 
-// Whether NAME=VALUE ties a process to the mpirun or srun that has started it. Settings of the user do not.
+// Whether the entry `variable` (NAME=VALUE) connects a process to the mpirun or srun that started it. Returns false for
+// the user's own MPI settings, such as PMIX_MCA_ variables.
 [[nodiscard]] bool ties_to_mpi_launcher(std::string_view variable);
 
 struct MpiAccess {
-    int pmi_descriptor = -1;        // in the worker; -1: PMI is not served
-    std::vector<std::string> pmix;  // NAME=VALUE from libpmix; empty: PMIx is not served
-    std::string directory;          // for Open MPI's shared memory
-    bool oversubscribed = false;    // there are more workers than cpus
+    // The number that the PMI socket's descriptor has in the worker, or -1 if the agent does not offer PMI.
+    int pmi_descriptor = -1;
+    // The NAME=VALUE entries that libpmix provides for the worker. There are none if the agent does not offer PMIx.
+    std::vector<std::string> pmix;
+    std::string directory;        // The directory for Open MPI's shared-memory files.
+    bool oversubscribed = false;  // Whether the node has more workers than CPUs.
 };
 
-// Replaces the ties to another launcher in a worker's environment (NAME=VALUE) with those to this agent.
+// Removes the variables of any outer MPI launcher from a worker's `environment` (NAME=VALUE entries), and adds the
+// variables that connect the worker's MPI library to this agent.
 void set_mpi_variables(std::vector<std::string>& environment, const MpiAccess& access, const RankPlace& place,
                        int workers);
 

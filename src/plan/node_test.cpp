@@ -32,7 +32,8 @@ void derive_node_test(Asked& asked, const HostFacts& host, LaunchPlan& plan) {
         return;
     }
     test.python = plan.program.python_source.empty() ? "" : argv.front();
-    // A node that does not test would leave the others waiting: it has another command line.
+    // Include --test-first in the digest by which nodes compare their command lines. A node without the flag is then
+    // detected as a mismatch, instead of leaving the other nodes waiting for it in the test.
     plan.rendezvous.command_digest = digest(plan.rendezvous.command_digest + spelling(Flag::kTestFirst));
 }
 
@@ -42,7 +43,9 @@ std::vector<std::string> test_arguments(const LaunchPlan& plan, const RankPlace&
     const auto tell = [&words](std::string_view name, std::string_view value) {
         words.push_back(std::string(name).append("=").append(value));
     };
-    LaunchPlan plain = plan;  // whose worker knows its place, and sees the devices of the whole node
+    // Compute the test's variables from a plan with torchrun's variables and without virtual local ranks, so that the
+    // test worker learns its real rank and sees all devices of the node.
+    LaunchPlan plain = plan;
     plain.worker_variables = WorkerVariables::kTorchrun;
     plain.virtual_local_rank = false;
     for (const Variable& variable : round_environment(plain, place)) {
@@ -62,7 +65,8 @@ std::vector<std::string> test_arguments(const LaunchPlan& plan, const RankPlace&
     }
     tell("file", plan.program.target);
     if (plan.test.when == NodeTest::kFirst) {
-        // NCCL takes its time, and the program may not use it: only a job that is to stop at a mere doubt waits for it.
+        // Testing NCCL is slow, and the program may not use NCCL. So --test-first tests it only if the user has asked
+        // to fail even on warnings.
         tell("nccl", plan.test.fail_on == "warning" ? "on" : "off");
         words.emplace_back("--");
         const std::vector<std::string> program = worker_arguments(plan, place.local_rank);

@@ -1,8 +1,8 @@
-// How a launch becomes a test of its nodes: `ddlaunch test` and --test-first.
+// Turns a launch into a test of its nodes, for `ddlaunch test` and --test-first.
 //
-// Pure. The test's workers are ddlaunch itself, started as `work-for-test NAME=VALUE... [-- PROGRAM...]`. With
-// --test-first they execute the program when the test has passed, so the nodes meet only once. What they must know is
-// in their arguments, which leaves the program's environment as it would be without a test.
+// This file does no I/O. The test's workers are the ddlaunch binary itself, started as `work-for-test NAME=VALUE... [--
+// PROGRAM...]`. With --test-first they exec the program once the test has passed, so the nodes need only one
+// rendezvous. The test's settings are passed as arguments, so the program's environment is the same as without a test.
 #pragma once
 
 #include <string>
@@ -18,10 +18,11 @@ namespace ddl::plan {
 inline constexpr std::string_view kOwnProgram = "/proc/self/exe";
 inline constexpr std::string_view kSelfTestWorker = "work-for-test";
 
-// For make_plan(), when the program is chosen.
+// Fills in plan.test. make_plan() calls this after it has chosen the program.
 void derive_node_test(Asked& asked, const HostFacts& host, LaunchPlan& plan);
 
-// In the place of worker_arguments(). `inherited`: the agent's environment.
+// Returns the command line of a test worker, which is used instead of worker_arguments(). `inherited` is the agent's
+// environment.
 [[nodiscard]] std::vector<std::string> test_arguments(const LaunchPlan& plan, const RankPlace& place,
                                                       const std::vector<std::string>& inherited);
 

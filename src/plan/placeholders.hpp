@@ -1,8 +1,9 @@
-// ${ddlaunch.RANK} and the like, in a worker's arguments and in the values of its variables.
+// Replaces placeholders such as ${ddlaunch.RANK} in a worker's arguments and in the values of its environment
+// variables.
 //
-// The prefix keeps them apart from what a program reads itself: shells reject such a name, and ${RANK} or ${rank}
-// belongs to a shell or to OmegaConf. Nothing else in a text changes, so there is no escape. Pure; run::Workers fills
-// them in for each round, with plan::place_variables().
+// The prefix "ddlaunch." avoids clashes with ${RANK} or ${rank}, which a shell or OmegaConf may expand; shells reject
+// names with a dot. All other text stays unchanged, so there is no escape syntax. This file does no I/O. run::Workers
+// fills in the placeholders for each round, with the values from plan::place_variables().
 #pragma once
 
 #include <string>
@@ -19,12 +20,13 @@ inline constexpr std::string_view kPlaceholderStart = "${ddlaunch.";
     return text.find(kPlaceholderStart) != std::string_view::npos;
 }
 
-// One that names none of `values` stays.
+// Replaces each ${ddlaunch.NAME} in `text` with the value of NAME in `values`. A placeholder with an unknown name stays
+// unchanged.
 [[nodiscard]] std::string fill_placeholders(std::string text, const std::vector<Variable>& values);
 [[nodiscard]] std::vector<std::string> fill_placeholders(std::vector<std::string> texts,
                                                          const std::vector<Variable>& values);
 
-// Adds a note for each argument or --env value that seems meant to be filled in, and is not.
+// Adds a note for each argument or --env value that looks like a placeholder but will not be replaced.
 void note_unfilled_placeholders(LaunchPlan& plan);
 
 }  // namespace ddl::plan

@@ -1,4 +1,5 @@
-// The subcommands, for the help, the reference and shell completion. A mistyped one is compared with their names.
+// Lists ddlaunch's subcommands for the help, the reference and shell completion. The names are also used to suggest a
+// correction for a mistyped subcommand.
 #pragma once
 
 #include <array>
@@ -9,9 +10,9 @@ namespace ddl::plan {
 struct SubcommandInfo {
     std::string_view name;
     std::string_view arguments;
-    std::string_view meaning;      // one line, for lists
-    std::string_view description;  // opens the subcommand's own help
-    std::string_view examples;     // one command per line
+    std::string_view meaning;      // A one-line summary, for lists of subcommands.
+    std::string_view description;  // The text at the top of the subcommand's own help.
+    std::string_view examples;     // Example commands, one per line.
     bool takes_launch_flags = false;
 };
 

@@ -13,20 +13,21 @@ namespace ddl::plan {
 namespace {
 
 constexpr std::string_view kNameCharacters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_";
-// bash sets these without exporting them.
+// bash sets these variables without exporting them. They would have a value under DeepSpeed but are missing from our
+// environment, so using one that is not exported is an error.
 constexpr auto kBashVariables =
     std::to_array<std::string_view>({"HOSTNAME", "HOSTTYPE", "MACHTYPE", "OSTYPE", "UID", "EUID", "PPID", "RANDOM"});
 constexpr int kMaxDepth = 16;
 
-// Each read_ function consumes text and returns its expansion, or nullopt if the text is unsupported or too long.
-// `depth` counts the ${...} that are open.
+// Expands the shell variables in one value. Each read_ function consumes text and returns its expansion, or nullopt if
+// the text is unsupported or too long. `depth` is the number of enclosing ${...} expressions.
 class Expansion {
 public:
     Expansion(std::string_view text, const std::vector<std::string>& environment)
         : rest_(text), environment_(environment) {
     }
 
-    // Reads to the end, or within ${...} to the closing brace.
+    // Reads to the end of the value or, inside a ${...} expression, to its closing brace.
     std::optional<std::string> read_text(int depth) {
         std::string text;
         while (depth == 0 ? !rest_.empty() : !take("}")) {
@@ -71,7 +72,8 @@ private:
     std::optional<std::string> read_variable(int depth) {
         const bool is_braced = take("{");
         const std::string name = take_bytes(rest_.find_first_not_of(kNameCharacters));
-        const bool is_other_syntax = rest_.find_first_of("([$?!#*@-") == 0;  // such as $(command) or $?
+        // These characters begin shell syntax that is not supported, such as $(command) or $?.
+        const bool is_other_syntax = rest_.find_first_of("([$?!#*@-") == 0;
         if (!is_braced && name.empty() && !is_other_syntax) {
             return "$";
         }

@@ -1,7 +1,9 @@
-// Expands a value of .deepspeed_env. DeepSpeed hands it to each host's shell as `export NAME="VALUE"`.
+// Expands the shell variables in a value from a .deepspeed_env file. Users rely on this expansion because DeepSpeed
+// passes each line to a shell on each host, as `export NAME="VALUE"`.
 //
-// Knows $X, ${X}, ${X:-y} and ${X:+y}, the last two also without the colon, and backslashes. Double quotes are removed,
-// and placeholders stay. Pure: it runs no command, and other shell syntax is an error.
+// The supported syntax is $X, ${X}, ${X:-y}, ${X:+y}, the last two without the colon, and backslash escapes. Double
+// quotes are removed, and ${ddlaunch.NAME} placeholders stay unchanged. Any other shell syntax is an error. This file
+// does no I/O and runs no command.
 #pragma once
 
 #include <string>
@@ -16,7 +18,8 @@ namespace ddl::plan {
 // Whether the value has a $ or a backtick. A value without them keeps even its quotes and backslashes.
 [[nodiscard]] bool needs_expansion(std::string_view value);
 
-// Puts the result in front of `environment` too, where the next line finds it. An error names the variable's source.
+// Returns `variable` with its value expanded from `environment`. The result is also inserted at the front of
+// `environment`, so that later lines of the file can refer to it. An error says where the variable was defined.
 [[nodiscard]] Result<Variable> expand_variable(Variable variable, std::vector<std::string>& environment);
 
 }  // namespace ddl::plan

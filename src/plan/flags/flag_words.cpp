@@ -11,7 +11,8 @@
 namespace ddl::plan {
 
 Result<void> FlagWords::read(const std::function<Result<void>(FlagWord)>& take) {
-    // "-Hmy hosts": a blank makes a value of a word only where one is expected.
+    // at_flag() rejects a word that contains a space, such as "-Hmy hosts". No value is expected here, so any word that
+    // begins with a dash and a letter counts as a flag anyway.
     const auto at_letter = [this] {
         return !rest_.empty() && rest_.front().starts_with('-') &&
                std::isalpha(static_cast<unsigned char>(rest_.front()[1])) != 0;

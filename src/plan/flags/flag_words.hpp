@@ -1,7 +1,8 @@
-// The words of a command line, flag by flag: what is a flag, where its value is, where the program begins.
+// Splits a command line into flags, their values, and the program with its arguments.
 //
-// Reads ddlaunch's own line (cli/arguments), other launchers' (plan/launchers/foreign_line) and that of `ddlaunch ray`
-// (cli/ray_words); each of those only says what a name means. Pure.
+// The parsers for ddlaunch's own command line (cli/arguments), for those of other launchers
+// (plan/launchers/foreign_line) and for `ddlaunch ray` (cli/ray_words) share this class. Each of them only decides what
+// a flag's name means. This file does no I/O.
 #pragma once
 
 #include <cstdint>
@@ -18,9 +19,9 @@
 namespace ddl::plan {
 
 struct FlagWord {
-    std::string text;                     // "--nnodes=2"
-    std::string name;                     // "--nnodes"
-    std::optional<std::string> attached;  // "2"
+    std::string text;                     // The whole argument, such as "--nnodes=2".
+    std::string name;                     // The part before the first "=", such as "--nnodes".
+    std::optional<std::string> attached;  // The part after the first "=", such as "2", if there is one.
 
     [[nodiscard]] bool is_long() const {
         return name.starts_with("--");
@@ -30,25 +31,28 @@ struct FlagWord {
 class FlagWords {
 public:
     enum class Syntax : std::uint8_t {
-        kArgparse,  // a number below zero is no flag, nor is a text with a blank before any =; a flag is never a value
-        kPlain,     // every word with a dash in front is a flag, unless a value is due
+        // Follows Python's argparse. A negative number is not a flag, and neither is a word with a space before its
+        // first "=". A word that looks like a flag is never taken as the value of the preceding flag.
+        kArgparse,
+        kPlain,  // Every word that begins with a dash is a flag, unless the preceding flag needs a value.
     };
 
-    // `words` must outlive it.
+    // The object refers to `words` without copying them, so they must outlive it.
     explicit FlagWords(std::span<const std::string> words, Syntax syntax = Syntax::kArgparse)
         : rest_(words), syntax_(syntax) {
     }
 
-    // Calls `take` for each flag, until it fails. Flags end at the first word that is none, or after `--`.
-    // If an earlier flag seems to have lost its value, the error names that flag.
+    // Calls `take` for each flag, and stops at the first error. The flags end at the first word that is not a flag, or
+    // after `--`. If an earlier flag seems to lack its value, the returned error names that flag instead.
     [[nodiscard]] Result<void> read(const std::function<Result<void>(FlagWord)>& take);
 
-    // For `take`: the attached value, else the next word. `placeholder` is what the help calls it; a switch has none,
-    // and the value "1". Errors begin with `flag.name`.
+    // Returns the value of `flag`: the text after its "=", or else the next word, which is consumed. Call this from the
+    // callback of read(). `placeholder` is the value's name in the help, such as "FILE". If it is empty, the flag takes
+    // no value, and the result is "1". Error messages begin with `flag.name`.
     [[nodiscard]] Result<std::string> value_of(const FlagWord& flag, std::string_view placeholder);
 
-    // The error of the first flag that seems to have taken another word for its value. Report it only if the line
-    // fails.
+    // Returns an error for the first flag that seems to lack its value and to have consumed an unrelated word instead.
+    // This is only a guess, so report it only if the command line fails for another reason.
     [[nodiscard]] std::optional<Error> lost_value() const {
         return suspect_ && (suspect_->is_program || rest_.empty()) ? std::optional(suspect_->error) : std::nullopt;
     }
@@ -56,7 +60,8 @@ public:
     [[nodiscard]] std::vector<std::string> rest() const {
         return {rest_.begin(), rest_.end()};
     }
-    // Whether rest() has the line's first `--` directly behind the program. argparse drops that one, and no later one.
+    // Whether the command line's first `--` comes directly after the program's name in rest(). Python's argparse drops
+    // that `--`, but keeps any later one.
     [[nodiscard]] bool has_separator_behind_program() const {
         return !ended_by_separator_ && rest_.size() > 1 && rest_[1] == "--";
     }
@@ -72,15 +77,16 @@ private:
     std::optional<SuspectValue> suspect_;
 };
 
-// `nearest` and `meanings` have their dashes in front.
+// These two functions build the errors for an unknown flag and for an ambiguous abbreviation. The suggested flags in
+// `nearest` and `meanings` must include their leading dashes.
 [[nodiscard]] unexpected<Error> no_such_flag(const std::string& word, const std::optional<std::string>& nearest,
                                              const std::string& help = "--help");
 [[nodiscard]] unexpected<Error> ambiguous_flag(const std::string& word, const std::vector<std::string>& meanings);
 
-// Puts the name of a subcommand or a launcher in front of an error, which keeps its remedy.
+// Returns `error` with the name of a subcommand or launcher in front of its message. Its suggested fix is kept.
 [[nodiscard]] unexpected<Error> fail_in(const std::string& name, Error error);
 
-// "  -r, --redirects N    meaning\n", with the meaning from `column` on.
+// Formats one line of help, such as "-r, --redirects N meaning", with a newline. The meaning starts at `column`.
 [[nodiscard]] std::string help_line(char letter, std::string_view name, std::string_view placeholder,
                                     std::string_view meaning, std::size_t column);
 

@@ -1,8 +1,8 @@
-// Recognizes a flag that lacks its value, and says so.
+// Detects a flag that lacks its value, and builds the error message for it.
 //
-// With an empty $N, `--nproc-per-node $N train.py --lr 1` takes the script as its value, and the script's arguments are
-// read as ddlaunch's. A suspicion never makes a line fail: it only replaces the error of a line that fails anyway.
-// Pure. A placeholder is what the help calls a flag's value.
+// For example, if $N is empty, `--nproc-per-node $N train.py --lr 1` takes the script as the flag's value, and the
+// script's arguments are parsed as ddlaunch's flags. Such a guess never makes a command fail: it only replaces the
+// error of a command that fails anyway. This file does no I/O. A placeholder is a value's name in the help, such as N.
 #pragma once
 
 #include <optional>
@@ -14,19 +14,23 @@
 
 namespace ddl::plan {
 
-// Whether the value is a name of a file or of the user's choice, in which anything may stand.
+// Whether a flag with this placeholder accepts arbitrary text, such as a file name or a name that the user chooses.
 [[nodiscard]] bool takes_free_text(std::string_view placeholder);
 
-// `next` is the flag that stands in place of the value, or empty at the end of the line.
+// Returns the error for a flag without a value. `next` is the flag that follows where the value should be, or empty at
+// the end of the command line.
 [[nodiscard]] unexpected<Error> value_is_missing(const std::string& flag, std::string_view placeholder,
                                                  const std::string& next);
 
 struct SuspectValue {
     Error error;
-    bool is_program = false;  // if not, the suspicion ends once the line turns out to have a program
+    // Whether the value is almost certainly the program. If this is false, the error is dropped when the command line
+    // turns out to have a program after all.
+    bool is_program = false;
 };
 
-// Judges the word that a flag has taken as its value. `later` is the rest of the line.
+// Returns an error if `value`, the word that `flag` has consumed, looks like the program or is no number where one is
+// expected. `later` holds the remaining words of the command line.
 [[nodiscard]] std::optional<SuspectValue> suspect_value(const std::string& flag, std::string_view placeholder,
                                                         const std::string& value, std::span<const std::string> later);
 

@@ -20,7 +20,8 @@ void replace_text(Requested& requested, Flag flag, std::string text) {
     requested.set(flag, std::move(setting));
 }
 
-// " 2", "1_000", "1 : 4"
+// Rewrites a flag's value to plain digits if it consists of numbers that Python's int() accepts, such as " 2", "1_000"
+// or the range "1 : 4".
 void respell_numbers(Requested& requested, Flag flag) {
     const std::string text = requested.text(flag);
     std::vector<std::string> numbers;
@@ -36,7 +37,7 @@ void respell_numbers(Requested& requested, Flag flag) {
     }
 }
 
-// People write 999999999 for "no limit".
+// Lowers a flag's value to `most`, with a note, if it is larger. People write numbers like 999999999 for "no limit".
 void reduce(Requested& requested, Flag flag, int most) {
     if (parse_integer(requested.text(flag)).value_or(0) > most) {
         requested.notes.push_back(Asked(requested).origin(flag) + ": reduced to its maximum, " + std::to_string(most));
@@ -56,7 +57,8 @@ std::vector<Flag> unused_by_torchrun(const Requested& requested) {
     if (!requested.text(Flag::kRdzvEndpoint).empty()) {
         return {Flag::kMasterAddr, Flag::kMasterPort, Flag::kLocalAddr};
     }
-    if (nodes.max == 1 && !requested[Flag::kMasterPort]) {  // it runs as with --standalone
+    // torchrun runs a single node without --master-port as if --standalone were given.
+    if (nodes.max == 1 && !requested[Flag::kMasterPort]) {
         return {Flag::kRdzvId, Flag::kMasterAddr, Flag::kNodeRank};
     }
     return {Flag::kLocalAddr};
@@ -120,7 +122,8 @@ Requested with_torchrun_values(Requested requested) {
     reduce(requested, Flag::kMaxRestarts, kLargestRestartLimit);
     reduce(requested, Flag::kShutdownTimeout, kLongestGraceSeconds);
     drop_unknown_settings(requested);
-    if (!requested[Flag::kWorkerStore]) {  // with which the master's address counts beside an endpoint
+    // With --worker-store, the master's address is used even if there is an endpoint, so nothing is dropped.
+    if (!requested[Flag::kWorkerStore]) {
         for (const Flag flag : unused_by_torchrun(requested)) {
             drop_unreadable(requested, flag);
         }

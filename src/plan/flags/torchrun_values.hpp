@@ -1,15 +1,16 @@
-// Makes the values that torchrun lets pass readable for the rest of the plan.
+// Normalizes or drops flag values that torchrun tolerates, but that ddlaunch's stricter parsers would reject.
 //
-// Python reads numbers more generously than the grammar, and torchrun never looks at the flags that its kind of
-// rendezvous does not use. Launch scripts rely on both: `--master_addr=$UNSET` beside --standalone is harmless there.
-// Called by make_plan() before anything else. Pure. A value that the grammar accepts keeps its meaning.
+// Python accepts more spellings of numbers than ddlaunch does, and torchrun never looks at flags that the chosen kind
+// of rendezvous does not use. Launch scripts rely on both: under torchrun, `--master_addr=$UNSET` is harmless together
+// with --standalone. make_plan() calls this first. It does no I/O, and never changes the meaning of a valid value.
 #pragma once
 
 #include "plan/flags/requested.hpp"
 
 namespace ddl::plan {
 
-// Adds a note for each value that it drops or reduces. With --strict they stay, and are refused later.
+// Returns `requested` with such values corrected, and with a note for each value that was dropped or reduced. With
+// --strict, values are neither dropped nor reduced, so that make_plan() rejects them later.
 [[nodiscard]] Requested with_torchrun_values(Requested requested);
 
 }  // namespace ddl::plan

@@ -25,7 +25,8 @@ std::string typed_again(const Requested& typed) {
     return command_line(words);
 }
 
-// Another launcher's line has no place for our flag, so it gets the flag's variable.
+// If the user typed another launcher's command (`command_line` is set), --resume cannot be inserted into it. The
+// environment variable for --resume is put in front of that command instead.
 TypedCommand typed_around_resume(Requested typed) {
     if (!typed.command_line.empty()) {
         return {variable_name(Flag::kResume) + "=", typed.command_line};

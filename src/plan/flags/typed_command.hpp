@@ -1,6 +1,6 @@
-// Writes the launcher's command again, for messages with a line that the user can copy.
+// Reconstructs the command that the user typed, for messages that suggest a command to copy.
 //
-// Pure. Flags come out in their full spelling and in the order of the flag table.
+// This file does no I/O. Flags are written with their full names, in the order of the flag table.
 #pragma once
 
 #include <string>
@@ -10,7 +10,8 @@
 namespace ddl::plan {
 
 [[nodiscard]] std::string typed_again(const Requested& typed);
-// The same with a place for another --resume, and without the secrets among the program's arguments.
+// Returns the user's command in two parts, between which the caller inserts a new value for --resume. In a command with
+// ddlaunch's own syntax, secrets among the program's arguments are hidden.
 [[nodiscard]] TypedCommand typed_around_resume(Requested typed);
 
 }  // namespace ddl::plan

@@ -122,7 +122,8 @@ Result<bool> take_ft_flag(FlagWords& line, const FlagWord& word, FtFlags& flags)
     if (const std::string flaw = why_pasted_at_edge(*value); !flaw.empty()) {
         return fail(word.name + ": " + quoted(*value) + " " + flaw);
     }
-    if (typed != flag->name) {  // an old name implies release 0.4 or earlier, which had only the legacy rendezvous
+    // An old flag name implies ft_launcher 0.4 or earlier, which had only the legacy rendezvous.
+    if (typed != flag->name) {
         flags.try_emplace("ft_rdzv_impl", Setting{"legacy", word.name});
     }
     flags.insert_or_assign(std::string(flag->name), Setting{std::move(*value), word.name});

@@ -24,7 +24,8 @@ constexpr auto kFtFileKeys =
     std::to_array<std::string_view>({"initial_rank_heartbeat_timeout", "rank_heartbeat_timeout",
                                      "rank_section_timeouts", "rank_out_of_section_timeout", "log_level", "segment"});
 
-// The section may be at any depth, so that it can be part of the training's own configuration file.
+// Returns the `fault_tolerance` section of the YAML file, or nullptr. The section may be at any depth, so that it can
+// be part of the training's own configuration file.
 const ConfigNode* find_ft_section(const ConfigNode& node) {
     const auto own = std::ranges::find(node.items, "fault_tolerance", &ConfigNode::key);
     if (own != node.items.end()) {
@@ -50,7 +51,8 @@ std::string as_flag_value(const ConfigNode& node) {
 
 // Adds "key":seconds to the members of a JSON object, unless `text` means no limit.
 Result<void> add_limit(std::vector<std::string>& members, std::string_view key, std::string_view text) {
-    constexpr double kNeverSeconds = 1e9;  // 31 years; people write such numbers, or inf, for no limit
+    // A timeout of at least this length (31 years) means no limit. People write such numbers, or inf, for that.
+    constexpr double kNeverSeconds = 1e9;
     const std::string word = lower_case(trim(text));
     if (word.empty() || word == "none" || word == "null") {
         return {};
@@ -84,7 +86,8 @@ Result<void> add_section_limits(std::vector<std::string>& members, std::string_v
     return {};
 }
 
-// Each step removes the flags that it uses from flags_. Those left at the end are reported as having no effect.
+// Translates ft_launcher's flags in several steps. Each step removes the flags that it uses from flags_, and the flags
+// left at the end are reported as having no effect.
 class FtLauncherLine {
 public:
     FtLauncherLine(Requested requested, FtFlags flags, const ForeignFacts& facts)
@@ -220,7 +223,8 @@ private:
     Result<void> pass_timeouts() {
         pass_on("workers_stop_timeout", Flag::kRestartGrace);
         pass_on("term_timeout", Flag::kShutdownTimeout);
-        offer(Flag::kRestartGrace, {"15", kFtDefault, false});  // or a restart could wait 1800 s for a saving rank
+        // Without this default, a restart could wait for the whole shutdown timeout of 1800 s while a rank is saving.
+        offer(Flag::kRestartGrace, {"15", kFtDefault, false});
         offer(Flag::kShutdownTimeout, {"1800", kFtDefault, false});
         std::vector<std::string> members;
         for (const auto& [name, key] : {std::pair{"ft_initial_rank_heartbeat_timeout", "initial_heartbeat"},
@@ -248,7 +252,8 @@ private:
         if (const auto level = flags_.find("ft_log_level"); level != flags_.end()) {
             const std::string name = lower_case(level->second.text);
             level->second.text = levels.contains(name) ? levels.at(name) : name;
-            level->second.typed = false;  // so that -q and -v override it
+            // Mark the level as not typed by the user, so that -q and -v override it.
+            level->second.typed = false;
             pass_on("ft_log_level", Flag::kLogLevel);
         }
         if (const Setting prefix = take("ft_per_cycle_applog_prefix"); !prefix.text.empty()) {

@@ -12,7 +12,7 @@ namespace {
 
 using Libraries = std::vector<LinkedLibrary>;
 
-constexpr std::string_view kPmixLibrary = "libpmix.so.2";  // of PMIx 2 to 6
+constexpr std::string_view kPmixLibrary = "libpmix.so.2";  // PMIx releases 2 to 6 all use this library name.
 
 const LinkedLibrary* first_named(const Libraries& libraries, std::initializer_list<std::string_view> beginnings) {
     for (const LinkedLibrary& library : libraries) {
@@ -30,7 +30,9 @@ const LinkedLibrary* mpi_among(const Libraries& libraries) {
     return found == libraries.end() ? nullptr : &*found;
 }
 
-// MPICH, MVAPICH and Intel MPI share the version 12, which Open MPI 1.10 had, too. MPICH may be built for PMIx alone.
+// Chooses PMIx for Open MPI, and PMI for all other MPI libraries. The name libmpi.so.12 does not identify the library,
+// because MPICH, MVAPICH, Intel MPI and Open MPI 1.10 all use it, so libopen-pal is looked for too. A program that
+// links libpmix also gets PMIx, because MPICH may be built to use only PMIx.
 void choose_protocols(const LinkedLibrary& library, const Libraries& all, MpiPlan& mpi) {
     const bool open_mpi = first_named(all, {"libopen-pal", "libmpi.so.40", "libmpi.so.20", "libmpi_ibm"}) != nullptr;
     mpi.pmi = !open_mpi;
@@ -42,7 +44,9 @@ std::string program_path(const HostFacts& host, const std::string& folders, cons
     return name.find('/') == std::string::npos ? find_in_path(host, folders, name) : name;
 }
 
-// The one that the program loads is sure to understand it. The next best lies in the same installation.
+// Returns the path of the libpmix that the agent should load. The best choice is the library that the program links,
+// which is certainly compatible. Next comes one that is installed beside the MPI library, the program or mpirun, and
+// last the one that the dynamic loader finds.
 std::string find_pmix(const LaunchPlan& plan, const HostFacts& host, const MpiFacts& facts, const Libraries& linked) {
     if (const LinkedLibrary* own = first_named(linked, {kPmixLibrary}); own != nullptr && !own->path.empty()) {
         return own->path;
@@ -81,7 +85,8 @@ Result<void> provide_pmix(LaunchPlan& plan, const HostFacts& host, const MpiFact
     return {};
 }
 
-// A lone worker is a world of one without help, and can then use MPI_Comm_spawn.
+// Whether the job has a single worker and runs under neither mpirun nor srun. Such a worker needs no MPI launcher: MPI
+// initializes it as a world of size 1, in which MPI_Comm_spawn works.
 bool is_lone_worker(const LaunchPlan& plan, const HostFacts& host) {
     return plan.workers == 1 && plan.rendezvous.max_nodes == 1 &&
            std::ranges::none_of(host.environment, ties_to_mpi_launcher) &&
@@ -114,7 +119,8 @@ Result<void> choose_mpi(LaunchPlan& plan, const HostFacts& host, const MpiFacts&
     const Libraries linked = plan.program.python_source.empty() ? facts.libraries(program) : Libraries();
     if (const LinkedLibrary* library = mpi_among(linked); mpi.detect && library != nullptr) {
         choose_protocols(*library, linked, mpi);
-        if (first_named(linked, {"libpals.so", "libalpsutil.so"}) != nullptr) {  // it ignores PMI's wire protocol
+        // These libraries indicate Cray's MPI, which does not use the PMI wire protocol that the agent offers.
+        if (first_named(linked, {"libpals.so", "libalpsutil.so"}) != nullptr) {
             mpi.pmi = mpi.pmix = false;
             plan.notes.push_back(mpi.reason +
                                  ", which takes its MPI world only from srun or Cray's mpiexec; start the "

@@ -1,7 +1,9 @@
-// Whether the agent serves MPI, and with which protocol: decided by --mpi and by the libraries that the program links.
+// Decides whether the agent acts as the workers' MPI launcher, and with which protocol (PMI or PMIx). The decision
+// depends on --mpi and on the libraries that the program links.
 //
-// Pure: looks at files through MpiFacts. Called by run::with_mpi() after make_plan(). Detection never refuses a launch:
-// what it cannot serve gets a note. MPI that is not among the libraries is left to run::MpiWatch.
+// run::with_mpi() calls choose_mpi() after make_plan(). This file does no I/O itself, and inspects files through
+// MpiFacts. With --mpi=auto a launch is never refused; an MPI library that cannot be supported only causes a note. If a
+// program uses MPI without linking it, run::MpiWatch detects that at run time.
 #pragma once
 
 #include <algorithm>
@@ -18,33 +20,36 @@
 namespace ddl::plan {
 
 struct LinkedLibrary {
-    std::string name;  // as it is asked for: "libmpi.so.40"
-    std::string path;  // empty: not found, or not looked for
+    std::string name;  // The name under which the library is linked, such as "libmpi.so.40".
+    std::string path;  // The library's path. It is empty if the library was not found, or was not searched for.
 };
 
 struct MpiFacts {
-    // What a program links, also through other libraries; nothing for a file that is no program.
+    // Returns the libraries that a program links, directly or indirectly. The list is empty if the file is no program.
     std::function<std::vector<LinkedLibrary>(const std::string& path)> libraries;
-    // The path at which the loader would find a library; empty: nowhere.
+    // Returns the path at which the dynamic loader would find a library, or an empty string if it would not find it.
     std::function<std::string(const std::string& name)> find_library;
 };
 
-// Completes plan.mpi, and adds notes. Error: what --mpi asks for cannot be served.
+// Completes plan.mpi, and may add notes to the plan. Fails if the agent cannot provide what --mpi explicitly asks for.
 [[nodiscard]] Result<void> choose_mpi(LaunchPlan& plan, const HostFacts& host, const MpiFacts& facts);
 
-// Whether several workers run a program in which --mpi=auto has found no MPI, or for which the flag asks for MPI.
+// Whether run::MpiWatch should watch the workers' use of MPI. That is the case if the job has several workers, and
+// either --mpi=auto has found no MPI library in the program, or --mpi explicitly turns MPI on.
 [[nodiscard]] bool needs_mpi_watch(const LaunchPlan& plan);
 
-// `name`: of a file, without its folder.
+// Whether `name`, a file name without a directory, is the name of an MPI library.
 [[nodiscard]] inline bool is_mpi_library(std::string_view name) {
-    // Cray's are named after a compiler, as in libmpi_gnu_123.so.12, and began with libmpich_ before release 8.
+    // Cray's MPI libraries are named after a compiler, as in libmpi_gnu_123.so.12. Before Cray's release 8, their names
+    // began with libmpich_.
     constexpr std::array kBeginnings{"libmpi.so",   "libmpich.so",  "libmpi_abi.so", "libmpi_ibm.so", "libmpi_mt.so",
                                      "libmpi_gnu",  "libmpi_cray",  "libmpi_intel",  "libmpi_nvidia", "libmpi_amd",
                                      "libmpi_aocc", "libmpich_gnu", "libmpich_cray", "libmpich_intel"};
     return std::ranges::any_of(kBeginnings, [name](const char* beginning) { return name.starts_with(beginning); });
 }
 
-// The value that the workers will find.
+// Returns the value that the workers will inherit for the environment variable `name`. A value from --env overrides the
+// launcher's own environment.
 [[nodiscard]] std::string inherited_value(const LaunchPlan& plan, const HostFacts& host, const std::string& name);
 
 }  // namespace ddl::plan

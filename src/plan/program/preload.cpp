@@ -25,7 +25,9 @@ bool ignores_arguments(std::string_view module) {
                      module.substr(0, module.find('.')));
 }
 
-// Compares rank 0 of one round with each worker of a round that has nothing in common with it.
+// Splits the workers' environment into the variables that are the same for all workers and rounds, and those that vary.
+// To find the latter, it compares rank 0's environment with that of each worker in a made-up round in which every rank,
+// size and address is different.
 PreloadEnvironment divide_environment(const LaunchPlan& plan, const std::vector<std::string>& inherited) {
     const std::vector<Variable> first = worker_environment(plan, {}, inherited);
     RankPlace other;
@@ -51,7 +53,8 @@ PreloadEnvironment divide_environment(const LaunchPlan& plan, const std::vector<
     return environment;
 }
 
-// OpenMP and OpenBLAS count and choose their cpus while they are loaded.
+// Returns why the workers' CPU binding rules out preloading, or an empty string. OpenMP and OpenBLAS count and choose
+// their CPUs when they are loaded, so all forked workers would inherit the same choice.
 std::string why_binding_forbids(const LaunchPlan& plan, const std::vector<std::string>& environment) {
     for (const WorkerPlacement& placement : plan.placements) {
         const WorkerPlacement& first = plan.placements.front();
@@ -67,7 +70,9 @@ std::string why_binding_forbids(const LaunchPlan& plan, const std::vector<std::s
     return "";
 }
 
-// Any other module may read its arguments while it loads, and every fork would have the same.
+// Returns why the program's arguments rule out preloading, or an empty string. A preloaded module that is not known to
+// ignore sys.argv may read it on import. All forked workers would then share those values, even if their arguments
+// differ.
 std::string why_arguments_forbid(const LaunchPlan& plan) {
     const std::vector<std::string_view> listed = split(plan.preload.modules, ',');
     const auto other = std::ranges::find_if_not(listed, ignores_arguments);

@@ -40,7 +40,9 @@ void plan_token(Asked& asked, const HostFacts& host, LaunchPlan& plan) {
     if (token->others_read) {
         plan.notes.push_back(note_of_readers(*token));
     }
-    if (is_alone) {  // judged all the same: the next job may have more nodes
+    // A single-node job needs no token. The token was still validated above, so that the user learns of a problem
+    // before running a job on more nodes.
+    if (is_alone) {
         return asked.note_no_effect(Flag::kTokenFile);
     }
     plan.rendezvous.token = token->text;

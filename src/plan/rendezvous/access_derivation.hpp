@@ -1,6 +1,6 @@
-// Who may reach a job: its token, its users, and what is encrypted.
+// Plans a job's access control: its token, the users who are allowed to reach it, and which traffic is encrypted.
 //
-// The last step of derive_rendezvous(), since it depends on whether the job has other nodes.
+// derive_rendezvous() calls derive_access() last, because the result depends on whether the job has other nodes.
 #pragma once
 
 #include "plan/flags/asked.hpp"

@@ -1,4 +1,4 @@
-// The batch systems of platform_readers.hpp.
+// Implements the readers of platform_readers.hpp for the batch systems Flux, PBS, LSF and Grid Engine.
 #include <algorithm>
 #include <set>
 
@@ -17,17 +17,17 @@ namespace {
 struct BatchJob {
     std::string id;
     std::string id_variable;
-    std::vector<std::string> hosts;  // each once
+    std::vector<std::string> hosts;  // The job's hosts, without duplicates.
     std::string hosts_variable;
-    std::string advice;  // for one job of all hosts
+    std::string advice;  // A hint that tells the user how to run one ddlaunch job across all hosts.
 };
 
-// The first word of each line.
+// Returns the hosts in the node file whose path is in `variable`. The first word of each line is a host name.
 std::vector<std::string> hosts_in_node_file(const PlatformFacts& facts, const char* variable) {
     return hosts_of_mpi(facts.file(facts.text(variable)), variable).value_or(std::vector<std::string>());
 }
 
-// "h0 2 h1 2"
+// Returns the distinct host names in a list of alternating names and slot counts, such as "h0 2 h1 2".
 std::vector<std::string> hosts_between_slots(std::string_view text) {
     std::vector<std::string> hosts;
     std::set<std::string_view> seen;
@@ -49,7 +49,8 @@ std::optional<int> own_place(const std::vector<std::string>& hosts, const std::s
     return own == hosts.end() ? std::nullopt : std::optional(static_cast<int>(own - hosts.begin()));
 }
 
-// All nodes derive the same id and port from the job, and from the step where its starter names that.
+// Sets the group's job id and rendezvous port. Both are derived from the batch job's id, and from the id of the step if
+// the tool that started the launchers provides one. All nodes therefore get the same values.
 void name_step(const PlatformFacts& facts, const BatchJob& job, TaskGroup& group) {
     const std::string step = facts.text("PALS_APID") + facts.text("PMIX_NAMESPACE");
     const std::string id = job.id + (step.empty() ? "" : "." + digest(step).substr(0, 8));
@@ -59,7 +60,8 @@ void name_step(const PlatformFacts& facts, const BatchJob& job, TaskGroup& group
     group.port = slurm_port(std::stoul(digest(id).substr(0, 8), nullptr, 16), 0);
 }
 
-// `tasks`: how many launchers were started; 0: nobody says, as in a batch script.
+// Returns the group of launchers for a batch job with one launcher on each of its hosts, or nullopt if the job does not
+// have that form. `tasks` is the number of launchers that were started, or 0 if it is unknown, as in a batch script.
 std::optional<TaskGroup> group_on_hosts(const PlatformFacts& facts, const BatchJob& job, int tasks) {
     const int nodes = static_cast<int>(job.hosts.size());
     const bool crowded = facts.mpi && facts.mpi->local_size > 1;
@@ -81,7 +83,8 @@ std::optional<TaskGroup> group_on_hosts(const PlatformFacts& facts, const BatchJ
     group.index = *place;
     group.node_names = job.hosts;
     name_step(facts, job, group);
-    if (tasks == 0 && facts.mpi && facts.mpi->rank > 0) {  // one of several, of which nobody says how many
+    // An MPI rank above 0 shows that several launchers were started, but their number is unknown.
+    if (tasks == 0 && facts.mpi && facts.mpi->rank > 0) {
         group.tasks = 0;
     } else if (tasks == 0) {
         group.doubt = job.advice + ", or start ddlaunch on each node with --nnodes " + std::to_string(nodes);
@@ -93,7 +96,8 @@ int tasks_of_mpi(const PlatformFacts& facts) {
     return facts.mpi ? facts.mpi->size : 0;
 }
 
-// Flux has no file of hosts. `flux hostlist` is missing in its older releases.
+// Returns the job's hosts by running a flux command, because Flux provides no host file. Older releases of Flux lack
+// `flux hostlist`, so `flux jobs` is the fallback.
 std::vector<std::string> ask_flux(const PlatformFacts& facts) {
     const std::vector<std::vector<std::string>> questions = {
         {"flux", "hostlist", "local"}, {"flux", "jobs", "-no", "{nodelist}", facts.text("FLUX_JOB_ID")}};
@@ -135,7 +139,8 @@ std::optional<TaskGroup> read_flux(const PlatformFacts& facts) {
 std::optional<TaskGroup> read_pbs(const PlatformFacts& facts) {
     const BatchJob job{facts.text("PBS_JOBID"), "PBS_JOBID", hosts_in_node_file(facts, "PBS_NODEFILE"), "PBS_NODEFILE",
                        "try --hostfile $PBS_NODEFILE"};
-    if (job.hosts.empty() && !facts.mpi && facts.number("PBS_NODENUM") > 0) {  // pbsdsh gives its tasks no node file
+    // This process is a task of pbsdsh, which gives its tasks no node file, so the hosts are unknown.
+    if (job.hosts.empty() && !facts.mpi && facts.number("PBS_NODENUM") > 0) {
         TaskGroup group;
         group.doubt = kTypeNodesAndEndpoint;
         return group;
@@ -148,7 +153,8 @@ std::optional<TaskGroup> read_lsf(const PlatformFacts& facts) {
     BatchJob job{facts.text("LSB_JOBID") + element, "LSB_JOBID", hosts_between_slots(facts.text("LSB_MCPU_HOSTS")),
                  "LSB_MCPU_HOSTS", "try --hostfile $LSB_DJOB_HOSTFILE"};
     const int by_jsrun = facts.number("JSM_NAMESPACE_SIZE");
-    if (by_jsrun > 0 && !job.hosts.empty()) {  // the first host only runs the batch script
+    // With jsrun, the first host in the list runs only the batch script and no tasks, so leave it out.
+    if (by_jsrun > 0 && !job.hosts.empty()) {
         job.hosts.erase(job.hosts.begin());
     }
     return group_on_hosts(facts, job, by_jsrun > 0 ? by_jsrun : tasks_of_mpi(facts));

@@ -1,4 +1,4 @@
-// The cloud services and Kubernetes operators of platform_readers.hpp.
+// Implements the readers of platform_readers.hpp for cloud services and Kubernetes operators.
 #include <algorithm>
 
 #include "base/host_text.hpp"
@@ -11,17 +11,20 @@ namespace ddl::plan {
 
 namespace {
 
-// Each with the variable that says it.
+// What a platform says about this node: the number of nodes, this node's index, and the address of the first node. Each
+// value is followed by the name of the environment variable that it came from.
 struct NumberedNode {
     int nodes;
     std::string nodes_variable;
     int index;
     std::string index_variable;
-    std::string head;  // HOST or HOST:PORT
+    std::string head;  // The first node's address, as HOST or HOST:PORT.
     std::string head_variable;
 };
 
-// In a terminal a person has typed the command, on one node alone. An mpirun has a group of its own.
+// Returns the group of launchers that `node` belongs to. Returns nullopt for a single node, and under mpirun, whose own
+// variables define the group. If stdin is a terminal, a person has probably typed the command on this node only, so the
+// group's `doubt` is set.
 std::optional<TaskGroup> group_around(const PlatformFacts& facts, const NumberedNode& node) {
     const Result<Endpoint> head = parse_endpoint(node.head, kRendezvousPort);
     if (facts.mpi || node.nodes < 2 || node.nodes > kMaxNodes) {
@@ -52,7 +55,8 @@ std::string master_of(const PlatformFacts& facts) {
     return host_and_port(facts.text("MASTER_ADDR"), has_port ? static_cast<std::uint16_t>(port) : kStaticPort);
 }
 
-// They count processes, of which a node may have several.
+// Returns a group with an unknown number of nodes, for a job that sets only WORLD_SIZE and MASTER_ADDR. WORLD_SIZE
+// counts processes, and a node may have several of them, so the user is told to pass --nnodes.
 std::optional<TaskGroup> group_of_unknown_nodes(const PlatformFacts& facts) {
     if (facts.mpi || facts.number("WORLD_SIZE") < 2 || !facts.has("MASTER_ADDR")) {
         return std::nullopt;
@@ -63,7 +67,7 @@ std::optional<TaskGroup> group_of_unknown_nodes(const PlatformFacts& facts) {
     return group;
 }
 
-// An entry that is not there is empty.
+// Returns the member `key` of a JSON object, or an empty node if there is no such member.
 const ConfigNode& json_entry(const ConfigNode& map, std::string_view key) {
     static const ConfigNode kNone;
     const auto found = std::ranges::find(map.items, key, &ConfigNode::key);
@@ -74,7 +78,9 @@ ConfigNode json_or_nothing(const std::string& text) {
     return read_json(text, "").value_or(ConfigNode());
 }
 
-// Volcano's plugins svc and env list the pods of each task. With several tasks, a pod's index does not say whose it is.
+// Reads the group from the variables of Volcano's plugins `svc` and `env`, which list the pods of each task in
+// VC_<TASK>_HOSTS. If the job has several tasks, VC_TASK_INDEX does not say which task this pod belongs to, so the user
+// is told to pass the flags.
 std::optional<TaskGroup> read_volcano_task(const PlatformFacts& facts) {
     std::vector<std::string> lists;
     for (const std::string& variable : facts.host.environment) {
@@ -99,7 +105,8 @@ std::optional<TaskGroup> read_volcano_task(const PlatformFacts& facts) {
 
 }  // namespace
 
-// The variables come from SageMaker's toolkit, which an image need not have.
+// SageMaker's training toolkit sets the SM_ variables, but a container image may lack that toolkit. The hosts are then
+// read from the file resourceconfig.json.
 std::optional<TaskGroup> read_sagemaker(const PlatformFacts& facts) {
     const bool by_variables = facts.has("SM_HOSTS");
     const std::string source = by_variables ? "SM_HOSTS" : "/opt/ml/input/config/resourceconfig.json";
@@ -118,7 +125,8 @@ std::optional<TaskGroup> read_sagemaker(const PlatformFacts& facts) {
                                 by_variables ? "SM_CURRENT_HOST" : source, hosts.front(), source});
 }
 
-// The main node is not told its address, and need not have index 0.
+// AWS Batch does not tell the main node its own address, so that node uses localhost. The main node need not have index
+// 0, so the nodes are renumbered to give it rank 0.
 std::optional<TaskGroup> read_aws_batch(const PlatformFacts& facts) {
     constexpr const char* kAddress = "AWS_BATCH_JOB_MAIN_NODE_PRIVATE_IPV4_ADDRESS";
     const int own = facts.number("AWS_BATCH_JOB_NODE_INDEX");
@@ -140,7 +148,8 @@ std::optional<TaskGroup> read_azure_ml(const PlatformFacts& facts) {
                                 master_of(facts), "MASTER_ADDR"});
 }
 
-// Pools 2 and 3 are parameter servers and evaluators. Older jobs call the first two "chief" and "worker".
+// Only Vertex AI's worker pools 0 and 1 take part, because pools 2 and 3 are parameter servers and evaluators. Older
+// jobs call the first two pools "chief" and "worker".
 std::optional<TaskGroup> read_vertex(const PlatformFacts& facts) {
     const ConfigNode spec = json_or_nothing(facts.text("CLUSTER_SPEC"));
     const ConfigNode& cluster = json_entry(spec, "cluster");
@@ -166,7 +175,9 @@ std::optional<TaskGroup> read_skypilot(const PlatformFacts& facts) {
                          "SKYPILOT_NODE_RANK", text.substr(0, text.find('\n')), "SKYPILOT_NODE_IPS"});
 }
 
-// Kubeflow's PET_* variables are flags, and its WORLD_SIZE may count processes. Volcano's and PAI's count pods.
+// Reads the group from the variables of a Kubernetes operator. Under Volcano and PAI, WORLD_SIZE is the number of pods.
+// Kubeflow's WORLD_SIZE may count processes instead, but Kubeflow also sets PET_* variables, which ddlaunch reads as
+// flags, so no group is returned for it.
 std::optional<TaskGroup> read_kubernetes(const PlatformFacts& facts) {
     if (facts.has("PET_NNODES") || facts.has("LOCAL_RANK")) {
         return std::nullopt;
@@ -183,7 +194,8 @@ std::optional<TaskGroup> read_kubernetes(const PlatformFacts& facts) {
     return group;
 }
 
-// With LOCAL_RANK this is a worker of some other launcher.
+// Detects an unknown platform that sets RANK, WORLD_SIZE and MASTER_ADDR. If LOCAL_RANK is set too, this process is a
+// worker of another launcher instead, and no group is returned.
 std::optional<TaskGroup> read_unknown_platform(const PlatformFacts& facts) {
     return facts.has("RANK") && !facts.has("LOCAL_RANK") ? group_of_unknown_nodes(facts) : std::nullopt;
 }

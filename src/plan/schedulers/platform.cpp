@@ -42,7 +42,9 @@ Platform platform_of(const SlurmAllocation& found) {
     }
     const std::string nodes = std::to_string(found.nodes);
     std::string where = "--ntasks-per-node=1";
-    if (found.in_terminal_of_srun) {  // whose step holds the nodes, and whose numbers srun would take over
+    // The Slurm step of this interactive shell already holds the nodes, so a new step needs --overlap. It also needs -N
+    // and -n, because srun would otherwise inherit the counts of the shell's step.
+    if (found.in_terminal_of_srun) {
         where = "--overlap -N " + nodes + " -n " + nodes;
     } else if (found.components > 1) {
         where = "--het-group=0-" + std::to_string(found.components - 1) + " " + where;
@@ -50,7 +52,8 @@ Platform platform_of(const SlurmAllocation& found) {
     return Allocation{"Slurm job " + found.job, found.nodes, "srun " + where};
 }
 
-// MPI's variables do not count nodes, so each process is taken for one.
+// Describes the launchers that an mpirun has started. MPI's variables give no number of nodes, so each process is
+// counted as one node.
 Platform platform_of(const MpiProcess& process) {
     if (process.size == 1) {
         return {};
@@ -68,8 +71,9 @@ Platform platform_of(const MpiProcess& process) {
 
 }  // namespace
 
-// A launcher that a worker starts is no task of the step any more; and what an mpirun has started is a process of it,
-// even where the mpirun itself used a step of Slurm to get there.
+// The order of the checks matters. A launcher that a ddlaunch worker has started (DDLAUNCH_SPAWN_ID is set) belongs to
+// no platform, although it inherits the platform's variables. A launcher that mpirun has started belongs to mpirun's
+// group, even if mpirun used a Slurm step to reach the node.
 Result<Platform> read_platform(const HostFacts& host, bool with_table) {
     const std::vector<std::string>& environment = host.environment;
     if (lookup(environment, "DDLAUNCH_SPAWN_ID").found) {

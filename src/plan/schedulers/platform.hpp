@@ -1,7 +1,9 @@
-// What a platform's variables say about the launchers that it has started, in the same terms for every platform.
+// Reads from the environment which launchers a platform (a scheduler, a cloud service or mpirun) has started, and
+// describes them in the same form for every platform.
 //
-// Pure; called by ask_scheduler(), which alone decides how much of it applies to the typed job. Knows nothing of the
-// command's flags. Slurm and mpirun are read here, all other platforms by plan/schedulers/platform_table.
+// This file knows nothing of the command's flags. Its caller, ask_scheduler(), decides how much of the result applies
+// to the job that the user has asked for. Slurm and mpirun are handled here, and all other platforms in
+// platform_table.hpp. Files are read only through HostFacts.
 #pragma once
 
 #include <cstdint>
@@ -15,43 +17,50 @@
 
 namespace ddl::plan {
 
-// The launchers that were started together with this one. A Setting without a text is not known.
+// Describes the launchers that the platform has started together with this one. A member of type Setting has an empty
+// text if its value is unknown. Each member named *_variable says where a value came from, for messages.
 struct TaskGroup {
-    std::string name;  // "Slurm step 123.0", "Open MPI"
-    int tasks = 0;     // launchers, this one included; 0: not known
-    int nodes = 0;     // that they run on; 0: not known
+    std::string name;  // The group's name in messages, such as "Slurm step 123.0" or "Open MPI".
+    int tasks = 0;     // The number of launchers, including this one, or 0 if it is unknown.
+    int nodes = 0;     // The number of nodes that the launchers run on, or 0 if it is unknown.
     int tasks_per_node = 1;
-    int index = 0;  // of this node
+    int index = 0;  // The index of this node in the group.
     std::string nodes_variable;
     std::string index_variable;
-    std::vector<std::string> node_names;  // by index; empty: not known
+    // The names of the nodes, in the order of their indices. The list is empty if they are unknown.
+    std::vector<std::string> node_names;
     std::string names_variable;
-    std::uint16_t port = 0;  // the first of kPortsOfStep at which they can meet; 0: none
-    std::string switches;    // above this node, from the top
+    // The first of kPortsOfStep consecutive ports that the launchers can use for their rendezvous, or 0 if there is
+    // none.
+    std::uint16_t port = 0;
+    std::string switches;  // The network switches above this node, from the top down, as in "core.leaf7".
     std::string order_variable;
     Setting job_id;
     Setting workers;
-    std::int64_t job_ends = 0;  // seconds since 1970; 0: not known
+    // The time at which the platform will end the job, in seconds since 1970, or 0 if it is unknown.
+    std::int64_t job_ends = 0;
     bool has_munge = false;
     std::string one_per_node;  // the command that starts one task on each node: "srun --ntasks-per-node=1"
     std::string more_nodes;    // the command that takes a number of nodes: "srun -N"
-    std::string head;          // without node_names: the host of node 0
-    bool one_console = true;   // it shows the output of all nodes in one place
+    std::string head;          // The host of node 0, for platforms that provide no `node_names`.
+    bool one_console = true;   // Whether the platform shows the output of all nodes in one place.
     bool is_of_table = false;
-    // Not empty: the job has several nodes, but nothing says that a launcher was started on each. What to type for it.
+    // This is set if the job has several nodes, but it is uncertain that a launcher was started on each of them. The
+    // text tells the user what to type to run one job across all nodes.
     std::string doubt;
 };
 
-// A shell or a batch script that holds several nodes, and runs on one of them.
+// Describes a shell or a batch script that has several nodes allocated, but runs on only one of them.
 struct Allocation {
-    std::string name;  // "Slurm job 123"
+    std::string name;  // The allocation's name in messages, such as "Slurm job 123".
     int nodes = 1;
-    std::string starter;  // what to put before a command, to run it once on each node
+    std::string starter;  // The srun prefix that runs a command once on each node.
 };
 
 using Platform = std::variant<std::monostate, Allocation, TaskGroup>;
 
-// Error: the variables are incomplete or contradict each other. `with_table`: also ask the platforms of the table.
+// Detects the platform from the environment. Fails if its variables are incomplete or contradict each other. If
+// `with_table` is false, only Slurm and mpirun are considered, and not the platforms of platform_table.hpp.
 [[nodiscard]] Result<Platform> read_platform(const HostFacts& host, bool with_table);
 
 }  // namespace ddl::plan

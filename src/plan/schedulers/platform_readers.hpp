@@ -1,6 +1,8 @@
-// How each platform of plan/schedulers/platform_table says who takes part in a job.
+// Declares a reader function for each platform in platform_table.hpp. A reader finds out from the platform's variables
+// and files which nodes take part in the job.
 //
-// A reader gives no group where the job has one node, or where it cannot tell. The table fills in the name.
+// A reader returns nullopt if the job has only one node, or if it cannot tell. read_group_of_table() fills in the name
+// of the returned group.
 #pragma once
 
 #include <optional>
@@ -24,11 +26,11 @@ struct PlatformFacts {
     [[nodiscard]] bool has(std::string_view variable) const {
         return !lookup(host.environment, variable).value.empty();
     }
-    // -1: it is not set, or no number.
+    // Returns the value of an environment variable as a count, or -1 if the variable is not set or is no valid count.
     [[nodiscard]] int number(std::string_view variable) const {
         return parse_count(text(variable), 0, kMaxNodes * kMaxWorkersPerNode).value_or(-1);
     }
-    // Empty: it cannot be read.
+    // Returns the contents of a file, or an empty string if the file cannot be read.
     [[nodiscard]] std::string file(const std::string& path) const {
         return host.read_file && !path.empty() ? host.read_file(path).value_or("") : "";
     }
@@ -37,19 +39,23 @@ struct PlatformFacts {
 inline constexpr const char* kTypeNodesAndEndpoint =
     "start ddlaunch on each node with --nnodes and --rdzv-endpoint HOST:29400";
 
-// batch_systems.cpp: they list hosts, and something else starts the launchers.
+// These readers are in batch_systems.cpp. A batch system lists the job's hosts, and a separate tool such as mpirun
+// starts the launchers on them.
 [[nodiscard]] std::optional<TaskGroup> read_flux(const PlatformFacts& facts);
-[[nodiscard]] std::optional<TaskGroup> read_pbs(const PlatformFacts& facts);  // also with Cray's PALS
+// This reader also handles PBS jobs that use Cray's PALS launcher.
+[[nodiscard]] std::optional<TaskGroup> read_pbs(const PlatformFacts& facts);
 [[nodiscard]] std::optional<TaskGroup> read_lsf(const PlatformFacts& facts);
 [[nodiscard]] std::optional<TaskGroup> read_grid_engine(const PlatformFacts& facts);
 
-// container_services.cpp: they start the command once on each node, and number the nodes.
+// These readers are in container_services.cpp. Their platforms start the command once on each node, and number the
+// nodes.
 [[nodiscard]] std::optional<TaskGroup> read_sagemaker(const PlatformFacts& facts);
 [[nodiscard]] std::optional<TaskGroup> read_aws_batch(const PlatformFacts& facts);
 [[nodiscard]] std::optional<TaskGroup> read_azure_ml(const PlatformFacts& facts);
 [[nodiscard]] std::optional<TaskGroup> read_vertex(const PlatformFacts& facts);
 [[nodiscard]] std::optional<TaskGroup> read_skypilot(const PlatformFacts& facts);
-[[nodiscard]] std::optional<TaskGroup> read_kubernetes(const PlatformFacts& facts);  // Volcano, PAI
+// This reader handles the Kubernetes operators Volcano and PAI.
+[[nodiscard]] std::optional<TaskGroup> read_kubernetes(const PlatformFacts& facts);
 [[nodiscard]] std::optional<TaskGroup> read_unknown_platform(const PlatformFacts& facts);
 
 }  // namespace ddl::plan

@@ -11,17 +11,20 @@ namespace {
 
 struct PlatformRow {
     const char* name;
-    std::array<const char*, 2> markers;  // variables, of which it sets at least one
+    // The platform is recognized if at least one of these environment variables is set.
+    std::array<const char*, 2> markers;
     std::optional<TaskGroup> (*read)(const PlatformFacts&);
-    // Seconds: a little less than it waits between its first signal and SIGKILL. Never below torchrun's 30, since a
-    // site may wait longer than the platform does by default.
+    // The default shutdown timeout in seconds, which is a little less than the platform waits between its first signal
+    // and SIGKILL. 0 keeps the usual default. The value is never below torchrun's 30 s, because a site may have
+    // configured a longer wait than the platform's default.
     int shutdown_timeout = 0;
     PlatformStop stop = PlatformStop::kTerm;
     const char* failure_file = "";
     bool is_pod = false;
 };
 
-// The first that fits counts: Flux runs inside other batch systems, and the cloud services on Kubernetes.
+// The first matching row is used, so the order matters: Flux may run inside another batch system, and the cloud
+// services may run on Kubernetes.
 constexpr std::array kPlatforms = {
     PlatformRow{"Flux", {"FLUX_JOB_ID", "FLUX_URI"}, read_flux},
     PlatformRow{"PBS", {"PBS_JOBID"}, read_pbs},
@@ -46,7 +49,8 @@ constexpr std::array kPlatforms = {
                 true},
 };
 
-// What Slurm or another launcher has started answers to that, wherever it runs.
+// Whether Slurm, ddlaunch or torchrun has started this process. The process is then controlled by that starter, and the
+// platforms of the table are ignored even if their variables are set.
 bool is_started_by_another(const PlatformFacts& facts) {
     return facts.has("SLURM_JOB_ID") || facts.has("SLURM_JOBID") || facts.has("DDLAUNCH_SPAWN_ID") ||
            facts.has("TORCHELASTIC_RUN_ID");
@@ -69,11 +73,13 @@ PlatformPlan read_platform_plan(const HostFacts& host) {
     if (row == nullptr || is_started_by_another(facts)) {
         return {};
     }
-    // A terminal is a person's, in `kubectl exec -it` or an interactive job: no controller waits for this process.
+    // If stdin is a terminal, a person has started this process, with `kubectl exec -it` or in an interactive job. No
+    // controller of the platform waits for the process, so the platform's rules for stopping do not apply.
     if (host.stdin_is_terminal) {
         return {row->name, false, {}, PlatformStop::kTerm, ""};
     }
-    // The hosts of --hostfile need the same limits, whether or not they see the platform's variables.
+    // A launcher that --hostfile or mpirun has started gets no timeout from the platform. All hosts of such a job need
+    // the same timeout, but only some of them may see the platform's variables.
     const bool by_mpirun = row->is_pod && read_mpi(host.environment).value_or(std::nullopt).has_value();
     if (host.by_starter || host.is_another || by_mpirun) {
         return {row->name, false, {}, row->stop, ""};

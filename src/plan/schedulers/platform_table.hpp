@@ -1,8 +1,9 @@
-// The platforms other than Slurm, in one table: how each is recognised, who takes part, and how it stops a job.
+// Describes the platforms other than Slurm in one table: how each is recognised, how to find the nodes of a job on it,
+// and how it stops a job.
 //
-// Pure but for HostFacts' injected look at node files. A further platform is a row, and a reader if it lists its nodes
-// in a new way. A variable or file that cannot be read counts as not said: it must not fail a job that needs none of
-// it.
+// This file does I/O only through the callbacks in HostFacts. To support another platform, add a row to the table, and
+// a reader function if the platform lists its nodes in a new way. A variable or file that cannot be read counts as
+// absent, so that it cannot fail a job that does not need it.
 #pragma once
 
 #include <optional>
@@ -16,7 +17,8 @@ namespace ddl::plan {
 
 [[nodiscard]] PlatformPlan read_platform_plan(const HostFacts& host);
 
-// None: the platform does not say that the job has several nodes. `mpi`: what an mpirun says about this process.
+// Returns the launchers that the platform has started together with this one, or nullopt if the platform does not say
+// that the job has several nodes. `mpi` holds what mpirun's variables say about this process, if they are set.
 [[nodiscard]] std::optional<TaskGroup> read_group_of_table(const HostFacts& host, const std::optional<MpiProcess>& mpi);
 
 }  // namespace ddl::plan

@@ -1,4 +1,5 @@
-// Kubernetes sets NAME_PORT=tcp://ADDRESS:PORT in all pods for each Service of their namespace.
+// Recognizes the variables NAME_PORT=tcp://ADDRESS:PORT that Kubernetes sets in a pod for each Service in its
+// namespace.
 //
 // Such a variable is neither the value of a flag nor a typing mistake, even if NAME begins with PET_ or DDL_.
 #pragma once

@@ -11,7 +11,7 @@ namespace ddl::plan {
 
 namespace {
 
-// What an operator sets to place a pod in its job.
+// The flags that a Kubernetes operator sets through PET_* variables, to tell a pod its place in the job.
 constexpr std::array kPlacing = {Flag::kNnodes, Flag::kNodeRank, Flag::kMasterAddr, Flag::kMasterPort,
                                  Flag::kRdzvEndpoint};
 
@@ -40,7 +40,8 @@ void drop_placing_variables(Requested& requested) {
     }
 }
 
-// The variables name another pod as the master of a static job.
+// Whether the job uses the static rendezvous and the environment gives this pod a node rank above 0, which means that
+// another pod is the master.
 bool is_later_static_node(const Requested& requested, const std::vector<std::string>& environment) {
     const std::string rank = requested.is_variable(Flag::kNodeRank)
                                  ? requested.text(Flag::kNodeRank)
@@ -51,7 +52,8 @@ bool is_later_static_node(const Requested& requested, const std::vector<std::str
 
 }  // namespace
 
-// Every node must come to the same answer, so a node rank counts whatever its value is.
+// All nodes of a job must come to the same result here. So any given node rank, even 0, counts as a sign that there are
+// other nodes.
 bool TypedJob::is_alone() const {
     if (standalone) {
         return true;
@@ -95,7 +97,8 @@ void read_as_torchrun(Requested& requested) {
     if (job.nodes.max > 1 && requested.text(Flag::kRdzvBackend) == "c10d") {
         requested.set(Flag::kRdzvEndpoint, {"localhost", "torchrun's default", false});
     }
-    // Without a port torchrun runs one node as with --standalone, whichever node the line calls the master.
+    // Without --master-port, torchrun runs a single-node job as if --standalone were given. It ignores --master-addr
+    // then, even if the node rank says that another node is the master.
     if (job.nodes.max == 1 && !requested[Flag::kMasterPort] && parse_integer(requested.text(Flag::kNodeRank)) > 0) {
         requested.unset(Flag::kMasterAddr);
     }
