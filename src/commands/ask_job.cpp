@@ -1,4 +1,4 @@
-// `ddlaunch status`, `stop`, `restart`, `drain` and `resize`.
+// Implements the subcommands that talk to a running job: `ddlaunch status`, `stop`, `restart`, `drain` and `resize`.
 #include <sys/ioctl.h>
 #include <unistd.h>
 
@@ -27,7 +27,9 @@ int not_done(const plan::AskJob& wish, const std::string& why, std::size_t remed
     return 1;
 }
 
-// The records answer in place of the error `why`, unless Slurm or another host has had something to say.
+// Reports that no running job was found, and returns exit code 1. If `ended` describes matching earlier launches, that
+// description is printed instead of the error `why`. The error is printed as well if the user's argument may name a
+// Slurm job or a host, or if a job id was given with a flag, since `why` may then be the answer of Slurm or that host.
 int not_running(const plan::AskJob& wish, const Result<EndedJobs>& ended, const std::string& why,
                 std::size_t remedy_bytes = 0) {
     if (wish.json || !ended || ended->text.empty()) {
@@ -55,9 +57,9 @@ std::string names_of(const std::vector<JobAddress>& jobs) {
     return join(names, ", ");
 }
 
-// For a word that is no whole id of a running job, `status` tries in turn: an id on record, the start of a running
-// job's id, the start of an id on record, and a host, which is what `as_host` holds. Commands that steer need the whole
-// id.
+// Resolves an argument of `ddlaunch status` that is not the full id of a running job. The argument is tried, in this
+// order, as the id of a recorded earlier launch, a prefix of a running job's id, a prefix of a recorded id, and a host
+// name. `as_host` is the result for the last case. Commands that change a job, such as `stop`, accept no prefix.
 Result<std::vector<JobAddress>> find_by_start(const plan::AskJob& wish, bool of_all_users, Result<EndedJobs>& ended,
                                               Result<std::vector<JobAddress>> as_host) {
     const EndedJobs::Word word = ended ? ended->word : EndedJobs::Word::kOther;
@@ -127,12 +129,15 @@ bool is_measuring(const wire::JobStatus& status) {
     return any_rank(status, [](const wire::RankStatus& rank) { return rank.usage && rank.usage->measuring; });
 }
 
-// 0.1.0 would answer a request for sampled stacks with a debugger, which stops the workers.
+// Whether the job seems to run ddlaunch 0.1.0, which reports neither a time account nor resource usage. That release
+// would answer a request for sampled stacks by attaching a debugger, which pauses the workers.
 bool cannot_sample(const wire::JobStatus& status) {
     return !status.account && !any_rank(status, [](const wire::RankStatus& rank) { return rank.usage.has_value(); });
 }
 
-// Agents never wait for a measurement: one request starts it, and a later one gets the result.
+// Sends `request` to the job and returns the answer. A status may need a measurement (resource usage or stack samples),
+// and an agent never delays its answer for that. So a first request starts the measurement, and this function waits and
+// asks again for the result.
 JobAnswer ask_and_measure(const JobAddress& job, const control::Request& request, const plan::AskJob& wish) {
     if (request.steers()) {
         return ask_job(job, request);
@@ -206,7 +211,8 @@ core::ResumeWait::Outcome await_resume(const JobAddress& job, const control::Req
 }
 
 int restart_job(const JobAddress& job, const control::Request& request, const plan::AskJob& wish) {
-    // The first request keeps the agent from leaving, even if the new workers finish at once.
+    // Send GetResumes before the restart. That request makes the agent stay until we have fetched the result of the
+    // resume, even if the restarted workers finish at once.
     JobAnswer answer = ask_for(job, request, control::GetResumes{});
     answer = answer ? ask_job(job, request) : answer;
     if (!answer) {

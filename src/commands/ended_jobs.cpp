@@ -29,7 +29,8 @@ bool has_slurm_id(JobRecord& job, const std::string& name) {
     if (!asked || !own || (!asked->step.empty() && asked->step != own->step)) {
         return false;
     }
-    // The components of a heterogeneous job have consecutive numbers, and a step across them has the first.
+    // Slurm names a component of a heterogeneous job JOB+OFFSET, and gives it the job number JOB plus OFFSET. A step
+    // that spans several components has the number JOB, so both numbers match.
     if (const std::vector<std::string_view> parts = split(asked->job, '+'); parts.size() == 2) {
         const std::int64_t number = parse_integer(parts[0]).value_or(0) + parse_integer(parts[1]).value_or(0);
         return own->job == parts[0] || own->job == std::to_string(number);
@@ -67,7 +68,8 @@ std::string recorded_program(JobRecord& job) {
     return run::filled("{} on {}{}", {job["program"], job["node"], in_slurm});
 }
 
-// On a terminal, the text wraps below its own start.
+// Returns one line of output that consists of `label` and `text`. On a terminal, a long text is wrapped, and its
+// further lines are indented by the width of the label.
 std::string labelled_row(const std::string& label, const std::string& text, TerminalStyle style,
                          std::string_view colour = {}) {
     const std::string plain = run::plain_text(text);
@@ -86,7 +88,8 @@ std::string recorded_snapshot(JobRecord& job) {
     return text + "; see ddlaunch snapshots list " + plan::shell_word(job["snapshot_directory"]);
 }
 
-// A later write may have succeeded.
+// Whether a failed snapshot write has left the job's last steps unsaved. A recorded write error alone does not prove
+// that, because a later write may have succeeded.
 bool has_lost_steps_to_write_error(JobRecord& job) {
     const bool is_saved =
         !job["disk_step"].empty() && parse_integer(job["disk_step"]) >= parse_integer(job["last_step"]);
@@ -151,12 +154,15 @@ std::string launch_list(std::span<JobRecord> jobs, std::size_t most, TerminalSty
 }  // namespace
 
 bool is_start_of_id(const std::string& word, const std::string& id) {
-    return word.size() >= 4 && id.starts_with(word) && !parse_slurm_job_id(id);  // job 1234 is not job 12345
+    // Slurm ids never match by prefix, because job 1234 is unrelated to job 12345.
+    return word.size() >= 4 && id.starts_with(word) && !parse_slurm_job_id(id);
 }
 
 EndedJobs describe_ended_jobs(const plan::AskJob& command, const std::vector<std::string>& texts, TerminalStyle style) {
     constexpr std::size_t kMaxCandidates = 20;
-    constexpr std::size_t kMaxEarlier = 5;  // The last job stays visible in a window of 24 rows.
+    // At most this many earlier launches are listed, so that the details of the latest launch stay visible in a
+    // terminal with 24 rows.
+    constexpr std::size_t kMaxEarlier = 5;
     std::vector<JobRecord> named;
     std::vector<JobRecord> begun;
     bool has_damaged = false;

@@ -1,6 +1,7 @@
 // Replaces this process by another program, for subcommands that another program carries out.
 //
-// Called before anything has started, so nothing needs to be cleaned up. The environment is passed on.
+// Callers use exec() before ddlaunch has started anything, so nothing needs to be cleaned up. The new program inherits
+// the environment.
 #pragma once
 
 #include <unistd.h>
@@ -11,7 +12,8 @@
 
 namespace ddl::commands {
 
-// Returns only with an errno. A first word without a slash is looked up in PATH.
+// Executes `command` with execvp(), which looks up a program name without a slash in PATH. Returns only if that call
+// fails, and then returns errno.
 [[nodiscard]] inline int exec(std::vector<std::string> command) {
     std::vector<char*> words;
     words.reserve(command.size() + 1);

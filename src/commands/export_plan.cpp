@@ -12,7 +12,8 @@ namespace {
 
 constexpr char kMetadataKey[] = "__metadata__";
 constexpr std::string_view kOmittedPrefix = ".omitted.";
-constexpr std::size_t kMaxSafetensorsHeaderBytes = 100'000'000;  // the library refuses a larger one
+// The safetensors library refuses to read a file whose header is larger than this.
+constexpr std::size_t kMaxSafetensorsHeaderBytes = 100'000'000;
 
 bool has_safetensors_type(const state::Piece& piece) {
     static const std::map<std::string_view, std::uint64_t> sizes{
@@ -105,14 +106,16 @@ Result<std::string> ExportPlan::finish(std::map<std::string, std::string> metada
                 {"no shard of ", name, " has the element at ", state::extents_text(tensor.missing.front().offsets)}));
         }
         tensor.missing = {whole.box};
-        if (!has_safetensors_type(whole)) {  // the bytes of an element become a further axis
+        // safetensors lacks this element type, so store raw bytes, with an extra last axis for each element's bytes.
+        if (!has_safetensors_type(whole)) {
             metadata["type:" + name] = std::exchange(whole.type, "U8");
             whole.global_shape.push_back(std::exchange(whole.element_bytes, 1));
             whole.box = state::whole_box(whole.global_shape);
         }
         in_file.push_back(&whole);
     }
-    // The format allows no gaps, so only this order aligns each tensor.
+    // Put the tensors with the largest elements first. safetensors allows no padding between tensors, so this order is
+    // what keeps each tensor aligned to its element size.
     std::ranges::stable_sort(in_file, std::greater<>(), &state::Piece::element_bytes);
     std::string json = "{" + metadata_entry_of(metadata);
     std::uint64_t end = 0;

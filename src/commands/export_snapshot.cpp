@@ -19,7 +19,8 @@ namespace {
 using state::Box;
 using state::Piece;
 
-// So many bytes are copied at a time. That also bounds the list of reads, which may have an entry for each element.
+// A tensor is copied in slabs (rectangular blocks) of at most this many bytes. This also bounds the list of reads for
+// one slab, which in the worst case has an entry for each element.
 constexpr std::uint64_t kExportSlabBytes = std::uint64_t{1} << 20U;
 
 unexpected<Error> cannot_write_export(const std::string& output, int error) {
@@ -56,9 +57,9 @@ public:
         if (const Result<void> planned = for_each_piece(&SafetensorsExport::plan_piece); !planned) {
             return unexpected(planned.error());
         }
-        const Result<std::string> header = plan_.finish({{"format", "pt"},  // Transformers asks for this
-                                                         {"step", std::to_string(id_.step)},
-                                                         {"world_size", std::to_string(id_.world_size)}});
+        // Hugging Face Transformers requires this key.
+        const Result<std::string> header = plan_.finish(
+            {{"format", "pt"}, {"step", std::to_string(id_.step)}, {"world_size", std::to_string(id_.world_size)}});
         if (!header) {
             return unexpected(header.error());
         }
@@ -117,7 +118,8 @@ private:
         return {};
     }
 
-    // The whole tensor begins at `start`. Returns 0 or errno.
+    // Writes the row-major `bytes` of one slab to their places in the output file, in which the whole tensor begins at
+    // the offset `start`. Returns 0 or errno.
     [[nodiscard]] int write_slab(std::uint64_t start, const Piece& piece, const Box& slab,
                                  std::string_view bytes) const {
         const std::uint64_t size = piece.element_bytes;
@@ -153,7 +155,7 @@ Result<ExportSummary> export_snapshot(const std::string& directory, const wire::
         return fail(
             "it has no named tensors; take the snapshots with Training or resumable, of ddlaunch 0.4.0 or later");
     }
-    std::error_code ignored;  // writing the file will say what is wrong
+    std::error_code ignored;  // An error can be ignored here, because writing the file below will report it.
     const std::filesystem::file_status present = std::filesystem::symlink_status(output, ignored);
     if (exists(present) && !is_regular_file(present)) {
         return fail(output + " is not a regular file");

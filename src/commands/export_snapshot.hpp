@@ -1,7 +1,8 @@
-// Writes a snapshot of named pieces as one safetensors file, for `ddlaunch snapshots export`.
+// Writes the named tensors of a snapshot to one safetensors file, for `ddlaunch snapshots export`.
 //
-// Blocks. It verifies each block that it reads, and holds one part's table and a few MiB of a tensor at a time.
-// The file gets its name only when it is complete.
+// export_snapshot() blocks until the file is written, and verifies the checksum of each block that it reads. It keeps
+// only one snapshot file's table of contents and a few MiB of tensor data in memory at a time. The output file appears
+// under its name only when it is complete.
 #pragma once
 
 #include <string>

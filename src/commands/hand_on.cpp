@@ -1,4 +1,5 @@
-// A link named `accelerate` hides the real program, which has commands besides `launch`.
+// Forwards a command to the next program of the same name in PATH. A symlink to ddlaunch named `accelerate` hides the
+// real program, but ddlaunch implements only `accelerate launch`, so the real program must run all other commands.
 
 #include <cstdlib>
 #include <cstring>
@@ -12,7 +13,8 @@
 namespace ddl::commands {
 namespace {
 
-// What was tried for which command line: the next program may be a wrapper that calls the link, or another ddlaunch.
+// This variable lists a digest of each command line, with the program's path, that has already been forwarded. It
+// prevents an endless loop if the next program in PATH is another ddlaunch, or a wrapper that calls the symlink again.
 constexpr char kTriedVariable[] = "DDLAUNCH_HANDED_ON";
 
 }  // namespace

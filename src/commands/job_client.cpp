@@ -53,13 +53,15 @@ Expected<os::Fd, NoAnswer> call_agent(const std::string& path, bool of_any_user,
                       ::connect(fd.get(), reinterpret_cast<const sockaddr*>(&address), sizeof address) == 0 &&
                       ::getsockopt(fd.get(), SOL_SOCKET, SO_PEERCRED, &peer, &size) == 0 && peer.uid == info.st_uid;
     if (!ours) {
-        const bool waited = errno == EAGAIN || errno == EINTR;  // a frozen agent's queue of calls fills up
+        // connect() times out if the agent is frozen and its listen queue has filled up.
+        const bool waited = errno == EAGAIN || errno == EINTR;
         return no_answer(kSilentHere, waited);
     }
     return fd;
 }
 
-// False: more is to come.
+// Passes one received message to `reader`. Returns true, and sets `answer`, once the reply is complete or turns out to
+// be invalid. Returns false if more chunks of the reply must be read.
 bool take_answer(control::Reader& reader, const wire::Message& message, JobAnswer& answer) {
     const auto* chunk = std::get_if<wire::ControlChunk>(&message);
     auto reply = reader.take(chunk != nullptr ? *chunk : wire::ControlChunk());
@@ -173,7 +175,8 @@ std::set<std::string> agent_sockets() {
     return paths;
 }
 
-// Empty if it is this user's. By number: a directory service that hangs must not hold up the list.
+// Returns "user UID" for the owner of the file, or an empty string if this user owns it. The uid is not converted to a
+// name, because a hanging directory service such as LDAP would then block the listing of jobs.
 std::string other_owner_of(const std::string& path) {
     struct stat info {};
     return ::lstat(path.c_str(), &info) == 0 && info.st_uid != ::geteuid() ? "user " + std::to_string(info.st_uid) : "";
@@ -205,7 +208,8 @@ Result<std::vector<JobAddress>> find_jobs(const plan::AskJob& wish, bool of_all_
     const std::string first = endpoints.empty() ? job : host_and_port(endpoints.front().host, endpoints.front().port);
     const std::vector<FoundAgent> agents = local_agents(of_all_users);
     std::vector<JobAddress> found;
-    std::set<std::string> names;  // several agents of one job may share a machine
+    // This set avoids listing a job twice when several of its agents run on this machine.
+    std::set<std::string> names;
     for (const FoundAgent& agent : agents) {
         // An agent that does not answer has no id and no endpoint, so it fits only if nothing was asked for.
         const bool fits = (job.empty() || job == agent.job_id || first == agent.endpoint) &&
@@ -218,7 +222,8 @@ Result<std::vector<JobAddress>> find_jobs(const plan::AskJob& wish, bool of_all_
         const Result<JobAddress> address = find_slurm_job(*id, wish, agents);
         return address ? Result<std::vector<JobAddress>>(std::vector{*address}) : unexpected(address.error());
     }
-    // ddlaunch draws ids of 16 hex digits. The names that Docker gives to hosts have 12.
+    // An argument of 16 hex digits is taken for a job id that ddlaunch has generated, and not for a host name. Docker's
+    // generated host names are hex too, but have 12 digits.
     const bool is_drawn_id = job.size() == 16 && job.find_first_not_of("0123456789abcdef") == std::string::npos;
     if (found.empty() && (job.empty() || endpoints.empty() || is_drawn_id)) {
         const std::string& wanted = job.empty() ? job_id : job;
@@ -248,7 +253,9 @@ JobAnswer ask_job(const JobAddress& address, const control::Request& request) {
         }
     }
     if (const auto* refusal = answer ? std::get_if<control::Refusal>(&*answer) : nullptr) {
-        return no_answer(refusal->reason, !address.socket.empty());  // at a port it may be another job by now
+        // After a refusal, the job may still be running only if we asked through its Unix socket. A TCP port may belong
+        // to another job by now.
+        return no_answer(refusal->reason, !address.socket.empty());
     }
     if (answer && !is_reply_to(request, *answer)) {
         return no_answer("the agent's reply does not fit the request", false);

@@ -1,6 +1,8 @@
-// The asking side of `ddlaunch status` and its relatives: finds jobs, and exchanges one request with an agent.
+// Implements the client side of `ddlaunch status`, `stop` and similar subcommands: it finds running jobs, sends a
+// request to one of a job's agents, and returns the reply.
 //
-// Blocks, for a bounded time. On this machine it calls only the sockets of this user's agents, unless root lists jobs.
+// Every function blocks for a bounded time. On this machine, the client connects only to the Unix sockets of this
+// user's agents, except when root lists the jobs of all users.
 #pragma once
 
 #include <functional>
@@ -16,34 +18,40 @@ namespace ddl::commands {
 
 struct NoAnswer {
     std::string message;
-    bool may_be_there = false;  // the agent is frozen, busy or out of reach, rather than gone
-    bool lacks_token = false;   // the job has none, but the request has
+    bool may_be_there = false;  // Whether the agent may still exist, and is only frozen, busy or unreachable.
+    // Whether the request failed because it uses a token, while the job has no token.
+    bool lacks_token = false;
 };
 using JobAnswer = Expected<control::Body, NoAnswer>;
 
 struct JobAddress {
     std::string socket{};  // a local agent's socket; if it is empty, the relay or the endpoints are used
     std::vector<plan::Endpoint> endpoints{};
-    std::string name{};                                         // for people
-    std::string other_user{};                                   // whose job it is; empty: the caller's
-    bool may_lack_token = false;                                // then it is asked again without the request's
+    std::string name{};  // The job's name as it appears in messages.
+    // The job's owner, as in "user 1001". It is empty if the job belongs to the calling user.
+    std::string other_user{};
+    // If this is true and the job turns out to have no token, the request is repeated without a token.
+    bool may_lack_token = false;
     std::function<JobAnswer(const control::Request&)> relay{};  // sends a request to an agent through srun
 };
 
 struct FoundAgent {
     JobAddress address{};
     std::string job_id{};
-    std::string slurm_step{};  // "8.0"; empty: it runs outside Slurm, or is of an older release
+    // The agent's Slurm step, such as "8.0". It is empty outside Slurm, and for an agent of an older release.
+    std::string slurm_step{};
     std::string endpoint{};
-    bool answers = true;  // false: it is frozen or busy, and only its address is known
+    bool answers = true;  // If this is false, the agent is frozen or busy, and only `address` is known.
 };
 
 [[nodiscard]] std::vector<FoundAgent> local_agents(bool of_all_users);
 
-// `wish.job` is an id, a Slurm job's id, an endpoint or empty. Jobs on this machine go first. Never an empty list.
+// Finds the jobs that match `wish.job`, which is a job id, a Slurm job id, an endpoint, or empty for any local job. A
+// match on this machine takes precedence over remote jobs. Returns an error rather than an empty list.
 [[nodiscard]] Result<std::vector<JobAddress>> find_jobs(const plan::AskJob& wish, bool of_all_users);
 
-// The reply is of the kind that fits. Over the network the request's token is proved, and not sent.
+// Sends `request` to the job and waits for the reply. A successful result always holds the type of reply that belongs
+// to the request. Over the network, the client proves that it knows the request's token, but never sends the token.
 [[nodiscard]] JobAnswer ask_job(const JobAddress& address, const control::Request& request);
 
 }  // namespace ddl::commands

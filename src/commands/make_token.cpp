@@ -1,4 +1,4 @@
-// `ddlaunch token`: makes the token file that later jobs of this user find by themselves.
+// Implements `ddlaunch token`, which creates the token file that this user's later jobs find automatically.
 #include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -18,8 +18,8 @@ namespace {
 
 constexpr int kNewTokenBytes = 32;
 
-// The name appears with its whole text, so nodes that share a home and run this at once all get the same token. False:
-// there is one already.
+// Writes a new random token to `path`. The file is created atomically, so nodes that share a home directory and run
+// this at the same time all end up with the same token. Returns false if the file exists and `replace` is false.
 Result<bool> write_token(const std::string& path, bool replace) {
     const std::size_t slash = path.rfind('/');
     if (const std::error_code error = slash == std::string::npos || slash == 0
@@ -30,7 +30,7 @@ Result<bool> write_token(const std::string& path, bool replace) {
     const std::string draft = path + "." + os::random_hex(8);
     const std::string text = os::random_hex(kNewTokenBytes) + "\n";
     const os::Fd file(::open(draft.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, S_IRUSR | S_IWUSR));
-    errno = file ? ENOSPC : errno;  // of a short write
+    errno = file ? ENOSPC : errno;  // A short write does not set errno, so preset it to ENOSPC for that case.
     const bool is_written =
         file && ::write(file.get(), text.data(), text.size()) == std::ssize(text) && ::fsync(file.get()) == 0;
     const bool is_placed = is_written && (replace ? std::rename : ::link)(draft.c_str(), path.c_str()) == 0;

@@ -30,18 +30,20 @@ namespace ddl::commands {
 namespace {
 
 struct StoredSnapshot {
-    std::vector<wire::PartName> parts;  // the finished ones
+    std::vector<wire::PartName> parts;  // The snapshot's part files that have been written completely.
     std::uint64_t missing = 0;
 };
 
 using StoredTrainings = std::map<wire::TrainingKey, state::TrainingFiles>;
-using StoredSnapshots = std::map<wire::SnapshotId, StoredSnapshot, std::greater<>>;  // the newest first
+// This map is ordered with the newest snapshot first.
+using StoredSnapshots = std::map<wire::SnapshotId, StoredSnapshot, std::greater<>>;
 using SnapshotRow = std::array<std::string, 7>;
 
 constexpr char kTrainersFolder[] = "_snapshots";
 
-// A trainer keeps out/_snapshots in .out.snapshots while `out` is empty. A link of that name is left when they move in,
-// and is removed later. Either name leads to the files.
+// Returns the directory that really holds the snapshots. While a trainer's output directory `out` is empty, its
+// snapshots are kept beside it in .out.snapshots instead of out/_snapshots. When they move into `out`, a symlink named
+// .out.snapshots remains for a while. The user may give either name: if it does not exist, the other one is tried.
 std::string place_of(const std::string& directory) {
     constexpr std::string_view kBeside = ".snapshots";
     std::error_code error;
@@ -88,7 +90,7 @@ std::string size_text(std::uint64_t bytes) {
     return unit == 0 ? run::filled("{} B", {bytes}) : run::filled("{}.{} {}", {tenths / 10, tenths % 10, kUnits[unit]});
 }
 
-// "complete", or how many of its parts the directory has.
+// Returns "complete", or how many of the snapshot's parts are in the directory, as in "3 of 4 parts".
 std::string completeness(const wire::SnapshotId& id, std::uint64_t missing) {
     return missing == 0 ? "complete" : run::filled("{} of {} parts", {id.part_count() - missing, id.part_count()});
 }
@@ -98,12 +100,13 @@ bool is_abandoned(const wire::SnapshotId& id, const std::optional<state::Trainin
            (id.step > record->history.went_back_to || id.run > record->history.went_back_run);
 }
 
-// A resume passes over such a snapshot, because the program has failed to load it.
+// Whether the snapshot is marked as rejected because the program has failed to load it. A resume skips such a snapshot.
 bool is_marked_as_rejected(const wire::SnapshotId& id, const state::TrainingFiles& files) {
     return std::ranges::count(files.others, wire::failed_loads_name(id, wire::kMaxFailedLoads)) > 0;
 }
 
-// An identity is free text, so all of it is hidden if any word suggests a secret.
+// Returns the training's description with secrets hidden. The identity is free text chosen by the user, so the whole
+// identity is hidden if any word in it suggests a secret.
 state::Description shown_description(const std::optional<state::TrainingRecord>& record) {
     state::Description shown = record ? record->description : state::Description();
     shown.identity = plan::without_secret(shown.identity, shown.identity);
@@ -185,7 +188,8 @@ public:
         : path_(std::move(path)), trainings_(std::move(trainings)) {
     }
 
-    // Keeps only the training with this name, or only the snapshots of this step. False: there is none.
+    // Narrows the directory's contents to `selection`, which is either the name of a training or a step number. Returns
+    // false if nothing matches.
     [[nodiscard]] bool select(const std::string& selection) {
         const auto key = wire::training_in_name(selection);
         const auto is_other_step = [&selection](const std::optional<wire::SnapshotId>& id) {
@@ -258,7 +262,8 @@ public:
                                     {id.step, wire::training_name(key), state, damage.empty() ? ", intact" : damage});
             }
         }
-        has_found_fault_ = has_found_fault_ || trainings_.empty();  // probably the wrong directory
+        // An empty directory fails the verification, because the user has probably named the wrong one.
+        has_found_fault_ = has_found_fault_ || trainings_.empty();
         return finish(text.empty() ? nothing_found() : text);
     }
 
@@ -323,7 +328,8 @@ private:
         return concat({path_, "/", name});
     }
 
-    // A trainer's snapshots are in a folder of its output directory, so the folders below are looked at too.
+    // Returns the message for a directory without snapshots. The message names any subfolders that do have snapshots,
+    // because a trainer keeps them in a subfolder of its output directory.
     [[nodiscard]] std::string nothing_found() const {
         std::string text = concat({"No snapshots are on disk in ", printable(path_), "\n"});
         std::set<std::string> folders{std::filesystem::path(path_) / kTrainersFolder};
@@ -403,13 +409,17 @@ private:
         return damage;
     }
 
-    // The record goes last. Without it, parts that an interrupted call leaves would look like those of release 0.3.0.
+    // Removes the selected files of one training, and returns false after an error. The training's record file is
+    // removed last. Otherwise an interrupted call would leave parts without a record, which look like snapshots of
+    // release 0.3.0.
     [[nodiscard]] bool remove_files(const state::TrainingFiles& files) {
         std::vector<std::string> names;
         for (const wire::PartName& part : files.parts) {
             names.push_back(wire::to_text(part));
         }
-        names.insert(names.end(), files.others.begin(), files.others.end());  // an unfinished part goes before its mark
+        // Remove the parts before the other files, which include the markers of unfinished parts. An unfinished part
+        // that was left without its marker would look complete.
+        names.insert(names.end(), files.others.begin(), files.others.end());
         if (!is_one_step_) {
             names.insert(names.end(), files.owners.begin(), files.owners.end());
             names.push_back(files.record);
@@ -425,11 +435,12 @@ private:
 
     std::string path_;
     StoredTrainings trainings_;
-    bool is_one_step_ = false;  // only the snapshots of one step are selected
+    bool is_one_step_ = false;  // Whether select() has narrowed the contents to the snapshots of one step.
     bool has_found_fault_ = false;
 };
 
-// Only a person is asked. The answer does not count if a further training has appeared meanwhile.
+// Whether all trainings in `path` may be discarded. If there are several, and stdin and stdout are terminals, the user
+// is asked to confirm. A "yes" does not count if another training has appeared while the question was open.
 bool may_discard_all(const std::string& path) {
     if (::isatty(STDIN_FILENO) != 1 || ::isatty(STDOUT_FILENO) != 1) {
         return true;

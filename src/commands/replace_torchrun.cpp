@@ -1,4 +1,5 @@
-// `ddlaunch replace-torchrun`: only a Python knows where its packages are, so it does the work (replace_torchrun.py).
+// Implements `ddlaunch replace-torchrun` by running replace_torchrun.py in the chosen Python interpreter, because only
+// that interpreter knows where its packages are installed.
 
 #include <cstring>
 #include <filesystem>

@@ -1,4 +1,8 @@
-"""What `ddlaunch replace-torchrun` runs by `python -c`. Arguments: on or off, the launcher, the text of the hook."""
+"""Installs or removes the import hook that makes torchrun start ddlaunch in this Python environment.
+
+`ddlaunch replace-torchrun` runs this script with `python -c`. The arguments are "on" or "off", the path of the ddlaunch
+binary, and the source code of the hook.
+"""
 import os
 import sys
 
@@ -6,7 +10,7 @@ NAME = "_ddlaunch_torchrun"
 
 
 def write(path: str, text: str) -> None:
-    """Another Python of this environment may be starting."""
+    """Writes the file atomically, because another Python process may be starting and reading it."""
     with open(path + ".new", "w", encoding="ascii") as file:
         file.write(text)
     os.replace(path + ".new", path)
@@ -16,7 +20,7 @@ def switch_on(stem: str, launcher: str, hook: str) -> None:
     import py_compile
 
     write(stem + ".py", hook)
-    py_compile.compile(stem + ".py", doraise=True)  # for users who may not write here
+    py_compile.compile(stem + ".py", doraise=True)  # Other users may lack the permission to write the .pyc file.
     write(stem + ".pth", f"import {NAME}; {NAME}.activate({launcher!a})\n")
     print(f"torchrun and torch.distributed.run of {sys.executable} now start {launcher}")
     print("to undo: ddlaunch replace-torchrun --undo --python " + sys.executable)
@@ -33,7 +37,10 @@ def switch_off(stem: str) -> None:
 
 
 def note_other_torchrun() -> None:
-    """An environment that borrows PyTorch from another one has no torchrun command of its own."""
+    """Warns if the torchrun in PATH belongs to another Python interpreter, which the hook does not affect.
+
+    That happens if this environment uses the PyTorch of another environment, and so has no torchrun command itself.
+    """
     import shutil
 
     own = os.path.dirname(sys.executable)
@@ -50,7 +57,7 @@ def main() -> None:
     if sys.hexversion < 0x03080000:
         raise OSError("Python 3.8 or newer is needed")
     if sys.path[0] == "":
-        del sys.path[0]  # the user's files must not replace the modules below
+        del sys.path[0]  # Files in the current directory must not shadow the standard modules imported later.
     import sysconfig
 
     wish, launcher, hook = sys.argv[1:]

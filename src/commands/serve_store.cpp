@@ -1,4 +1,5 @@
-// `ddlaunch store`: a store for clients of any job, without agents or workers.
+// Implements `ddlaunch store`, a standalone key-value store that serves the clients of any job, without agents or
+// workers.
 #include <csignal>
 #include <cstdio>
 
@@ -11,7 +12,9 @@
 namespace ddl::commands {
 
 int perform(const plan::ServeStore& wish, const plan::HostFacts& /*host*/) {
-    constexpr int kRanksPerAddress = 512;  // scales the limit of silent connections; there is no job that would tell
+    // The store's limit on connections that have not sent anything yet scales with the number of ranks per client
+    // address. A standalone store has no job from which to learn that number, so it assumes this one.
+    constexpr int kRanksPerAddress = 512;
     static_cast<void>(os::raise_descriptor_limit());
     const Result<os::SignalSource> signals = os::SignalSource::open({SIGINT, SIGTERM});
     if (!signals) {

@@ -16,7 +16,8 @@ int print(const std::string& text) {
 }
 
 int complain(const Error& error) {
-    // Only the first of several lines has the prefix, and only the last can have a remedy.
+    // If the message has several lines, only the first gets the prefix "ddlaunch: ", and the suggested fix follows the
+    // last.
     const UserMessage whole = message_of(error);
     const std::vector<std::string_view> lines = split(whole.what, '\n');
     for (std::size_t index = 0; index < lines.size(); ++index) {

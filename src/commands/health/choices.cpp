@@ -23,7 +23,8 @@ std::vector<int> partners(int node, int nodes) {
     const int next = (node + 1) % nodes;
     const int previous = (node + nodes - 1) % nodes;
     const int half = nodes / 2;
-    const bool left_over = node == 2 * half;  // the last of an odd number
+    // With an odd number of nodes, the last node is left over when the nodes are paired.
+    const bool left_over = node == 2 * half;
     const bool next_first = node % 2 == 0 && !left_over;
     const int opposite = left_over ? half - 1 : (node + half) % (2 * half);
     const int extra = nodes % 2 == 1 && node == half - 1 ? nodes - 1 : node;

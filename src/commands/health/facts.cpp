@@ -9,7 +9,8 @@ namespace {
 
 constexpr std::int64_t kLongestList = 64;
 
-// A line for each field. One class for both directions, so that the fields are listed once.
+// Encodes or decodes a struct as text, with one line for each field. The same class does both, so that each struct's
+// fields need to be listed only once.
 class Lines {
 public:
     Lines() = default;

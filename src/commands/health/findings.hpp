@@ -1,6 +1,7 @@
-// What a test has found wrong, and how that reads: what, where, why it matters, what to do.
+// Collects the problems that `ddlaunch test` has found, and formats each with what is wrong, on which nodes, why it
+// matters, and how to fix it.
 //
-// Pure. Collected by commands/health/judge, printed by the first node's worker.
+// This file does no I/O. judge.hpp produces the findings, and the worker on the first node prints them.
 #pragma once
 
 #include <cstddef>
@@ -16,9 +17,10 @@
 
 namespace ddl::commands::health {
 
-using Nodes = std::vector<NodeFacts>;  // by node rank
+using Nodes = std::vector<NodeFacts>;  // The facts of all nodes, indexed by node rank.
 
-// kError: workers cannot talk to each other. kWarning: the job may be slow, or fail later.
+// kError means that a device is broken or that workers cannot communicate. kWarning means that the job may be slow, or
+// may fail later.
 enum class Severity : std::uint8_t { kError, kWarning };
 
 struct Advice {
@@ -30,10 +32,10 @@ struct Advice {
 struct Finding {
     Advice advice;
     std::string what;
-    std::vector<std::size_t> nodes;  // never empty
+    std::vector<std::size_t> nodes;  // The ranks of the affected nodes. There is always at least one.
 };
 
-// The same thing on many nodes is one finding.
+// Collects findings. Problems with the same text on several nodes are merged into one finding that lists those nodes.
 class Findings {
 public:
     void add(const Advice& advice, std::size_t node, std::initializer_list<std::string_view> what);
@@ -41,18 +43,22 @@ public:
 
 private:
     std::vector<Finding> list_;
-    std::map<std::string, std::size_t> places_;  // in list_, by `what`
+    std::map<std::string, std::size_t> places_;  // Maps the `what` text of each finding to its index in list_.
 };
 
-// The first place that has the most frequent value. Empty values do not count; 0 if there is no other.
+// Returns the index of the first occurrence of the most frequent non-empty value, or 0 if all values are empty.
 [[nodiscard]] std::size_t most_usual(const std::vector<std::string>& values);
 
-[[nodiscard]] std::string names_of(const std::vector<std::size_t>& some, const Nodes& nodes);  // "h1, h2 and 9 more"
-[[nodiscard]] std::string rate_text(std::int64_t block_us);                                    // "940 Mbit/s"
-[[nodiscard]] std::string bandwidth_text(std::int64_t megabytes);                              // "12.5 GB/s"
-[[nodiscard]] std::string explained(std::string_view what, const Advice& advice);  // three lines, the last one open
+// Lists the names of the nodes with the ranks in `some`. A long list is cut short, as in "h1, h2 and 9 more".
+[[nodiscard]] std::string names_of(const std::vector<std::size_t>& some, const Nodes& nodes);
+// Formats the speed of a link that sends kBlockBytes in `block_us` microseconds, as in "940 Mbit/s".
+[[nodiscard]] std::string rate_text(std::int64_t block_us);
+// Formats a bandwidth that is given in megabytes per second, as in "12.5 GB/s".
+[[nodiscard]] std::string bandwidth_text(std::int64_t megabytes);
+// Returns three lines: `what`, the reason why it matters, and the fix. The last line has no newline.
+[[nodiscard]] std::string explained(std::string_view what, const Advice& advice);
 
-// The findings and a line that sums up. Empty for a single node without any.
+// Formats the findings, followed by a summary line. Returns an empty string for a single node without findings.
 [[nodiscard]] std::string report(const std::vector<Finding>& findings, const Nodes& nodes);
 
 }  // namespace ddl::commands::health

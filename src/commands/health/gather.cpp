@@ -49,7 +49,8 @@ constexpr seconds kAnswerLimit(30);
 constexpr seconds kLookUpLimit(5);
 constexpr const char* kMissing = "missing";
 
-// Work on a copy of the facts, in a thread.
+// Runs a function that may hang in a separate thread, with a time limit. The function works on a copy of the facts, so
+// the thread can be abandoned safely.
 class Query {
 public:
     Query(const NodeFacts& facts, std::function<void(NodeFacts&)> work, seconds limit)
@@ -62,7 +63,8 @@ public:
         }
     }
 
-    // To be called once. False if the time is over; the thread keeps its state then.
+    // Waits for the thread and moves its result into `facts`. Call this only once. Returns false if the time limit
+    // passes first. The state is then leaked on purpose, because the thread may still use it.
     [[nodiscard]] bool finish(NodeFacts& facts) {
         if (threaded_ && ::pthread_timedjoin_np(thread_, nullptr, &deadline_) != 0) {
             static_cast<void>(state_.release());
@@ -128,7 +130,7 @@ void read_gpus(const Settings& settings, NodeFacts& facts) {
     std::vector<std::string> users;
     for (const GpuHealth& gpu : os::open_gpu_health()()) {
         const auto device = std::ranges::find_if(devices, [&](const plan::VisibleDevice& one) {
-            // The other instances of a split GPU are other jobs'.
+            // Skip MIG devices, because the processes on the other instances of such a GPU belong to other jobs.
             return one.gpu >= 0 && !one.mig && is_certain(one) &&
                    inventory.gpus[static_cast<std::size_t>(one.gpu)].uuid == gpu.gpu.uuid;
         });
@@ -145,7 +147,8 @@ void read_gpus(const Settings& settings, NodeFacts& facts) {
     facts.gpu_users = join(users, ", ");
 }
 
-// Empty for what is no file: a module, or a program in PATH.
+// Returns the size and a digest of a file, so that the nodes can compare their copies. Returns an empty string if
+// `path` is not a readable file, for example because it names a Python module or a program in PATH.
 std::string file_version(const std::string& path) {
     constexpr off_t kMostRead = off_t{256} << 20;
     const os::Fd file(::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
@@ -172,7 +175,8 @@ void read_files(const Settings& settings, NodeFacts& facts) {
     }
 }
 
-// In the order in which they would win. PyTorch loads its wheel's library whatever LD_LIBRARY_PATH says.
+// Returns the paths from which the program might load NCCL, in order of precedence. The library in PyTorch's wheel
+// comes before the default search, because PyTorch loads it regardless of LD_LIBRARY_PATH.
 std::vector<std::string> nccl_candidates(const Settings& settings) {
     constexpr const char* kName = "libnccl.so.2";
     const std::string library_path = settings["LD_LIBRARY_PATH"];
@@ -185,7 +189,8 @@ std::vector<std::string> nccl_candidates(const Settings& settings) {
         const std::string python_path = settings["PYTHONPATH"];
         const std::vector<std::string_view> first = split(python_path, ':');
         std::vector<std::string> folders(first.begin(), first.end());
-        for (const std::string& one : {python, settings["HOME"] + "/.local/bin/python"}) {  // pip install --user
+        // The second path leads to the packages that `pip install --user` has installed.
+        for (const std::string& one : {python, settings["HOME"] + "/.local/bin/python"}) {
             std::ranges::copy(os::package_folders(one), std::back_inserter(folders));
         }
         for (const std::string& folder : folders) {
@@ -216,7 +221,8 @@ void read_nccl(const Settings& settings, NodeFacts& facts) {
     }
 }
 
-// Not from /sys, which may show another network namespace.
+// Reads the MTU and the speed of `facts.interface`. It uses ioctl() because /sys may show the interfaces of another
+// network namespace.
 void read_interface(NodeFacts& facts) {
     const os::Fd fd(::socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0));
     ifreq request{};
@@ -259,7 +265,8 @@ void gather_machine(const Settings& settings, NodeFacts& facts) {
     struct statvfs shared {};
     if (::statvfs("/dev/shm", &shared) != 0) {
         facts.shm_bytes = 0;
-    } else if (shared.f_blocks > 0) {  // else it has no limit
+    } else if (shared.f_blocks > 0) {
+        // A tmpfs without a size limit reports 0 blocks, and its size then stays unknown.
         facts.shm_bytes = static_cast<std::int64_t>(shared.f_blocks * shared.f_frsize);
         facts.shm_free = static_cast<std::int64_t>(shared.f_bavail * shared.f_frsize);
     }
@@ -279,7 +286,8 @@ std::function<void(NodeFacts&)> watch_hardware(const Settings& settings, NodeFac
         std::optional<core::HardwareJudge> judge;
         core::LastingFault lasting{seconds(3)};
     };
-    // Before a job, only its own GPUs may fail the test.
+    // The setting nccl is "off" only if the test runs ahead of a job (--test-first). Then only the GPUs of the job's
+    // workers are checked, so that an unused GPU cannot fail the test. Otherwise 1024 workers stand for all GPUs.
     const std::int64_t workers =
         settings["nccl"] == "off" ? parse_integer(settings["LOCAL_WORLD_SIZE"]).value_or(1) : 1024;
     const std::string shown = settings["devices"];
@@ -303,7 +311,8 @@ std::function<void(NodeFacts&)> watch_hardware(const Settings& settings, NodeFac
             }
         }
         if (!is_first) {
-            state->reset();  // here, because closing NVML may block, too
+            // Close NVML here, in the thread that has a time limit, because closing it may block too.
+            state->reset();
         }
     };
     auto look_in_time = [look, settings](NodeFacts& found) {
@@ -336,7 +345,8 @@ void gather_interfaces(const Settings& settings, const std::string& source, Node
     facts.addresses = join(os::interface_addresses(), " ");
     const std::vector<os::Interface> all = os::interfaces();
     std::vector<std::string> names;
-    for (const bool ipv4 : {true, false}) {  // the order in which NCCL meets them
+    // List the IPv4 interfaces first, because NCCL considers interfaces in that order.
+    for (const bool ipv4 : {true, false}) {
         for (const os::Interface& one : all) {
             if (one.up && !one.addresses.empty() && (one.addresses[0].find(':') == std::string::npos) == ipv4) {
                 names.push_back(one.name);
@@ -351,7 +361,8 @@ void gather_interfaces(const Settings& settings, const std::string& source, Node
         facts.nccl.setting = settings["NCCL_SOCKET_IFNAME"];
         facts.nccl.name = nccl_interface(facts.nccl.setting, names);
     }
-    // NCCL's default is no ground for an error: one of its configuration files may replace it.
+    // Test the links on NCCL's interface only if NCCL_SOCKET_IFNAME selects it. NCCL's default choice must not cause an
+    // error, because one of NCCL's configuration files may override that default.
     const std::string& named = facts.nccl.setting.empty() ? facts.gloo.name : facts.nccl.name;
     facts.interface = facts.route;
     facts.address = source;

@@ -1,7 +1,8 @@
-// The facts that a node finds out by itself: from the kernel, the GPU driver, files and the resolver.
+// Gathers the facts for `ddlaunch test` that a node can find out by itself, from the kernel, the GPU driver, files and
+// the name resolver.
 //
-// Called by commands/health/survey; decides nothing. What may hang is asked in a thread, which is left behind when its
-// time is over. The process must therefore end by _exit() or exec.
+// survey.hpp calls these functions, which judge nothing. Each query that may hang runs in a thread, which is abandoned
+// if it times out. Since such a thread may still be running, the process must end with _exit() or exec.
 #pragma once
 
 #include <functional>
@@ -13,26 +14,34 @@
 
 namespace ddl::commands::health {
 
-// What a worker of the test is told (plan/node_test.hpp), in front of its environment.
+// The settings of a test worker: its NAME=VALUE arguments (see plan/node_test.hpp), followed by its environment. An
+// argument therefore overrides an environment variable of the same name.
 struct Settings {
-    std::vector<std::string> variables;  // NAME=VALUE
+    std::vector<std::string> variables;  // Each entry has the form NAME=VALUE.
 
-    [[nodiscard]] std::string operator[](std::string_view name) const;  // empty where there is none
+    // Returns the value of the setting `name`, or an empty string if there is no such setting.
+    [[nodiscard]] std::string operator[](std::string_view name) const;
 };
 
-void gather_machine(const Settings& settings, NodeFacts& facts);   // shared memory, limits, GPUs; 30 s at most
-void gather_versions(const Settings& settings, NodeFacts& facts);  // 40 s at most
+// Gathers the facts about shared memory, resource limits and GPUs. Blocks for at most 30 s.
+void gather_machine(const Settings& settings, NodeFacts& facts);
+// Gathers the versions of ddlaunch, the program, Python and its packages. Blocks for at most 40 s.
+void gather_versions(const Settings& settings, NodeFacts& facts);
 
-// After gather_machine(): the libnccl that the program would load, where there are GPUs; 30 s at most.
+// Finds the libnccl that the program would load, if the node has NVIDIA GPUs. Call gather_machine() first. Blocks for
+// at most 30 s.
 void gather_nccl(const Settings& settings, NodeFacts& facts);
 
-// After gather_machine(). Finds broken GPUs and ports; the function that it returns adds what has broken since.
+// Records broken GPUs and InfiniBand ports in `facts`. Call gather_machine() first. The returned function repeats the
+// check, to find devices that have broken in the meantime.
 [[nodiscard]] std::function<void(NodeFacts&)> watch_hardware(const Settings& settings, NodeFacts& facts);
 
-// `source`: this node's address on the way to the others.
+// Gathers the host name, the addresses and the facts about network interfaces. `source` is the local address from which
+// this node reaches the other nodes.
 void gather_interfaces(const Settings& settings, const std::string& source, NodeFacts& facts);
 
-// For each name its addresses, kNothing, or an empty text where the resolver cannot say; 5 s at most.
+// Resolves the host names in parallel, and blocks for at most 5 s. The result for each name is its space-separated
+// addresses, kNothing if it has no address, or an empty string if the resolver failed or timed out.
 [[nodiscard]] std::vector<std::string> resolve_all(const std::vector<std::string>& names);
 
 }  // namespace ddl::commands::health

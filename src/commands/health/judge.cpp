@@ -35,8 +35,9 @@ struct LimitRule {
     std::int64_t NodeFacts::*value;
     std::string_view name;
     bool in_bytes;
-    std::int64_t least;   // less is too little anywhere
-    std::int64_t plenty;  // less is too little where the usual node has over twice as much
+    std::int64_t least;  // A limit below this value is always reported.
+    // A limit below this value is reported if the median node's limit is more than twice as high.
+    std::int64_t plenty;
     Advice advice;
 };
 constexpr std::array<LimitRule, 4> kLimitRules = {{
@@ -70,7 +71,8 @@ constexpr std::array<LimitRule, 4> kLimitRules = {{
       "set ulimit -l unlimited where ddlaunch is started; docker run --ulimit memlock=-1"}},
 }};
 
-// The node in the middle of those that know the value; of two, the one with more.
+// Returns the node with the median of `value`, among the nodes for which it is known. Of two middle values, the larger
+// one is taken. Returns the first node if no node knows the value.
 const NodeFacts& median_node(const Nodes& nodes, std::int64_t NodeFacts::*value) {
     std::vector<std::int64_t> known;
     for (const NodeFacts& node : nodes) {
@@ -125,7 +127,8 @@ void judge_limit(const Nodes& nodes, const LimitRule& rule, Findings& findings) 
     }
 }
 
-// Among the nodes of one role: other roles may well run other software.
+// Reports the nodes whose software versions differ from the most frequent ones. Only nodes with the same role are
+// compared, because different roles may run different software on purpose.
 void judge_versions(const Nodes& nodes, Findings& findings) {
     struct Group {
         std::string_view of;
@@ -153,7 +156,9 @@ void judge_versions(const Nodes& nodes, Findings& findings) {
     }
 }
 
-// Delays widen a node's interval, so they can hide a difference but never make one.
+// Reports the nodes whose clocks differ from a reference node's clock. Each node has read its clock before and after
+// the same barrier, so the intervals of correct clocks overlap. A delay only widens an interval, so it can hide a clock
+// difference but never cause a false report.
 void judge_clocks(const Nodes& nodes, Findings& findings) {
     const NodeFacts& usual = nodes.size() == 2 ? nodes.front() : median_node(nodes, &NodeFacts::clock_after);
     for (std::size_t i = 0; i < nodes.size() && usual.clock_after != kUnknown; ++i) {
@@ -186,7 +191,8 @@ void normalise(Nodes& nodes) {
 
 std::vector<Finding> judge(const Nodes& nodes) {
     Findings findings;
-    for (std::size_t i = 0; i < nodes.size(); ++i) {  // first, since it explains what NCCL says
+    // Report hardware faults first, because they explain the NCCL errors that follow.
+    for (std::size_t i = 0; i < nodes.size(); ++i) {
         if (!nodes[i].hardware_fault.empty()) {
             findings.add(kBrokenDevice, i, {nodes[i].hardware_fault});
         }

@@ -1,7 +1,7 @@
-// From the facts of all nodes to the sick ones.
+// Compares the facts that `ddlaunch test` has gathered on all nodes, and finds the faulty nodes.
 //
-// Pure; called by the first node's worker. Where nodes differ, the most frequent value is taken for the right one, and
-// on a tie the first node's. Takes time in proportion to n log n.
+// This file does no I/O, and is called by the worker on the first node. If nodes differ in a value, the most frequent
+// value counts as correct; on a tie, that of the earliest node does. Judging n nodes takes O(n log n) time.
 #pragma once
 
 #include <vector>
@@ -10,19 +10,22 @@
 
 namespace ddl::commands::health {
 
-// Makes what has come from the nodes fit for judge(): names that tell them apart, and no link to nowhere.
+// Prepares the facts received from the nodes for judge(). It makes duplicate node names unique, and removes links whose
+// peer is not a valid node rank.
 void normalise(Nodes& nodes);
 
-// Errors first. `nodes` is not empty.
+// Returns all findings, with the errors before the warnings. `nodes` must not be empty.
 [[nodiscard]] std::vector<Finding> judge(const Nodes& nodes);
 
-// Lines that name each node's libnccl, or say why none was tried, and give the bandwidths. Empty without GPUs.
+// Returns lines that name the libnccl tested on each node, or say why none was tested, and give the measured
+// bandwidths. The result is empty if no node has GPUs.
 [[nodiscard]] std::string nccl_summary(const Nodes& nodes);
 
-// Its parts that have files of their own.
+// The next three functions are steps of judge(). They check host names and interfaces, network links, and GPUs.
 void judge_addressing(const Nodes& nodes, Findings& findings);
 void judge_links(const Nodes& nodes, Findings& findings);
 void judge_gpus(const Nodes& nodes, Findings& findings);
-[[nodiscard]] std::int64_t usual_rate(std::vector<std::int64_t> rates);  // the median; of two, the higher
+// Returns the median of `rates`, or 0 if it is empty. Of two middle values, the higher one is taken.
+[[nodiscard]] std::int64_t usual_rate(std::vector<std::int64_t> rates);
 
 }  // namespace ddl::commands::health

@@ -1,4 +1,5 @@
-// Of commands/health/judge.hpp: names and interfaces, by which workers find each other.
+// Implements judge_addressing() of judge.hpp, which checks the host names and network interfaces through which workers
+// find each other.
 #include <algorithm>
 
 #include "base/text.hpp"
@@ -41,7 +42,8 @@ void judge_own_name(const NodeFacts& node, std::size_t index, Findings& findings
     }
 }
 
-// What its partners make of one node's name. That none of them knows it is usual for containers.
+// Checks that the partners of node `index` resolve its host name to one of its addresses. If none of them can resolve
+// the name at all, nothing is reported, because that is normal for containers.
 void judge_name(const Nodes& nodes, std::size_t index, Findings& findings) {
     const NodeFacts& owner = nodes[index];
     std::size_t right = 0;
@@ -78,7 +80,8 @@ void judge_name(const Nodes& nodes, std::size_t index, Findings& findings) {
     }
 }
 
-// The master itself may know its name as any address of its own.
+// Reports the nodes that resolve MASTER_ADDR differently from most nodes. Nodes on the master's own machine are
+// skipped, because there the name may resolve to any local address.
 void judge_master_name(const Nodes& nodes, Findings& findings) {
     std::vector<std::string> answers;
     for (const NodeFacts& node : nodes) {
@@ -95,7 +98,9 @@ void judge_master_name(const Nodes& nodes, Findings& findings) {
     }
 }
 
-// Names of interfaces differ among healthy nodes, and so do subnets. Whether it is the one towards the master does not.
+// Checks the interface that NCCL or Gloo (`library`) would use on each node. Interface names and subnets may differ
+// between healthy nodes, so the nodes are compared by whether their selected interface is the one that leads to the
+// master.
 void judge_choice(const Nodes& nodes, InterfaceChoice NodeFacts::*library, std::string_view variable,
                   Findings& findings) {
     std::vector<std::string> names(nodes.size());
@@ -156,7 +161,7 @@ void judge_addressing(const Nodes& nodes, Findings& findings) {
         return node.addresses == nodes.front().addresses;
     };
     if (std::all_of(nodes.begin(), nodes.end(), beside_first)) {
-        return;  // on one machine every address will do
+        return;  // All nodes are on one machine, where every address works.
     }
     judge_choice(nodes, &NodeFacts::nccl, "NCCL_SOCKET_IFNAME", findings);
     judge_choice(nodes, &NodeFacts::gloo, "GLOO_SOCKET_IFNAME", findings);

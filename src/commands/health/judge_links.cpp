@@ -1,6 +1,7 @@
-// Of commands/health/judge.hpp: which end of a bad link is to blame.
+// Implements judge_links() of judge.hpp, which decides which end of a broken or slow network link is at fault.
 //
-// A node is, if it fares badly with each of its partners, and one of them fares well with somebody else.
+// A node is at fault if it has at least two partners, its links to all of them are bad, and one of those partners has a
+// good link to some other node.
 #include <algorithm>
 
 #include "base/plural.hpp"
@@ -11,7 +12,9 @@ namespace ddl::commands::health {
 namespace {
 
 constexpr std::int64_t kSlowFactor = 4;
-constexpr std::int64_t kFastEnoughUs = 4000;  // 2 Gbit/s: beyond it one stream tells more of processors than of cables
+// A link that sends a block in this time (2 Gbit/s) is never reported as slow. Above that speed, a single TCP stream
+// measures the CPUs more than the network.
+constexpr std::int64_t kFastEnoughUs = 4000;
 
 constexpr Advice kBlocked = {Severity::kError,
                              "NCCL and Gloo connect workers on ports that the kernel picks, so the job cannot start",
@@ -27,7 +30,7 @@ constexpr Advice kNcclBlocked = {
     Severity::kError, "a job that uses NCCL across these nodes would fail, hang, or compute wrong results",
     "check the adapters (ibstat) and the NCCL_* variables, and run the test again with NCCL_DEBUG=INFO"};
 
-// Both directions between a node and a partner.
+// The test results for both directions of the link between a node and its partner `peer`.
 struct Pair {
     std::size_t peer;
     const Link* out;
@@ -42,12 +45,13 @@ struct Pair {
     [[nodiscard]] std::int64_t best_us() const {
         return std::max(out->best_us, in->best_us);
     }
-    // What neither a bad moment nor a busy processor explains.
+    // Returns a cautious estimate of the time for one block in the slower direction. It takes the lesser of the best
+    // time and the median time without CPU waits, so that neither a brief disturbance nor a busy CPU inflates it.
     [[nodiscard]] std::int64_t certain_us() const {
         return std::max(std::min(out->best_us, out->wire_us), std::min(in->best_us, in->wire_us));
     }
 };
-using Pairs = std::vector<Pair>;  // of one node
+using Pairs = std::vector<Pair>;  // All links of one node.
 
 std::vector<Pairs> pairs_of(const Nodes& nodes) {
     std::vector<Pairs> all(nodes.size());
@@ -77,7 +81,8 @@ bool is_to_blame(const std::vector<Pairs>& all, std::size_t node, const auto& ba
     return witness && all[node].size() > 1;
 }
 
-// Says what is broken in `pairs`, as a finding on `index`. `outgoing`: also the connections that it could not make.
+// Reports the broken links in `pairs` as findings on node `index`. Failures towards that node are always reported. If
+// `outgoing` is true, so are the failures of the connections that the node itself tried to make.
 void tell_broken(const Nodes& nodes, std::size_t index, const Pairs& pairs, bool outgoing, Findings& findings) {
     std::vector<std::size_t> from;
     std::vector<std::size_t> to;
@@ -111,7 +116,8 @@ void tell_broken(const Nodes& nodes, std::size_t index, const Pairs& pairs, bool
     }
 }
 
-// Where neither end stands out, the one that was not reached is named.
+// Reports refused and stalled connections. If neither end of a link is clearly at fault, the finding names the node
+// that could not be reached.
 void judge_broken(const Nodes& nodes, const std::vector<Pairs>& all, Findings& findings) {
     const auto blamed = [&all](std::size_t node) {
         return is_to_blame(all, node, [](const Pair& pair) { return pair.broken(); });
@@ -135,7 +141,8 @@ std::int64_t fastest_us(const Pairs& pairs) {
     return best;
 }
 
-// One slow pair alone is no finding: others' traffic, or the way between two switches, looks like that.
+// Reports the nodes whose links to all partners are much slower than usual. A single slow link is not reported, because
+// other jobs' traffic or a path between two switches can cause that.
 void judge_speed(const Nodes& nodes, std::vector<Pairs>& all, Findings& findings) {
     std::vector<std::int64_t> times;
     for (Pairs& pairs : all) {
@@ -164,7 +171,7 @@ void judge_speed(const Nodes& nodes, std::vector<Pairs>& all, Findings& findings
     }
 }
 
-// Where neither end stands out, both are named.
+// Reports failed all-reduces between nodes. If neither of the two nodes is clearly at fault, the finding names both.
 void judge_nccl_faults(const Nodes& nodes, const std::vector<Pairs>& all, Findings& findings) {
     const auto fails = [](const Pair& pair) {
         return pair.out->all_reduce.is_fault();

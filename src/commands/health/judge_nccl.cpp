@@ -1,4 +1,4 @@
-// Of commands/health/judge.hpp: the all-reduces on a node's own GPUs, and the lines that say what NCCL has done.
+// Implements the parts of judge.hpp that judge the all-reduces on a node's own GPUs, and summarize the NCCL tests.
 #include <algorithm>
 
 #include "base/plural.hpp"
@@ -24,7 +24,8 @@ struct Timed {
     const AllReduce* run;
 };
 
-// Each group holds what should be equally fast.
+// Reports the all-reduces that were much slower than the median of their group. Each group holds runs that should be
+// equally fast, because they have the same role and GPU models.
 void judge_lag(const std::map<std::string, std::vector<Timed>>& groups, Findings& findings) {
     for (const auto& [kind, group] : groups) {
         std::vector<std::int64_t> rates;
@@ -52,7 +53,8 @@ std::string range_text(const std::vector<std::int64_t>& rates, std::string_view 
 }
 
 std::string round_trip_summary(const Nodes& nodes) {
-    std::map<std::string, std::vector<std::int64_t>> rates;  // by remark
+    // The bandwidths are grouped by the remark in `detail`, such as "without pinned memory".
+    std::map<std::string, std::vector<std::int64_t>> rates;
     for (const NodeFacts& node : nodes) {
         for (const AllReduce& trip : node.round_trips) {
             if (trip.outcome == Outcome::kRight) {
@@ -101,7 +103,8 @@ void judge_gpus(const Nodes& nodes, Findings& findings) {
 }
 
 std::string nccl_summary(const Nodes& nodes) {
-    std::map<std::pair<std::string, std::string>, std::vector<std::size_t>> lines;  // before and behind the names
+    // Each key holds the texts before and after the node names in one output line, and its value lists those nodes.
+    std::map<std::pair<std::string, std::string>, std::vector<std::size_t>> lines;
     std::vector<std::int64_t> within;
     std::vector<std::int64_t> between;
     for (std::size_t i = 0; i < nodes.size(); ++i) {

@@ -20,8 +20,11 @@
 namespace ddl::commands::health {
 namespace {
 
-constexpr std::chrono::seconds kLinkLimit(8);   // time for three lost SYNs
-constexpr std::size_t kGreetingBytes = 12'000;  // more than a jumbo frame, less than a socket takes unread
+// This timeout lets a connection succeed even if three SYN packets are lost.
+constexpr std::chrono::seconds kLinkLimit(8);
+// The first message on a connection is larger than a jumbo frame, so that it needs full-size packets. It is small
+// enough to fit into the peer's socket buffer before the peer reads it.
+constexpr std::size_t kGreetingBytes = 12'000;
 constexpr std::size_t kReceiptBytes = 20;
 constexpr std::size_t kFewestBlocks = 3;
 constexpr std::size_t kMostBlocks = 32;
@@ -37,7 +40,8 @@ bool ready_by(int fd, short event, Instant deadline) {
     return result > 0;
 }
 
-// All of `bytes`: out with POLLOUT, in with POLLIN.
+// Sends all of `bytes` if `event` is POLLOUT, or fills `bytes` from the socket if it is POLLIN. Returns false after an
+// error, at the end of the stream, or when the deadline has passed.
 bool transfer(const os::Fd& fd, short event, std::string& bytes, Instant deadline) {
     for (std::size_t done = 0; done < bytes.size();) {
         const ssize_t moved = event == POLLOUT ? ::send(fd.get(), &bytes[done], bytes.size() - done, MSG_NOSIGNAL)
@@ -56,7 +60,7 @@ std::string padded(std::string text, std::size_t size) {
     return text;
 }
 
-// For how long this process has waited for a processor so far; 0 where the kernel does not count it.
+// Returns how many microseconds this process has waited for a CPU so far, or 0 if the kernel does not count that.
 std::int64_t queued_us() {
     const std::string text = os::read_whole("/proc/self/schedstat").value_or("");
     const std::vector<std::string_view> fields = split(text, ' ');
@@ -132,7 +136,8 @@ void accept_partner(int listener, std::vector<Partner>& partners, const Partner&
         net::SocketEnd peer;
         os::Fd fd = net::accept_next(listener, peer);
         std::string greeting(kGreetingBytes, '\0');
-        // Every partner's greeting has been acknowledged by now, or never will be.
+        // A short timeout is enough here. All nodes have finished reach(), so a partner's greeting is either in the
+        // socket buffer already or will never arrive.
         if (!transfer(fd, POLLIN, greeting, os::now() + kTimingSpan)) {
             continue;
         }
@@ -151,7 +156,8 @@ void send_blocks(Partner& partner) {
     std::string receipt(kReceiptBytes, ' ');
     std::vector<std::int64_t> times;
     std::vector<std::int64_t> on_wire;
-    bool arrived = transfer(fd, POLLIN, receipt, os::now() + 4 * kLinkLimit);  // the other end is ready
+    // Wait for the first receipt, by which the receiver says that it is ready.
+    bool arrived = transfer(fd, POLLIN, receipt, os::now() + 4 * kLinkLimit);
     const Instant begun = os::now();
     while (arrived && times.size() < kMostBlocks &&
            os::now() - begun < (times.size() < kFewestBlocks ? kLinkLimit : kTimingSpan)) {
@@ -170,7 +176,8 @@ void send_blocks(Partner& partner) {
         partner.link.best_us = *std::min_element(times.begin(), times.end());
         partner.link.wire_us = on_wire[(on_wire.size() - 1) / 2];
     }
-    net::reset_on_close(fd.get());  // what is not sent yet must not slow down the next pair
+    // Discard unsent data on close, so that it does not slow down the measurement of the next link.
+    net::reset_on_close(fd.get());
 }
 
 void receive_blocks(Partner& partner) {

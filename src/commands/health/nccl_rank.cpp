@@ -18,10 +18,10 @@
 namespace ddl::commands::health {
 namespace {
 
-// From cuda.h and nccl.h.
+// These constants and the struct NcclUniqueId mirror definitions in cuda.h and nccl.h.
 constexpr int kCudaOutOfMemory = 2;
 constexpr int kCudaStubLibrary = 34;
-constexpr int kCudaDeviceUnavailable = 46;  // another process has it in exclusive mode
+constexpr int kCudaDeviceUnavailable = 46;  // Another process holds the GPU in exclusive mode.
 constexpr int kCudaNotReady = 600;
 constexpr int kNcclFloat32 = 7;
 constexpr int kNcclSum = 0;
@@ -29,10 +29,13 @@ struct NcclUniqueId {
     std::array<char, 128> bytes;
 };
 
-// With less, NCCL's own buffers may not fit, and its error would not say so.
+// A GPU with less free memory than this, and less than half of its memory free, is reported as busy. NCCL's own buffers
+// might not fit there, and NCCL's error would not name that cause.
 constexpr std::size_t kMinFreeBytes = std::size_t{2} << 30;
 constexpr int kTimedRuns = 6;
-constexpr std::size_t kPeriod = 1021;  // of the inputs: small whole numbers, whose sum is exact in any order
+// The input values repeat with this period. That keeps them small integers, whose floating-point sum is exact in any
+// order of addition.
+constexpr std::size_t kPeriod = 1021;
 
 class NcclRank {
 public:
@@ -50,12 +53,15 @@ public:
         if (ranks_ > 0) {
             prepare_device();
             connect();
-            const bool first_is_right = reduce(1);  // which also sets up connections and loads kernels
+            // The first run is a warm-up, which sets up NCCL's connections and loads its kernels.
+            const bool first_is_right = reduce(1);
             const bool is_right = reduce(kTimedRuns) && first_is_right;
             const std::int64_t bytes = std::ssize(values_) * std::int64_t{sizeof(float)};
             result_.megabytes = bus_bytes(bytes, ranks_) / result_.best_us;
             tell(is_right ? Outcome::kRight : Outcome::kWrong, "");
-            function<void*>(RTLD_DEFAULT, "ncclCommDestroy")(communicator_);  // peers may still need our proxy thread
+            // Destroy the communicator before exiting, because the other ranks may still need this rank's NCCL proxy
+            // thread.
+            function<void*>(RTLD_DEFAULT, "ncclCommDestroy")(communicator_);
             ::_exit(0);
         }
         end(Outcome::kRight, "");
@@ -117,10 +123,12 @@ private:
         }
     }
 
-    // NCCL's names are looked up globally, so that LD_PRELOAD counts as it does for a program that links them.
+    // Loads the CUDA driver and NCCL. NCCL's symbols go into the global scope and are looked up there, so that
+    // LD_PRELOAD overrides them as it would in a program that links NCCL.
     void load() {
         tell(Outcome::kHung, "dlopen");
-        ::unsetenv("NCCL_COMM_ID");  // all communicators would meet at that one address
+        // If NCCL_COMM_ID stayed set, all communicators of the test would rendezvous at the same address.
+        ::unsetenv("NCCL_COMM_ID");
         ::setenv("NCCL_COMM_BLOCKING", "1", 1);
         driver_ = ::dlopen("libcuda.so.1", RTLD_LAZY);
         if (driver_ == nullptr ||
@@ -147,7 +155,8 @@ private:
         result_.model = text.data();
     }
 
-    // NCCL's CUDA runtime takes the device of the current context, which must be the primary one.
+    // Makes the GPU's primary context current, allocates the buffers and fills the input. The context must be the
+    // primary one, because NCCL uses the CUDA runtime, which takes its device from the current context.
     void prepare_device() {
         values_.resize(static_cast<std::size_t>(number("bytes")) / sizeof(float));
         void* context = nullptr;
@@ -192,7 +201,8 @@ private:
         nccl("ncclCommInitRank", &communicator_, ranks_, message.id, rank_);
     }
 
-    // Returns whether the sum is right. Everything is on the default stream.
+    // Runs the all-reduce `runs` times on the default stream, and records the best time. Returns whether the sum is
+    // right.
     bool reduce(int runs) {
         const auto all_reduce =
             function<void*, void*, std::size_t, int, int, void*, void*>(RTLD_DEFAULT, "ncclAllReduce");
@@ -218,7 +228,8 @@ private:
         return true;
     }
 
-    // A network error leaves the kernel running, so a blocking wait would never learn of it.
+    // Polls until the default stream is idle, and checks for asynchronous NCCL errors meanwhile. After a network error
+    // NCCL's GPU kernel keeps running, so a blocking wait would never return.
     void wait_for_stream() {
         const auto query = function<void*>(driver_, "cuStreamQuery");
         const auto async_error = function<void*, int*>(RTLD_DEFAULT, "ncclCommGetAsyncError");
@@ -242,7 +253,7 @@ private:
     int device_;
     void* driver_ = nullptr;
     void* communicator_ = nullptr;
-    void* input_ = nullptr;  // CUdeviceptr has a pointer's size
+    void* input_ = nullptr;  // This is a CUdeviceptr, which has the size of a pointer.
     void* output_ = nullptr;
     std::vector<float> values_;
     AllReduce result_;

@@ -22,7 +22,9 @@ namespace ddl::commands::health {
 namespace {
 
 constexpr std::chrono::seconds kStepLimit(60);
-constexpr std::chrono::hours kNcclPatience(1);  // behind others' all-reduces, which have their own limits
+// The timeout for waiting in the store for other workers. It is long because they may be busy with other all-reduces,
+// each of which has its own timeout.
+constexpr std::chrono::hours kNcclPatience(1);
 constexpr std::int64_t kReducedBytes = 32 << 20;
 
 template <class... Numbers>
@@ -31,10 +33,10 @@ std::string nccl_key(std::string_view what, Numbers... numbers) {
 }
 
 struct Group {
-    std::string key;  // in the store
+    std::string key;  // The prefix of this group's keys in the store.
     std::int64_t rank;
     std::int64_t ranks;
-    std::string_view task{};  // empty: an all-reduce
+    std::string_view task{};  // The task of the rank's process. If it is empty, the task is an all-reduce.
 };
 
 class NcclSurvey {
@@ -43,7 +45,8 @@ public:
         : store_(store), place_(place), settings_(settings), facts_(facts), children_(loop_) {
     }
 
-    // All workers of the node take the same steps, and get the same facts.
+    // Runs the tests on each GPU alone, within the node, and with each partner node. Every worker of the node calls
+    // this function, and they share their results through the store.
     void run() {
         const std::int64_t rank = try_alone();
         const std::int64_t count = std::ssize(facts_.gpus);
@@ -77,7 +80,7 @@ private:
         return store_.get(key, kNcclPatience);
     }
 
-    // Returns what each member has given.
+    // Publishes `own` in the store, waits for the results of all members of the group, and returns them in rank order.
     std::vector<AllReduce> share(const Group& group, const AllReduce& own) {
         store_.set(group.key + "/" + std::to_string(group.rank), encode(own));
         std::vector<AllReduce> all;
@@ -87,7 +90,8 @@ private:
         return all;
     }
 
-    // Of the workers that would share a GPU, the first takes part. Returns this one's place among those, or -1.
+    // Runs an all-reduce on each GPU by itself. If several workers would use the same GPU, only the first of them takes
+    // part. Returns this worker's rank among the workers that take part, or -1 if it does not take part.
     std::int64_t try_alone() {
         const auto of_node = [this](std::string_view what) {
             return Group{nccl_key(what, place_.node), place_.local_rank, place_.local_world_size};
@@ -110,7 +114,8 @@ private:
         return rank;
     }
 
-    // The results stay in the store for collect_round_trips(). After a wrong sum they show if the copies are to blame.
+    // Tests the memory copies of a snapshot on this worker's GPU, and leaves the result in the store for
+    // collect_round_trips(). The test also runs after a wrong sum, to show whether faulty copies have caused that sum.
     void try_round_trip(std::int64_t rank, std::int64_t count) {
         const Outcome sum = facts_.gpus[static_cast<std::size_t>(rank)].outcome;
         const bool answers = sum == Outcome::kRight || sum == Outcome::kWrong;
@@ -118,7 +123,8 @@ private:
         share({nccl_key(kRoundTripTask, place_.node), rank, count}, answers ? run_rank(alone) : AllReduce());
     }
 
-    // A fault reaches all ranks of an all-reduce. A GPU is faulty if it fails with each partner, while others succeed.
+    // Finds out which GPUs made the all-reduce within the node fail. One faulty GPU makes all ranks fail, so the GPUs
+    // are tested again in pairs. A GPU counts as faulty if all of its pairs fail while some other pair succeeds.
     void find_faulty_gpus(std::int64_t rank, std::int64_t count) {
         AllReduce best;
         for (const std::int64_t peer : partners(static_cast<int>(rank), static_cast<int>(count))) {
@@ -137,9 +143,11 @@ private:
         facts_.within.gpu = join(names, ", ");
     }
 
-    // The first failure of any rank, since the others follow from it; else the time of the slowest rank.
+    // Runs this worker's rank of the group's all-reduce. Returns the first failure of any rank, since later failures
+    // are its consequences. If no rank fails, returns the result of the slowest rank.
     AllReduce all_reduce(const Group& group) {
-        store_.barrier(group.key, group.ranks, kNcclPatience);  // a partner may still be busy with another
+        // Wait for all ranks first, because a partner node may still be busy with another all-reduce.
+        store_.barrier(group.key, group.ranks, kNcclPatience);
         const std::vector<AllReduce> all = share(group, run_rank(group));
         const std::optional<std::string> failure = store_.try_get(group.key + "/failure");
         AllReduce result = failure ? decode_all_reduce(*failure).value_or(AllReduce())
@@ -168,7 +176,8 @@ private:
         }
         if (child && !child->wait({})) {
             child->kill(SIGKILL);
-            child->wait(limit);  // in exclusive mode, the next context needs this one gone
+            // Wait for the process to exit, because a GPU in exclusive mode allows no new context before then.
+            child->wait(limit);
         }
         return result;
     }
@@ -184,13 +193,14 @@ private:
                              "device=" + std::to_string(place_.local_rank),
                              "bytes=" + std::to_string(parse_integer(settings_["bytes"]).value_or(kReducedBytes))};
         request.environment = os::environment();
-        request.standard_out = STDERR_FILENO;  // NCCL's log
+        request.standard_out = STDERR_FILENO;  // NCCL writes its log to stdout, so send that to our stderr.
         request.passed = socket.get();
         auto child = children_.spawn(request);
         return child ? std::move(*child) : nullptr;
     }
 
-    // Returns the rank's last message, once it has ended, is late, or another rank has failed.
+    // Reads the messages of the rank's process, and relays NCCL's unique id through the store. Returns the last result
+    // received, once the process has exited, has been silent for `limit`, or another rank has failed.
     AllReduce listen(const Group& group, run::Child& child, const os::Fd& socket, Duration limit) {
         AllReduce last{.outcome = Outcome::kHung, .detail = "its start"};
         bool has_id = group.ranks == 0;

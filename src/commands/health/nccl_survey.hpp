@@ -1,8 +1,8 @@
-// The all-reduces of a test: on each GPU alone, within the node, and with each partner.
+// Runs the NCCL all-reduces of `ddlaunch test`: on each GPU alone, within the node, and with each partner node.
 //
-// Called by every worker; blocks. For each all-reduce a worker starts one process
-// (commands/health/nccl_rank), which inherits its environment and binding, and kills it when a step takes too long.
-// A node that fails by itself meets no partner. Throws ddlaunch::StoreError.
+// Every worker calls survey_nccl(), which blocks. For each all-reduce, the worker starts a process (nccl_rank.hpp) that
+// inherits its environment and CPU binding, and kills that process if a step takes too long. A node whose own GPUs fail
+// is not tested with its partners. The functions throw ddlaunch::StoreError if the store fails.
 #pragma once
 
 #include <ddlaunch/store.hpp>
@@ -12,14 +12,17 @@
 
 namespace ddl::commands::health {
 
-// A key that a node which will try NCCL sets before the first barrier. All nodes then wait longer for the results.
+// A node that will test NCCL sets this key in the store before the first barrier. If the key is set, all nodes use a
+// longer timeout when they wait for the results.
 inline constexpr char kNcclIsTried[] = "nccl/tried";
 [[nodiscard]] ddlaunch::Store::Timeout patience_behind_nccl(ddlaunch::Store& store);
 
-// Completes the facts of the node's first worker, whose `nccl_library` may be empty. The others pass empty facts.
+// Runs the all-reduces and adds their results to `facts`. The node's first worker passes the facts that it has
+// gathered; if their `nccl_library` is empty, nothing is tested. The node's other workers pass empty facts.
 void survey_nccl(ddlaunch::Store& store, const TestPlace& place, const Settings& settings, NodeFacts& facts);
 
-// Adds what a node's survey has found out about snapshots. A node of an older release has not tried them.
+// Reads the results of the snapshot copy tests on the GPUs of `node` from the store, and adds them to `facts`. A node
+// with an older release of ddlaunch does not run these tests, so its results are Outcome::kNotTried.
 void collect_round_trips(ddlaunch::Store& store, int node, NodeFacts& facts);
 
 }  // namespace ddl::commands::health

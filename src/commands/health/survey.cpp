@@ -63,13 +63,15 @@ public:
     }
 
 private:
-    // On the master its name may mean loopback: there the way to any other node tells.
+    // Returns the local address from which this node reaches the other nodes. On the master's machine, the master's
+    // name may resolve to loopback, so the route to an address that another node has published is used there.
     std::string own_address() {
         const std::string told = settings_["address"];
         std::string source;
         for (const std::string& one : os::addresses_towards(told.empty() ? place_.address : told)) {
             const bool usable = !one.empty() && !plan::is_loopback_host(one) && !one.starts_with("fe80:");
-            if (usable && (source.empty() || source.find(':') != std::string::npos)) {  // IPv4 first, as the agents
+            // Prefer an IPv4 address, as the agents do.
+            if (usable && (source.empty() || source.find(':') != std::string::npos)) {
                 source = one;
             }
         }
@@ -81,7 +83,8 @@ private:
         return other ? os::address_towards(*other) : source;
     }
 
-    // Right after another barrier, so that this one is short.
+    // Reads the wall clock before and after a barrier, so that the nodes' clocks can be compared. Call this right after
+    // another barrier, so that the nodes arrive together and the two readings are close.
     void read_clock() {
         facts_.clock_before = wall_clock_ms();
         store_.barrier("clocks", place_.nodes);
@@ -105,7 +108,8 @@ private:
             partner.port = fields[1];
             partner.their_word = fields[2];
             partner.our_word = word;
-            // Launchers on one machine may have the same GPUs, which NCCL refuses.
+            // Do not test NCCL with a partner on the same machine. The two launchers may use the same GPUs, and NCCL
+            // refuses a communicator that has one GPU twice.
             partner.has_our_nccl = !nccl.empty() && fields[4] == nccl && partner.address != facts_.address;
             names.emplace_back(fields[3]);
             elsewhere = elsewhere || partner.address != facts_.address;
@@ -149,7 +153,8 @@ private:
         const std::string own = key("facts", place_.node);
         for (std::size_t at = 0; at < text.size(); at += kLongestValue) {
             store_.append(own, std::string_view(text).substr(at, kLongestValue));
-            static_cast<void>(store_.check({own}));  // or TCP would join the pieces
+            // Wait for a reply after each piece. Otherwise TCP would merge the pieces into large packets.
+            static_cast<void>(store_.check({own}));
         }
         store_.barrier("collected", place_.nodes, patience_behind_nccl(store_));
         Nodes nodes;

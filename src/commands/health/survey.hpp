@@ -1,7 +1,7 @@
-// The steps in which the nodes of a test gather their facts and bring them to the first node.
+// Runs the steps of `ddlaunch test` in which each node gathers its facts and sends them to the first node.
 //
-// Called by the first worker of each node; blocks. The nodes keep in step through the workers' store, each with a fixed
-// number of requests. Throws ddlaunch::StoreError.
+// The first worker of each node calls survey(), which blocks. The nodes synchronize through the workers' store, and
+// each needs only a fixed number of requests for that. survey() throws ddlaunch::StoreError if the store fails.
 #pragma once
 
 #include <cstddef>
@@ -15,10 +15,12 @@
 
 namespace ddl::commands::health {
 
-// No value that goes to or from another node is longer: one that loses large packets must still be able to say so.
+// The maximum size of a value that is sent to or from another node through the store. It fits into a small packet, so
+// that a node whose link loses large packets can still report that problem.
 inline constexpr std::size_t kLongestValue = 1000;
 
-// The facts of all nodes on the first one, ready for judge(); none on the others.
+// Runs the test. On the first node it returns the facts of all nodes, ready for judge(). On the other nodes it returns
+// an empty list.
 [[nodiscard]] Result<Nodes> survey(ddlaunch::Store& store, const TestPlace& place, const Settings& settings);
 
 }  // namespace ddl::commands::health

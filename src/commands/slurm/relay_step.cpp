@@ -38,7 +38,8 @@ control::Message message_of_text(const std::string& text) {
     return control::Reader().take({text, false}).value_or(std::nullopt).value_or(control::Message());
 }
 
-// All relays write these lines at once, and srun keeps only those of up to 1024 bytes in one piece.
+// Returns the relay's first output: one line for each local agent, and a line that ends the list. The texts are
+// truncated because all relays write at the same time, and srun may interleave lines that are longer than 1024 bytes.
 std::string agent_lines(std::int64_t task, std::string_view node) {
     constexpr std::size_t kMaxTextBytes = 160;
     std::string lines;
@@ -65,7 +66,8 @@ wire::RelayLine pass_to_agent(const wire::RelayLine& line, const std::string& to
     return {LineKind::kAnswer, line.task, line.socket, text_of_message({std::move(*answer), message.id})};
 }
 
-// The step shares the job's resources, so it neither waits for any nor keeps later steps waiting.
+// Returns the srun command that starts one relay on each node of `node_list`. The step shares the job's resources
+// (--overlap), so it neither waits for resources nor delays the job's later steps.
 std::vector<std::string> relay_command(const QueuedJob& job, const std::string& node_list, std::size_t nodes,
                                        const std::string& token_file) {
     std::vector<std::string> command = {"srun",
@@ -99,7 +101,8 @@ std::vector<std::string> relay_command(const QueuedJob& job, const std::string& 
 }  // namespace
 
 void serve_relay(const std::string& token, const std::vector<std::string>& environment) {
-    // Slurm sends the job's signals to all steps. A relay that died of one would show in sacct as the job's failure.
+    // Ignore these signals, because Slurm sends a job's signals to all of its steps. If a relay were killed by one,
+    // sacct would show that as a failure of the job.
     for (const int number : {SIGTERM, SIGINT, SIGHUP, SIGUSR1, SIGUSR2, SIGPIPE}) {
         ::signal(number, SIG_IGN);
     }
@@ -133,7 +136,8 @@ Result<std::shared_ptr<RelayStep>> RelayStep::start(const QueuedJob& job, const 
             step->is_complete_ = step->is_complete_ && count == nodes->size();
             return step;
         }
-        // srun passes on no input while a node hangs, so the next step leaves that node out.
+        // srun forwards no stdin to any task while one node hangs. So start a new step on only the nodes that have
+        // answered.
         node_list = join(answered, ",");
         count = answered.size();
     }
@@ -152,7 +156,9 @@ Result<void> RelayStep::spawn(std::vector<std::string> command) {
     request.environment.push_back(std::string(kRelayVariable) + "=1");
     request.standard_in = request.standard_out = pair->theirs.get();
     request.standard_err = errors_.get();
-    request.outlives_us = true;  // after Ctrl-C the relays see the end of their input, and the step completes
+    // Let srun outlive this process. After Ctrl-C the relays then see the end of their input and exit, so the Slurm
+    // step completes normally.
+    request.outlives_us = true;
     auto child = children_.spawn(request);
     if (!child) {
         return fail(child.error().text());
@@ -161,7 +167,8 @@ Result<void> RelayStep::spawn(std::vector<std::string> command) {
     return {};
 }
 
-// srun waits long for a node that hangs. SIGTERM makes it cancel the step.
+// Closes the relays' input, which makes them exit. If a node hangs, srun would wait a long time for it, so after a
+// timeout srun gets SIGTERM, which makes it cancel the step.
 RelayStep::~RelayStep() {
     constexpr Duration kExitTimeout = std::chrono::seconds(2);
     ::shutdown(stream_.get(), SHUT_WR);
@@ -173,7 +180,9 @@ RelayStep::~RelayStep() {
 
 std::vector<std::string> RelayStep::read_agents(std::size_t nodes) {
     constexpr Duration kStartTimeout = std::chrono::seconds(30);
-    constexpr Duration kLateNodeTimeout = std::chrono::seconds(7);  // a relay waits 5 s for a frozen agent
+    // After one node has answered, the next one gets this long. The time exceeds the 5 s that a relay waits for a
+    // frozen agent.
+    constexpr Duration kLateNodeTimeout = std::chrono::seconds(7);
     Instant deadline = os::now() + kStartTimeout;
     std::vector<std::string> answered;
     is_complete_ = true;
@@ -196,7 +205,8 @@ std::vector<std::string> RelayStep::read_agents(std::size_t nodes) {
 }
 
 JobAnswer RelayStep::ask(const wire::RelayLine& agent, const control::Request& request) {
-    constexpr Duration kAnswerTimeout = std::chrono::seconds(20);  // longer than the relay waits for the agent
+    // This timeout is longer than the time that the relay itself waits for the agent.
+    constexpr Duration kAnswerTimeout = std::chrono::seconds(20);
     control::Request without_token = request;
     without_token.token.clear();
     const wire::RelayLine question{LineKind::kRequest, agent.task, agent.socket,

@@ -1,8 +1,9 @@
-// A step that srun adds to a running Slurm job, with a relay on each node that passes requests to the agents there.
+// Reaches the agents of a running Slurm job by adding a step to it with srun. The step runs a relay process on each
+// node, which forwards requests from srun's stdin to the agents on that node.
 //
-// Each JobAddress keeps its step alive. The relays call the agents' Unix sockets, because a job of one node has no
-// port, and any other may have an endpoint that only its user knows. Slurm lets only the job's owner add a step. All
-// calls block, for a bounded time.
+// A JobAddress that uses a RelayStep keeps it alive. The relays connect to the agents' Unix sockets, because a
+// single-node job has no TCP port, and the endpoint of a larger job may be known only to its user. Slurm lets only the
+// job's owner add a step. All calls block for a bounded time.
 #pragma once
 
 #include <memory>
@@ -17,16 +18,16 @@
 
 namespace ddl::commands {
 
-// With this variable `ddlaunch status` is a relay.
+// If this environment variable is set, `ddlaunch status` runs as a relay (serve_relay()) instead of showing a status.
 inline constexpr std::string_view kRelayVariable = "DDLAUNCH_SLURM_RELAY";
 
-// Serves stdin and stdout until the input ends. Each request gets `token`, which therefore never passes through srun's
-// streams.
+// Runs the relay: lists the local agents on stdout, and then forwards requests from stdin to them until the input ends.
+// The relay itself adds `token` to each request, so the token never passes through srun's streams.
 void serve_relay(const std::string& token, const std::vector<std::string>& environment);
 
 class RelayStep {
 public:
-    // Returns when the relays have named their agents. `token_file` may be empty.
+    // Starts the step, and returns once the relays have listed the agents on their nodes. `token_file` may be empty.
     [[nodiscard]] static Result<std::shared_ptr<RelayStep>> start(const QueuedJob& job, const std::string& token_file);
     RelayStep() = default;  // only start() calls this; make_shared needs it to be public
     RelayStep(const RelayStep&) = delete;
@@ -37,22 +38,24 @@ public:
     [[nodiscard]] const std::vector<wire::RelayLine>& agents() const {
         return agents_;
     }
-    [[nodiscard]] bool is_complete() const {  // every node and every agent has answered
+    // Whether every node of the job and every agent on those nodes has answered.
+    [[nodiscard]] bool is_complete() const {
         return is_complete_;
     }
     [[nodiscard]] JobAnswer ask(const wire::RelayLine& agent, const control::Request& request);
 
 private:
     [[nodiscard]] Result<void> spawn(std::vector<std::string> command);
-    [[nodiscard]] std::vector<std::string> read_agents(std::size_t nodes);  // returns the nodes that have answered
+    // Reads the relays' lists of agents into agents_. Returns the names of the nodes that have answered.
+    [[nodiscard]] std::vector<std::string> read_agents(std::size_t nodes);
     [[nodiscard]] std::optional<wire::RelayLine> read_line(Instant deadline);
     [[nodiscard]] std::string first_error() const;
 
     net::Loop loop_;
     run::Children children_{loop_};
     std::unique_ptr<run::Child> srun_;
-    os::Fd stream_;  // srun's stdin and stdout
-    os::Fd errors_;  // a file in memory with its stderr
+    os::Fd stream_;  // The socket that is connected to srun's stdin and stdout.
+    os::Fd errors_;  // An in-memory file that collects srun's stderr.
     std::string input_;
     bool has_ended_ = false;
     bool is_complete_ = false;

@@ -12,7 +12,8 @@
 namespace ddl::commands {
 namespace {
 
-// Older agents report no step, but their default job id is JOB.STEP.
+// Returns the agent's Slurm step as JOB.STEP. Agents of older releases report no step, but their job id has that form
+// by default, so the job id is returned for them.
 const std::string& step_of(const FoundAgent& agent) {
     return agent.slurm_step.empty() ? agent.job_id : agent.slurm_step;
 }
@@ -31,7 +32,7 @@ Result<std::vector<QueuedJob>> ask_squeue(const SlurmJobId& id) {
     if (!result) {
         return unexpected(result.error());
     }
-    // squeue has no exit code of its own for an unknown job.
+    // An unknown job is a valid, empty answer. squeue has no special exit code for it, so check the error text.
     if (result->succeeded() || result->err.find("Invalid job id") != std::string::npos) {
         return parse_squeue(result->out);
     }
@@ -55,7 +56,7 @@ Result<JobAddress> choose_agent(const SlurmJobId& id, const std::string& job_id,
                                 const std::vector<QueuedJob>& allocations, const std::vector<FoundAgent>& agents,
                                 bool is_complete, bool steers) {
     constexpr std::size_t kMaxNamed = 8;
-    std::vector<const FoundAgent*> found;  // one agent of each job
+    std::vector<const FoundAgent*> found;  // This list gets one agent of each matching ddlaunch job.
     std::set<std::string> names;
     for (const FoundAgent& agent : agents) {
         if (runs_in(agent, allocations, id.step) && (job_id.empty() || job_id == agent.job_id) &&

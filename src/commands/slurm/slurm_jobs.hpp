@@ -1,7 +1,7 @@
 // Finds the ddlaunch job that runs in a Slurm job, from any machine that has squeue and srun.
 //
-// Called by find_jobs(). squeue says where the Slurm job runs, and a RelayStep finds the agents there. It blocks, for a
-// bounded time.
+// find_jobs() calls find_slurm_job(), which blocks for a bounded time. It asks squeue on which nodes the Slurm job
+// runs, and then starts a RelayStep to find the agents on those nodes.
 #pragma once
 
 #include <string>
@@ -12,14 +12,16 @@
 
 namespace ddl::commands {
 
-// Pure. Picks the first agent of the one ddlaunch job in `allocations` that fits `id` and `job_id`, which may be empty.
-// `is_complete` says that every node and agent has answered. If not, a command that `steers` must name its job.
+// Returns the address of the first agent of the ddlaunch job that runs in `allocations` and matches `id` and, unless it
+// is empty, `job_id`. Fails unless exactly one job matches. `is_complete` says whether every node and agent has
+// answered. If not, a command that changes the job (`steers`) must name a step or a job id. This function does no I/O.
 [[nodiscard]] Result<JobAddress> choose_agent(const SlurmJobId& id, const std::string& job_id,
                                               const std::vector<QueuedJob>& allocations,
                                               const std::vector<FoundAgent>& agents, bool is_complete,
                                               bool steers = false);
 
-// Where squeue does not work, as in a container, only the agents in `local` are considered.
+// Returns the address of the ddlaunch job in the Slurm job `id`. If squeue does not work, as in a container, only the
+// agents on this machine (`local`) are considered.
 [[nodiscard]] Result<JobAddress> find_slurm_job(const SlurmJobId& id, const plan::AskJob& command,
                                                 const std::vector<FoundAgent>& local);
 

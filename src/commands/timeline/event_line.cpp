@@ -33,7 +33,8 @@ std::optional<std::int64_t> microseconds_of(std::string_view time) {
     return ((((days * 24 + at(11)) * 60 + at(14) - zone) * 60 + at(17)) * 1000 + at(20, 3)) * 1000;
 }
 
-// A member that is missing, or whose value makes no sense, keeps its default.
+// Reads the members of a JSON object into the fields of an event. If a member is missing or has an invalid value, the
+// field keeps its default.
 struct EventReader {
     const plan::ConfigNode& object;
 

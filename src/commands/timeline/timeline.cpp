@@ -15,7 +15,8 @@ namespace {
 
 using wire::EventKind;
 
-// Clocks that count from boot are set by the first round that a node shares with another: all begin it at once.
+// Puts events that have no wall-clock time, only a time since their node's boot, on a common time axis. All nodes begin
+// a round at the same moment, so the first round that a node shares with another node gives the offset of its clock.
 void align_boot_clocks(std::vector<EventLine>& events) {
     std::multimap<std::uint64_t, const EventLine*> rounds;
     for (const EventLine& event : events) {
@@ -35,7 +36,7 @@ void align_boot_clocks(std::vector<EventLine>& events) {
             shifts.try_emplace(first->second->node, start - first->second->at_us);
         }
     }
-    // A node that was in no round cannot be placed.
+    // Drop the events of nodes that took part in no round, because the offset of their clocks is unknown.
     std::erase_if(events, [&shifts](const EventLine& event) {
         return event.time.empty() && !shifts.empty() && !shifts.contains(event.node);
     });
@@ -48,13 +49,15 @@ void align_boot_clocks(std::vector<EventLine>& events) {
             first_by_day = std::min(first_by_day, event.at_us);
         }
     }
-    for (EventLine& event : events) {  // in a file of two releases, the older one's jobs come first
+    // If the file also has events with wall-clock times, a newer release wrote those. Put the older events first.
+    for (EventLine& event : events) {
         event.at_us += event.time.empty() && first_by_day != INT64_MAX ? first_by_day - last_by_boot - 1 : 0;
     }
 }
 
-// Tells the end of one job from the ends of nodes that it went on without. Only all of its events together say which
-// is which. The events must outlive this.
+// Collects the events with which the nodes of one job ended, and distinguishes the end of the whole job from the exits
+// of single nodes that the job outlived. That is possible only once all of the job's events are known. This object
+// keeps pointers to the events, so they must outlive it.
 class JobEnds {
 public:
     void note_round(std::size_t round) {
@@ -63,7 +66,7 @@ public:
     void note_left(const std::string& node) {
         left_.insert(node);
     }
-    // `round`: the node's last one.
+    // Records that a node has ended at the time `at`. `round` is the last round that the node took part in, if any.
     void note_end(const EventLine& event, std::int64_t at, std::optional<std::size_t> round) {
         ends_.push_back({&event, at, round, last_round_.has_value()});
     }
@@ -91,7 +94,7 @@ public:
                                      event.exit_code != 0 && !is_orderly(event)});
             } else if (told.insert(run::filled("{} {}", {one.after_a_round ? 1 : 0, event.exit_code.value_or(-1)}))
                            .second) {
-                incidents.push_back(job_over(one));  // of a job that never had a round
+                incidents.push_back(job_over(one));  // This node ended with a job that never started a round.
             }
         }
     }
@@ -101,7 +104,7 @@ private:
         const EventLine* event;
         std::int64_t at;
         std::optional<std::size_t> round;
-        bool after_a_round;  // of any node
+        bool after_a_round;  // Whether any node of the job had begun a round before this node ended.
     };
 
     static bool is_orderly(const EventLine& end) {
@@ -169,7 +172,8 @@ public:
 private:
     using End = Timeline::End;
 
-    // Whether this is news.
+    // Records that `what` happened to `subject` in `round` at the time `at`. Returns false, and keeps the earlier time,
+    // if that was recorded before.
     bool note(std::string_view what, std::size_t round, run::Filling subject, std::int64_t at) {
         return notes_.try_emplace(run::filled("{} {} {}", {what, round, subject}), at).second;
     }
@@ -220,7 +224,8 @@ private:
                                               event.local_rank.value_or(-1), event.pid.value_or(-1), at, at});
     }
 
-    // For files whose events do not say.
+    // Guesses whether ddlaunch itself stopped a worker that ended with `signal`. It is used for events that lack the
+    // field `stopped`.
     [[nodiscard]] bool seems_stopped(const std::string& node, std::size_t round, int signal) const {
         return noted("stopping", round, node) != nullptr || signal == SIGTERM || signal == SIGINT ||
                (signal == SIGKILL && noted("failure", round, "") != nullptr);
@@ -249,15 +254,17 @@ private:
         if (round && event.exit_code == core::kExitStopped) {
             note("stopped", *round, event.node, at);
         }
-        // A node that was cut off ends late, with the account of an earlier round.
+        // Keep the time account that covers the most rounds. A node that lost contact with the job ends later than the
+        // others, but reports the account of an earlier round.
         if (event.account && (!made_.account || event.account->rounds >= made_.account->rounds)) {
             made_.account = event.account;
         }
         jobs_.back().note_end(event, at, round);
     }
 
-    // A spare's events have no generation, or that of its own last round. One that repeats what another node has just
-    // told is of that round.
+    // Returns the index of the round that an incident belongs to. The event's generation does not always tell: a spare
+    // node reports none, or that of the last round that it took part in. If such an event repeats a text that another
+    // node has just reported, it gets the round of that report, and otherwise the latest round.
     std::size_t round_of_incident(const EventLine& event, std::int64_t at) {
         constexpr std::int64_t kSameMoment = 5'000'000;
         const auto known = rounds_.find(event.generation);
@@ -292,7 +299,8 @@ private:
         const std::string subject = event.event == EventKind::kRestart   ? ""
                                     : event.event == EventKind::kSteered ? event.text
                                                                          : event.host;
-        if (!note(event.name, round, subject, at)) {  // every node tells of it
+        // Every node reports the same incident, so keep only the first report.
+        if (!note(event.name, round, subject, at)) {
             return;
         }
         Timeline::Incident incident{at, event.name, event.text.empty() ? event.host : event.text,
@@ -301,7 +309,8 @@ private:
         made_.incidents.push_back(std::move(incident));
     }
 
-    // With what was told only after the worker's end.
+    // Corrects the time and the cause of a worker's end with facts that later events have supplied, such as the loss of
+    // its node or a restart that blames its rank.
     void settle(const std::string& node, Timeline::Worker& worker) {
         const std::size_t next = worker.round + 1;
         const std::int64_t limit = next < made_.rounds.size() ? made_.rounds[next].from : made_.length;
@@ -317,13 +326,15 @@ private:
             worker.end = End::kFailed;
         } else if ((worker.signal == SIGTERM || worker.signal == SIGINT) &&
                    noted("stopped", worker.round, node) != nullptr) {
-            worker.end = End::kStopped;  // a scheduler or a terminal signals the workers together with their agent
+            // A scheduler or a terminal signals the workers together with their agent, so this worker did not fail.
+            worker.end = End::kStopped;
         }
         Timeline::Round& round = made_.rounds[worker.round];
         round.to = std::max(round.to, std::min(worker.to, limit));
     }
 
-    // A lane for each local rank, and further ones where several agents have one name.
+    // Assigns each worker of the node to a lane (a row of the timeline). Each local rank gets one lane. It gets more if
+    // its workers overlap in time, which happens when several agents have the same node name.
     static void choose_lanes(Timeline::Node& node) {
         std::vector<const Timeline::Worker*> last;
         for (Timeline::Worker& worker : node.workers) {
@@ -337,11 +348,15 @@ private:
     }
 
     Timeline made_;
-    std::map<std::string, std::pair<std::size_t, std::int64_t>> announced_;  // by text: its round, and when
-    std::vector<JobEnds> jobs_ = std::vector<JobEnds>(1);                    // the last is the present one
+    // Maps the text of an incident to its round and to the time of its latest report.
+    std::map<std::string, std::pair<std::size_t, std::int64_t>> announced_;
+    // There is one entry for each job, and the last entry belongs to the current job.
+    std::vector<JobEnds> jobs_ = std::vector<JobEnds>(1);
     std::map<std::string, Timeline::Node> nodes_;
-    std::map<std::uint64_t, std::size_t> rounds_;  // of the present job, by generation
-    std::map<std::string, std::int64_t> notes_;    // when something was first told
+    // Maps each generation of the current job to its index in made_.rounds.
+    std::map<std::uint64_t, std::size_t> rounds_;
+    // Maps each fact that note() has recorded to the time of its first report.
+    std::map<std::string, std::int64_t> notes_;
 };
 
 }  // namespace

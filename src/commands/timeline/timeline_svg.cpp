@@ -1,4 +1,5 @@
-// From the top: title, legend, axis, rounds, a band for each node, the incidents by number, the account. No script.
+// Draws a timeline as an SVG image without scripts. From top to bottom, the image shows the title, the legend, the time
+// axis, the rounds, a band for each node, the numbered incidents, and a summary of how the job spent its time.
 #include <algorithm>
 #include <array>
 #include <utility>
@@ -21,7 +22,8 @@ constexpr Pixels kPlotRight = kPictureWidth - 40;
 constexpr Pixels kPlotTop = 112;
 constexpr Pixels kLaneHeight = 15;
 constexpr Pixels kLetterWidth = 7;
-constexpr std::int64_t kMostLanes = 128;  // beyond, a node is one lane
+// If all nodes together have more lanes (rows of workers) than this, each node is drawn as a single row.
+constexpr std::int64_t kMostLanes = 128;
 constexpr std::size_t kMostIncidents = 40;
 
 struct EndLook {
@@ -84,7 +86,7 @@ private:
         return std::max<Pixels>(x_of(to) - x_of(from) - 1, 2);
     }
 
-    // The first of the labels that fits.
+    // Draws the first of `labels` that fits into `width`, or nothing if none fits.
     void label(Pixels x, Pixels y, Pixels width, const char* style, std::initializer_list<std::string> labels) {
         for (const std::string& one : labels) {
             if (std::ssize(one) * kLetterWidth + 6 <= width) {
@@ -159,7 +161,8 @@ private:
         }
     }
 
-    // In each round the worker whose end matters most. A node with trouble keeps its full height and its name.
+    // Draws a node as a single row, which shows for each round the worker with the most severe end. With many nodes the
+    // rows become thin and lose their names, except for nodes with a failed or lost worker.
     void draw_folded(const Timeline::Node& node) {
         std::vector<const Timeline::Worker*> shown;
         bool bad = false;
@@ -211,7 +214,8 @@ private:
             return all[i].name == "node lost" ? "#6e4aa8" : all[i].bad ? "#cf222e" : "#59636e";
         };
         text(kMargin, y_ + 16, "bold", all.empty() ? "" : "Events");
-        std::vector<Pixels> taken;  // of each row of badges, how far
+        // For each row of badges, this holds the x coordinate up to which the row is occupied.
+        std::vector<Pixels> taken;
         for (std::size_t i = first; i < all.size(); ++i) {
             const Pixels x = x_of(all[i].at);
             const auto row = std::find_if(taken.begin(), taken.end(), [x](Pixels end) { return end <= x; });
@@ -245,7 +249,7 @@ private:
 
     const Timeline& timeline_;
     std::string svg_;
-    Pixels y_ = kPlotTop;  // where the next row goes
+    Pixels y_ = kPlotTop;  // The y coordinate at which the next row is drawn.
     std::array<bool, kEndLooks.size()> drawn_{};
 };
 

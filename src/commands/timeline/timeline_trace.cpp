@@ -1,4 +1,5 @@
-// The job is the first process of the trace, each node a further one, and each lane a thread.
+// Writes a timeline in the Trace Event Format. The job as a whole appears as the first process of the trace, each node
+// as a further process, and each of a node's lanes (rows of workers) as a thread.
 #include "commands/timeline/timeline.hpp"
 #include "run/views/view_text.hpp"
 #include "wire/job_status.hpp"
@@ -8,7 +9,8 @@ namespace ddl::commands {
 std::string timeline_trace(const Timeline& timeline) {
     std::string events;
     std::int64_t process = 0;
-    std::int64_t next_id = 1;  // to Perfetto a thread's id is unique among all processes
+    // One counter numbers all threads, because Perfetto expects thread ids to be unique across processes.
+    std::int64_t next_id = 1;
     const auto add = [&events, &process](std::string_view name, std::int64_t thread, const std::string& rest) {
         events += run::filled(R"({}{"name":{},"pid":{},"tid":{},{}})",
                               {events.empty() ? "\n" : ",\n", run::string_literal(name), process, thread, rest});

@@ -1,4 +1,4 @@
-// `ddlaunch timeline`: reads event files line by line, and writes the trace and the picture.
+// Implements `ddlaunch timeline`, which reads event files line by line, and writes a JSON trace and an SVG image.
 #include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -18,7 +18,8 @@
 namespace ddl::commands {
 namespace {
 
-// Returns how many lines were damaged. Behind a line that was cut off, the next job may have appended its first.
+// Parses `lines` and appends their events to `events`. Returns the number of damaged lines. If a job left a truncated
+// line, the next job may have appended its first event to that line, so the end of a damaged line is parsed again.
 std::int64_t take_event_lines(std::string_view lines, std::vector<EventLine>& events) {
     std::int64_t damaged = 0;
     for (const std::string_view line : split(lines, '\n')) {
@@ -63,7 +64,7 @@ bool are_one_file(const std::string& a, const std::string& b) {
            first.st_ino == second.st_ino;
 }
 
-// Returns what to tell the user.
+// Reads the event files and writes both output files. Returns the text to print for the user.
 Result<std::string> write_timeline(const plan::WriteTimeline& wish) {
     const bool has_ending = wish.output.ends_with(".json") || wish.output.ends_with(".svg");
     const std::string name = wish.output.substr(0, has_ending ? wish.output.rfind('.') : std::string::npos);

@@ -49,7 +49,8 @@ Check check_job(const JobEvidence& evidence) {
     return {"restart", Verdict::kFailed, text};
 }
 
-// Any warning fails this check, since a job only warns of a failed snapshot, a refused pin or a slower way of copying.
+// Checks that enough snapshots were taken before the kill. Any warning fails the check, because the test job warns only
+// about a failed snapshot, memory that could not be pinned, or a fallback to a slower way of copying.
 Check check_snapshots(const FirstRound& round, const plan::ConfigNode& result) {
     std::string warnings;
     for (const plan::ConfigNode& entry : member_of(result, "history").items) {
@@ -71,8 +72,9 @@ Check measure_stalls(const FirstRound& round) {
     return {"stall", Verdict::kMeasured, times.empty() ? "unknown" : join(times, ", ")};
 }
 
-// If a snapshot counts just before the kill, the library has no repeated step to compare, and this check is left out.
-// check_bytes() still compares the loaded state.
+// Reports whether the worker library found the resumed training exact, which it checks by comparing repeated steps. If
+// a snapshot completes just before the kill, no step is repeated, and this check is left out. check_bytes() still
+// compares the loaded state in that case.
 Check check_resume(const plan::ConfigNode& result) {
     const std::vector<plan::ConfigNode>& resumes = member_of(result, "resumes").items;
     if (resumes.empty()) {
@@ -170,7 +172,8 @@ std::vector<Check> judge_job(const JobEvidence& evidence, int workers, bool must
 }
 
 std::string check_text(const Check& check) {
-    constexpr std::size_t kColumn = 15;  // as in `ddlaunch env`
+    // The text starts in the same column as in the output of `ddlaunch env`.
+    constexpr std::size_t kColumn = 15;
     std::string margin = "  " + check.name;
     margin.resize(kColumn, ' ');
     margin += check.verdict == Verdict::kPassed    ? "passed: "

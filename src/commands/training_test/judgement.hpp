@@ -12,13 +12,14 @@
 
 namespace ddl::commands::training_test {
 
-// The first snapshot of PyTorch's state overlaps nothing, the first two pin their memory, and the third reuses it.
+// The test waits for this many snapshots, so that it covers each way of taking one. The first snapshot of PyTorch's
+// state does not overlap with training, the first two pin new host memory, and the third reuses pinned memory.
 inline constexpr std::size_t kWantedSnapshots = 3;
 
-// Follows the status of a job's first round.
+// Watches the status of the test job during its first round (before the restart), to decide when to kill a worker.
 class FirstRound {
 public:
-    // This long after the first step, the worker is killed even if too few snapshots have counted.
+    // This long after the first step, the worker is killed even if fewer than kWantedSnapshots have completed.
     static constexpr std::chrono::seconds kLongestTraining{45};
 
     // Returns the pid of a worker if it is time to kill that worker. At most one call returns a pid.
@@ -27,7 +28,7 @@ public:
     [[nodiscard]] bool has_killed() const {
         return has_killed_;
     }
-    // For each snapshot that has counted, how long the slowest rank has stood still.
+    // Returns, for each completed snapshot, the longest time for which it paused the training on any rank.
     [[nodiscard]] const std::vector<Duration>& stalls() const {
         return stalls_;
     }
@@ -56,12 +57,12 @@ struct Check {
 
     std::string name;
     Verdict verdict;
-    std::string text;  // it may have several lines
+    std::string text;  // The check's details, which may have several lines.
 };
 
 [[nodiscard]] std::vector<Check> judge_job(const JobEvidence& evidence, int workers, bool must_fork);
 
-// "  resume       passed: from step 40\n"
+// Formats a check for the output, as in "resume passed: from step 40", with aligned columns and a final newline.
 [[nodiscard]] std::string check_text(const Check& check);
 
 }  // namespace ddl::commands::training_test

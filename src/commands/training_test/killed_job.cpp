@@ -17,7 +17,8 @@
 namespace ddl::commands::training_test {
 namespace {
 
-constexpr std::chrono::minutes kJobLimit(3);  // the first import of PyTorch from a file server may take most of it
+// The test job's time limit. The first import of PyTorch from a file server may take most of this time.
+constexpr std::chrono::minutes kJobLimit(3);
 constexpr timespec kStatusInterval{0, 100'000'000};
 
 // While an object of this class exists, the signals that would end this process stay pending.
@@ -28,7 +29,8 @@ public:
         ::sigemptyset(&blocked);
         for (const int signal : kSignals) {
             struct sigaction action {};
-            if (::sigaction(signal, nullptr, &action) == 0 && action.sa_handler != SIG_IGN) {  // nohup ignores SIGHUP
+            // Do not block an ignored signal, such as SIGHUP under nohup. It would stay pending and end the test.
+            if (::sigaction(signal, nullptr, &action) == 0 && action.sa_handler != SIG_IGN) {
                 ::sigaddset(&blocked, signal);
             }
         }

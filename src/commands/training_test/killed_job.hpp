@@ -15,10 +15,12 @@
 
 namespace ddl::commands::training_test {
 
-// Gets a new, empty folder, in which it may make files. Returns the launcher's last flags and the program.
+// A callback that prepares the training program. It receives a new, empty folder in which it may create files, and
+// returns the end of the launcher's command line: any further flags, the program and its arguments.
 using ProgramMaker = std::function<Result<std::vector<std::string>>(const std::string& folder)>;
 
-// `launch` has the launcher, its first flags and its environment.
+// Runs the job, kills a worker, and returns the evidence. `launch` holds the start of the command line (the launcher
+// and its first flags) and the environment; `make_program` supplies the rest of the command line.
 [[nodiscard]] JobEvidence run_killed_job(run::CommandRequest launch, const ProgramMaker& make_program,
                                          const plan::HostFacts& host);
 

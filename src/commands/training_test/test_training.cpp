@@ -1,4 +1,4 @@
-// perform() of commands/subcommands.hpp: `ddlaunch test --training`. README.md has the design.
+// Implements `ddlaunch test --training`. README.md in this folder describes the design.
 //
 // Each check is printed when it ends, so after a hang or Ctrl-C the last line shows how far the test has come.
 #include <algorithm>
@@ -22,11 +22,13 @@ namespace {
 
 using training_test::Check;
 
-// Prints the path of the interpreter itself, since the preloader cannot run behind a wrapper such as pyenv's.
+// This Python code prints the interpreter's real path if PyTorch is installed, and an empty line otherwise. The real
+// path is needed because ddlaunch's preloader cannot run through a wrapper script such as pyenv's.
 constexpr const char* kFindTorch =
     "import importlib.util, sys; print(sys.executable if importlib.util.find_spec('torch') else '')";
 
-// The link makes the script import this launcher's package, whichever environment has PyTorch.
+// Writes the PyTorch training script into `folder`, and returns its path. A symlink named ddlaunch beside the script
+// makes it import this launcher's Python package, even if PyTorch is installed in another environment.
 Result<std::string> write_torch_worker(const std::string& folder) {
     const Result<std::string> hook = run::find_hook_folder();
     if (!hook) {
@@ -45,7 +47,8 @@ class TrainingTest {
 public:
     TrainingTest(const plan::TestTraining& request, int workers, const plan::HostFacts& host)
         : request_(request), workers_(workers), host_(host) {
-        std::error_code unknown;  // starting the empty path then fails the checks
+        // An error leaves launcher_ empty. Starting the launcher then fails, and the checks report that.
+        std::error_code unknown;
         launcher_ = std::filesystem::read_symlink("/proc/self/exe", unknown);
     }
 
@@ -76,7 +79,8 @@ private:
         }
     }
 
-    // The node test gets a day here, since it has its own timeouts and may wait long for other nodes.
+    // Runs the plain `ddlaunch test`. Its time limit here is a whole day, because that command has its own timeouts and
+    // may wait a long time for other nodes.
     void test_nodes() {
         begin("nodes");
         run::CommandRequest request{{launcher_, "test"}, std::chrono::days(1)};
@@ -144,7 +148,8 @@ private:
         return evidence;
     }
 
-    // Of the user's flags, typed or in variables, a training gets only those that choose its GPUs and its environment.
+    // Returns the start of the command that launches a test training. Of the user's flags, whether typed or set through
+    // PET_ and DDL_ variables, only --devices and --env are passed on.
     [[nodiscard]] run::CommandRequest launch() const {
         run::CommandRequest request{{launcher_, "--nproc-per-node=" + std::to_string(workers_), "--omp=1"}};
         if (const std::string devices = request_.launch.text(plan::Flag::kDevices); !devices.empty()) {
@@ -166,7 +171,8 @@ private:
     std::vector<std::string> left_out_;
 };
 
-// Each GPU gets a worker, unless the user or a scheduler has set the number of workers or nodes.
+// Returns the number of GPUs, so that the test can run one worker on each. Returns nullopt if there is no GPU, or if
+// the user or a scheduler has set the number of workers or nodes.
 std::optional<int> count_gpus_to_test(plan::Requested launch, const plan::LaunchPlan& plan,
                                       const plan::HostFacts& host) {
     if (launch[plan::Flag::kNprocPerNode] || plan.workers > 1 || plan.rendezvous.max_nodes > 1) {

@@ -1,4 +1,4 @@
-"""The PyTorch training of `ddlaunch test --training`. README.md has the lines that it prints.
+"""The PyTorch training of `ddlaunch test --training`. README.md in this folder lists the lines that it prints.
 
 It is shaped like a fine-tuning with LoRA: a few large frozen weights, and many small ones whose size is a power of two,
 so that they fill the segments of PyTorch's allocator exactly. Its argument is the directory for snapshots.
@@ -14,14 +14,14 @@ import zlib
 import ddlaunch
 import torch
 
-ADAPTERS, ADAPTER_SHAPE = 64, (16, 4096)  # 8 MiB, and twice as much in the optimiser
-FROZEN, FROZEN_SHAPE = 3, (2048, 4096)  # 48 MiB
-COMPUTING_SECONDS = 0.05  # the time that a snapshot's copy can overlap
+ADAPTERS, ADAPTER_SHAPE = 64, (16, 4096)  # The adapters take 8 MiB, and their optimiser state takes 16 MiB.
+FROZEN, FROZEN_SHAPE = 3, (2048, 4096)  # The frozen weights take 48 MiB.
+COMPUTING_SECONDS = 0.05  # Each step sleeps this long, so that a snapshot's copy can overlap with it.
 REPEATED_STEPS = 3
 
 
 def report(line: str) -> None:
-    os.write(1, f"{line}\n".encode())  # one call, so that the ranks' lines are not mixed
+    os.write(1, f"{line}\n".encode())  # A single write keeps the lines of different ranks from interleaving.
 
 
 class SmallTraining:
@@ -40,7 +40,10 @@ class SmallTraining:
         return [*self.model, *moments]
 
     def train_step(self, step: int) -> None:
-        """Makes a deterministic step. Step 0 then overwrites all tensors, and each later step a row of each."""
+        """Runs one deterministic training step, and then overwrites parts of the state with seeded random values.
+
+        Step 0 overwrites all tensors completely. Each later step overwrites one row of each tensor.
+        """
         batch = torch.rand(ADAPTER_SHAPE, dtype=torch.bfloat16).to(self.device)
         for adapter in self.adapters:
             (adapter * batch - 1).square().sum().backward()
@@ -66,7 +69,7 @@ class SmallTraining:
             report(text)
             return
         report("has gpu")
-        allocator = getattr(torch.cuda, "get_allocator_backend", lambda: "native")()  # since PyTorch 2.0
+        allocator = getattr(torch.cuda, "get_allocator_backend", lambda: "native")()  # PyTorch 1.x lacks this call.
         segments = torch.cuda.memory_snapshot() if allocator == "native" else []
         if not segments:  # the user has chosen cudaMallocAsync, or turned PyTorch's cache off
             report(text)

@@ -1,7 +1,8 @@
 // The interface of the module ddlaunch-training.so (src/modules/training.cpp): the C++ training of `test --training`.
 //
-// The launcher loads it as a worker, when it is started with `work-for-test training=DIRECTORY`. It is a module because
-// it links the whole worker library, which needs libm. README.md has the lines that it prints.
+// The ddlaunch binary loads this module when it is started as a worker with `work-for-test training=DIRECTORY`. The
+// training is a separate module because it links the whole worker library, which needs libm. README.md in this folder
+// lists the lines that the training prints.
 #pragma once
 
 #include <cstdint>
@@ -9,7 +10,8 @@
 namespace ddl::commands::training_test {
 
 inline constexpr std::uint32_t kTrainingVersion = 1;
-// The second round makes this many steps after its load. torch_worker.py has the same number.
+// After the restart, the training runs this many steps beyond the loaded snapshot. REPEATED_STEPS in torch_worker.py
+// has the same value.
 inline constexpr int kRepeatedSteps = 3;
 
 struct TrainingTable {
