@@ -10,7 +10,7 @@ namespace {
 
 struct StickyError {
     int code;
-    std::string_view text;  // the message that cudaGetErrorString returns for this code
+    std::string_view text;  // all or part of the message that cudaGetErrorString returns for this code
 };
 
 // These are the CUDA errors after which, according to CUDA's driver_types.h, the process must be restarted, plus the

@@ -226,8 +226,9 @@ void CheckpointDirectory::refuse_if_foreign(const Stamp& stamp) const {
     }
     const Stamp found = newest();
     refuse_if_overtaken(stamp, found);
-    // Without agents, nothing passes the training's id from one round to the next. If an earlier round of this job
-    // first saved after this round had loaded, its label has a different id, but its files are still this job's.
+    // Without agents, nothing passes the training's id from one round to the next. A worker of an earlier round may
+    // make the job's first save late, when this round has already found the directory empty. That worker then labels
+    // the directory with another id, although the files belong to this job.
     const bool is_of_earlier_round = found.run == stamp.run && found.generation < stamp.generation && !has_agent_;
     if (const std::uint64_t owner = has_files() ? training() : 0;
         owner != 0 && owner != training_ && !is_of_earlier_round) {

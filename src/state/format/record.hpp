@@ -75,7 +75,7 @@ struct TrainingHistory {
     bool has_twin = false;
     // Whether the program has called finish(). The job may still have failed afterwards.
     bool has_ended = false;
-    // Whether the program went on to another training after it had finished this one.
+    // Whether the program went on to another training after it had finished or left this one.
     bool has_successor = false;
     // These record that the user has resumed from an older snapshot: the one of run `went_back_run` and step
     // `went_back_to`. Snapshots that are newer than it and belong to runs up to `abandoned_run` are ignored from then

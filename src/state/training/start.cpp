@@ -23,7 +23,7 @@ DDL_FIELDS(TrainingDecision, key, launch, series, first_directory, is_finished, 
            error, is_on_probation, owner_file)
 
 struct TrainingOffer {
-    // This magic number identifies the protocol. Offers from ranks with an earlier release of the library lack it.
+    // This magic number identifies the protocol. Offers from ranks with a release before 0.5.0 lack it.
     static constexpr std::uint64_t kProtocol = 0x346C6F636F746F72;
 
     std::uint64_t nonce = 0;

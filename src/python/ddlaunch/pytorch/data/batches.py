@@ -277,8 +277,8 @@ class Batches(StandIn):
             return
         self._read_ahead.on_end_of_pass()
         fetches = ended.fetches - (self._resumed["batch"] if self._resumed else 0)
-        # A resumed pass may really train on just one batch. So a pass of one batch counts as a look only if the run
-        # before the restart made more looks than this process has made so far.
+        # A pass that ends after one batch is normally only a look at the data. A resumed pass may really train on just
+        # one batch, so it counts as a look only if the run before the restart made more looks than this process has.
         may_be_look = not self._resumed or self._looks < self._expected_looks
         is_look = not is_complete and (fetches == 0 or (fetches == 1 and may_be_look))
         if "sampler" in ended.start:
