@@ -238,8 +238,8 @@ while True:
     lines = quoted(tmp_path)
     assert lines[0].startswith("Traceback") and lines[-1] == "ValueError: shard 17", lines
     assert not any("neighbour" in line for line in lines)
-    quoted = r"^(ddlaunch: +| +\x1b\[[0-9;]+m)ValueError: shard 17"  # a terminal gets a colour in place of the prefix
-    assert re.search(quoted, (tmp_path / "log").read_text(), re.MULTILINE)
+    pattern = r"^(ddlaunch: +| +\x1b\[[0-9;]+m)ValueError: shard 17"  # a terminal gets a colour in place of the prefix
+    assert re.search(pattern, (tmp_path / "log").read_text(), re.MULTILINE)
 
 
 @pytest.mark.parametrize("name", ["one file", "one pipe", "terminal"])
