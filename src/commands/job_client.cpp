@@ -112,8 +112,9 @@ JobAnswer ask_at(const JobAddress& job, const plan::Endpoint& endpoint, control:
         return no_answer(credentials.error().message, false);
     }
     const bool may_be_id = job.name.find_first_of(":.,") == std::string::npos;
-    const std::string nobody = (may_be_id ? "no job with the id " + job.name + " runs here, and " : "") +
-                               "no job answers at " + host_and_port(endpoint.host, endpoint.port);
+    const std::string nobody =
+        (may_be_id ? "no job with the id " + job.name + " runs here, and if that is a host's name, " : "") +
+        "no job answers at " + host_and_port(endpoint.host, endpoint.port);
     JobAnswer answer = no_answer(nobody, true);
     net::Loop loop;
     control::Reader reader;

@@ -74,7 +74,7 @@ void note_misplaced_words(const Asked& asked, LaunchPlan& plan) {
     if (program.empty() || (asked.on(Flag::kNoPython) && !is_python_name(program.front()))) {
         return;  // A program other than Python may pass these flags on to a launcher that it starts.
     }
-    const std::string passed = " is passed to the program, since it comes after it";
+    const std::string passed = " is passed to the program, since it follows the program's name";
     if (const std::string flag = node_flag_behind_script(program); !flag.empty() && plan.rendezvous.max_nodes == 1) {
         plan.notes.push_back(flag + passed + ", so this node runs a job of its own; for one job on several nodes, " +
                              "put the launcher's flags before the program");

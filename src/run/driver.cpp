@@ -674,7 +674,7 @@ void Driver::perform(const core::Report& effect) {
     const LocalProgram local{plan_.node_name, plan_.program};
     wire::JobOver shown = over;
     if (!over.why.empty() && over.why == exit_context_.order_to_leave) {  // an earlier line has said who asked
-        shown.why = "stopped on request";
+        shown.why = exit_context_.is_stopped_by_command ? "stopped on request" : "this node left the job on request";
     }
     const ReportLines report = failure_report(shown, exit.code, os::wall_now(), served_store, on_history, local);
     if (exit.output == Output::kReportToStarter) {

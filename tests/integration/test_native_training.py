@@ -160,7 +160,7 @@ def test_the_size_is_also_kept_without_own_state_and_with_shards_of_some_ranks(l
 def test_a_stop_loses_no_step_so_none_is_compared(launch):
     steps = stopped(launch(10**6, variant="overlap"))
     process = launch(steps + 3, "--strict", code=0).expect(0, 60)
-    assert has_line(process, f"step {steps} could not be checked: there is no step to compare"), process.describe()
+    assert has_line(process, f"step {steps} could not be checked: the earlier run recorded no"), process.describe()
     assert course(process) == ["resumed", "resumed", "resumed finished"] and TRAINS_ON not in process.err
 
 

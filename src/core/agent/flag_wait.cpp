@@ -26,9 +26,9 @@ FlagWait::FlagWait(const plan::LaunchPlan& plan) {
     }
     if (plan.job.snapshots) {
         flags_.push_back({"--snapshots", &ProgramSigns::has_trainer,
-                          "ddlaunch saw no Hugging Face, Lightning or Megatron trainer start",
-                          "for a loop of your own, use ddlaunch.Training; for a trainer, drop python's -I, -E or -S, "
-                          "and any wrapper that resets the environment"});
+                          "ddlaunch did not detect a Hugging Face, Lightning or Megatron trainer",
+                          "for a loop of your own, use ddlaunch.Training. If you do use such a trainer, run python "
+                          "without -I, -E or -S, and without a wrapper that resets the environment"});
         flags_.back().warns_after_stop = true;
     }
     if (plan.chooses_snapshot) {

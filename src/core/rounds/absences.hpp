@@ -20,6 +20,9 @@ public:
     // Records why a node cannot take part. The node will not come back.
     void note_unable(const Job& job, const std::string& node, const std::string& how, int exit_code);
     void note_present(const std::string& node);
+    [[nodiscard]] bool knows_a_reason() const {
+        return !absent_.empty();
+    }
 
     // Returns the verdict that ends the job if too few of the nodes that a scheduler started are left, because a
     // scheduler does not restart nodes. It first waits up to 10 s for the remaining nodes to connect, so that they hear

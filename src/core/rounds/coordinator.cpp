@@ -1144,7 +1144,9 @@ UserMessage Coordinator::progress_message() const {
     const std::string lack =
         present >= job_.sizes().min && !mandate_->is_backed(job_) ? mandate_->lack_text(job_.now) : "";
     const bool alone = !history_.has_begun() && present < 2;
-    const UserMessage advice{.what = settings.line_for_others, .remedy = settings.inference};
+    // A node that has been refused or has left did find the endpoint, so advice on the endpoint would mislead.
+    const UserMessage advice{.what = absences_.knows_a_reason() ? "" : settings.line_for_others,
+                             .remedy = settings.inference};
     return {.what = "waiting for nodes at " + settings.endpoint_text + ": " + roster_text(),
             .outcome = lack,
             .remedy = alone ? advice.line() : ""};

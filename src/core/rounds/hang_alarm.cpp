@@ -21,7 +21,7 @@ std::string what_to_do(const Job& job, const HangVerdict& verdict, std::optional
         return "--hang-timeout=auto ends the round in " + whole_seconds(*end_at - job.now);
     }
     const wire::JobConfig& terms = job.settings.terms;
-    const std::string by_hand = "see `ddlaunch status --stacks`, and free the job with `ddlaunch restart`";
+    const std::string by_hand = "see `ddlaunch status --stacks`, and restart the workers with `ddlaunch restart`";
     if (terms.auto_hang_timeout) {
         return by_hand;
     }

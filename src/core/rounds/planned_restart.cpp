@@ -28,7 +28,7 @@ std::optional<std::string> PlannedRestart::due(Instant now, const Checkpoint& ch
     if (!limit_ || (checkpoint.is_under_way() && now < *limit_)) {
         return std::nullopt;
     }
-    return why_ + (checkpoint.is_under_way() ? "; they did not finish their step in time" : "");
+    return why_ + (checkpoint.is_under_way() ? ", now without waiting for their step to end" : "");
 }
 
 }  // namespace ddl::core

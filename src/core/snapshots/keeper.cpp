@@ -653,8 +653,8 @@ std::string SnapshotKeeper::closing_line() const {
         return concat({"this node's snapshots up to step ", std::to_string(id.step), " are in ", printable(directory_),
                        "; a new launch can continue from there"});
     }
-    return concat({"this node has written its share of ", snapshot_of_step(id), " to ", printable(directory_),
-                   "; a new launch can use it once all nodes have written theirs"});
+    return concat({"this node's share of ", snapshot_of_step(id), " is in ", printable(directory_),
+                   "; a new launch needs the shares of all nodes"});
 }
 
 }  // namespace ddl::core

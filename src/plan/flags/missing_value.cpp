@@ -14,6 +14,10 @@ namespace {
 
 constexpr std::string_view kAddValue = "add one, or check for an empty shell variable";
 
+std::string needs_value(const std::string& flag, std::string_view placeholder) {
+    return concat({flag, ": needs a value (", placeholder == "SPEC" ? "e.g. 3 for all output" : placeholder, ")"});
+}
+
 bool takes_number(std::string_view placeholder) {
     constexpr std::array<std::string_view, 6> kNumbers = {"N", "X", "PORT", "SECONDS", "DURATION", "SPEC"};
     const std::string_view first = placeholder.substr(0, placeholder.find_first_of("|[,"));
@@ -44,7 +48,7 @@ bool takes_free_text(std::string_view placeholder) {
 }
 
 unexpected<Error> value_is_missing(const std::string& flag, std::string_view placeholder, const std::string& next) {
-    const std::string what = concat({flag, ": needs a value (", placeholder, ")"});
+    const std::string what = needs_value(flag, placeholder);
     if (next.empty() || !takes_free_text(placeholder)) {
         return fail_with_remedy(what, std::string(kAddValue));
     }
@@ -65,7 +69,7 @@ std::optional<SuspectValue> suspect_value(const std::string& flag, std::string_v
     if (!is_program && !is_only_script && !is_no_number) {
         return std::nullopt;
     }
-    const std::string what = concat({flag, ": needs a value (", placeholder, "), but got ", quoted(value)});
+    const std::string what = needs_value(flag, placeholder) + ", but got " + quoted(value);
     return SuspectValue{fail_with_remedy(what, std::string(kAddValue)).error, is_program};
 }
 

@@ -1,7 +1,5 @@
 #include "plan/flags/typed_command.hpp"
 
-#include <utility>
-
 #include "plan/secrets.hpp"
 #include "plan/shell_words.hpp"
 
@@ -28,12 +26,12 @@ std::string typed_again(const Requested& typed) {
 // If the user typed another launcher's command (`command_line` is set), --resume cannot be inserted into it. The
 // environment variable for --resume is put in front of that command instead.
 TypedCommand typed_around_resume(Requested typed) {
-    if (!typed.command_line.empty()) {
-        return {variable_name(Flag::kResume) + "=", typed.command_line};
-    }
     typed.unset(Flag::kResume);
-    typed.program = without_secrets(std::move(typed.program));
-    const std::string line = typed_again(typed);
+    const Result<std::vector<std::string>> words = shell_split(typed_again(typed));
+    const std::string line = words ? command_line(without_secrets(*words)) : "ddlaunch ...";
+    if (!typed.command_line.empty()) {
+        return {variable_name(Flag::kResume) + "=", line};
+    }
     return {.after_resume = line.substr(line.find(' ') + 1)};
 }
 

@@ -130,6 +130,9 @@ std::string advice_for_missing(const Asked& asked, const HostFacts& host, const 
     if (const std::string turned = behind_starter(asked.program()); bare && !script && !turned.empty()) {
         return "try " + turned;
     }
+    if (name == "ps" || name == "kill") {  // Other tools give these names to their commands.
+        return name == "ps" ? "did you mean `ddlaunch status`?" : "did you mean `ddlaunch stop`?";
+    }
     if (bare && !find_in_path(host, lookup(host.environment, "PATH").value, name).empty()) {
         return "for the program in PATH try --no-python " + name;
     }
@@ -137,8 +140,9 @@ std::string advice_for_missing(const Asked& asked, const HostFacts& host, const 
         return "a subcommand goes before the options: ddlaunch " + name + " ...";
     }
     const std::optional<std::string> command = bare ? nearest_command(name) : std::nullopt;
-    return command ? "did you mean " + *command + "?"
-                   : "for a Python module try -m, and put ddlaunch's own options before the script";
+    return command           ? "did you mean " + *command + "?"
+           : bare && !script ? "it is not one of the commands in `ddlaunch help` either; for a Python module try -m"
+                             : "for a Python module try -m, and put ddlaunch's own options before the script";
 }
 
 void refuse_missing(Asked& asked, const HostFacts& host, const std::string& name) {

@@ -180,13 +180,11 @@ private:
         const double total_weight = weight_of(all_);
         for (const Elements& tensor : tensors_) {
             if (stands_out(tensor, total_weight)) {
-                keep_worse(result,
-                           {Agreement::kUnclear, about_tensor(*tensor[0].tensor, "changed differently than before")});
+                keep_worse(result, {Agreement::kUnclear, about_tensor(*tensor[0].tensor, "changed differently")});
             }
         }
         if (const auto first = std::ranges::find_if(all_, is_gross); first != all_.end() && !shows_rounding()) {
-            keep_worse(result,
-                       {Agreement::kDifferent, about_tensor(*first->tensor, "changed differently than before")});
+            keep_worse(result, {Agreement::kDifferent, about_tensor(*first->tensor, "changed differently")});
         }
         return result;
     }
@@ -247,8 +245,8 @@ private:
         const bool is_clear = has_trend ? deviation > kSlightDeviation : deviation > kGrossDeviation && is_gross_real;
         const auto first = std::ranges::find_if(
             object, [deviation](const ChangedElement& element) { return element.deviation >= deviation; });
-        const std::string predicate = deviation < 1 ? "got an update that is off by " + percent_text(deviation)
-                                                    : "changed differently than before";
+        const std::string predicate =
+            deviation < 1 ? "got an update that is off by " + percent_text(deviation) : "changed differently";
         return {is_clear ? Agreement::kDifferent : Agreement::kUnclear, about_tensor(*first->tensor, predicate),
                 deviation, cause};
     }
@@ -312,7 +310,7 @@ Comparison compare_state(std::span<const SamplePair> tensors, bool follows_round
             keep_worse(result, {of_integers, about_tensor(*pair.repeated, "has another size than before")});
         } else if (!FloatFormat::of(pair.repeated->label.type) && !have_same_bits(pair)) {
             keep_worse(result, {may_be_rounded_floats(pair) ? Agreement::kUnclear : of_integers,
-                                about_tensor(*pair.repeated, "changed differently than before")});
+                                about_tensor(*pair.repeated, "changed differently")});
         }
     }
     return result;

@@ -64,17 +64,15 @@ private:
     }
 
     [[nodiscard]] std::string describe(Finding::Kind kind) const {
-        const std::string_view steps = steps_ == 2   ? "two repeated steps"
-                                       : steps_ == 1 ? "one repeated step"
-                                                     : "one update";
+        const std::string_view steps = steps_ == 2 ? "two steps were" : steps_ == 1 ? "one step was" : "one update was";
+        const std::string agreement = concat({steps, " run again, and a spot check found the same results"});
         switch (kind) {
             case Finding::Kind::kNoEvidence:
                 return obstacle();
             case Finding::Kind::kExact:
-                return concat({steps, " changed the saved state as before"});
+                return agreement;
             case Finding::Kind::kRounding:
-                return concat(
-                    {steps, " changed the saved state as before, to within about ", percent_text(state_.deviation)});
+                return concat({agreement, ", to within about ", percent_text(state_.deviation)});
             case Finding::Kind::kNoise:
             case Finding::Kind::kUndecided:
                 if (kind == Finding::Kind::kNoise && doubts_.empty()) {
@@ -128,7 +126,7 @@ private:
 
     void add_comparison(Comparison& kept, Comparison other, Moment moment) const {
         const char* const step = moment < Moment::kSecondInputs ? "first" : "second";
-        other.clause = concat({other.clause, " in the ", step, " step", evidence_.place});
+        other.clause = concat({other.clause, " in the ", step, " repeated step", evidence_.place});
         keep_worse(kept, std::move(other));
     }
 
@@ -169,7 +167,7 @@ private:
         if (has_compared_state_) {
             return "the repeated steps changed nothing in the sample of the saved state";
         }
-        return evidence_.obstacle.empty() ? "there is no step to compare, which is normal after a stop"
+        return evidence_.obstacle.empty() ? "the earlier run recorded no later step to compare with, which is normal"
                                           : evidence_.obstacle;
     }
 

@@ -116,8 +116,9 @@ TEST(Arguments, AMissingValueIsSaid) {
     const std::string advice = "; add one, or check for an empty shell variable";
     EXPECT_EQ(error_of({"--nnodes"}), "--nnodes: needs a value (N|MIN:MAX)" + advice);
     EXPECT_EQ(error_of({"--nnodes", "--standalone", "x"}), "--nnodes: needs a value (N|MIN:MAX)" + advice);
-    EXPECT_EQ(error_of({"-r"}), "--redirects: needs a value (SPEC)" + advice);
-    EXPECT_EQ(error_of({"-r", "train.py", "--lr"}), "--redirects: needs a value (SPEC), but got \"train.py\"" + advice);
+    EXPECT_EQ(error_of({"-r"}), "--redirects: needs a value (e.g. 3 for all output)" + advice);
+    EXPECT_EQ(error_of({"-r", "train.py", "--lr"}),
+              "--redirects: needs a value (e.g. 3 for all output), but got \"train.py\"" + advice);
     EXPECT_EQ(error_of({"--role", "-x", "x"}),
               "--role: needs a value (NAME); check for an empty shell variable, or "
               "write --role=-x if it starts with a dash");

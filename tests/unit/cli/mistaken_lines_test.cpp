@@ -115,5 +115,15 @@ TEST(MistakenLines, ALauncherThatEachWorkerCanStartGetsANote) {
     EXPECT_THAT(messages_of_line("--no-python torchrun --nnodes=2 train.py"), IsEmpty());
 }
 
+TEST(MistakenLines, TheCommandThatGoesBackToASnapshotShowsNoSecret) {
+    for (const std::string line : {"deepspeed --hostfile=/dev/null --num_gpus=2 train.py --hf-token hunter2 --lr 3",
+                                   "accelerate launch --cpu train.py --api_key=hunter2 --lr 3",
+                                   "--env HF_TOKEN=hunter2 train.py --password hunter2 --lr 3"}) {
+        const Result<plan::LaunchPlan> plan = plan_of_line(line, {});
+        ASSERT_TRUE(plan) << line;
+        EXPECT_THAT(plan->typed_command.after_resume, AllOf(HasSubstr("--lr 3"), Not(HasSubstr("hunter2"))));
+    }
+}
+
 }  // namespace
 }  // namespace ddl::cli::testing

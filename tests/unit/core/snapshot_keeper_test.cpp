@@ -404,8 +404,7 @@ TEST_F(Keeper, TheClosingLinePromisesOnlyWhatThisNodeKnows) {
     EXPECT_EQ(keeper_.closing_line(), "");
     EXPECT_EQ(run_jobs(), "1.1 1.0 2.1 2.0 ");
     EXPECT_EQ(keeper_.closing_line(),
-              "this node has written its share of the snapshot of step 1 to dir; a new launch can use it once all "
-              "nodes have written theirs");
+              "this node's share of the snapshot of step 1 is in dir; a new launch needs the shares of all nodes");
 }
 
 TEST_F(Keeper, ServesALibraryThatSendsNoCommit) {

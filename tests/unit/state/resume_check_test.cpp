@@ -124,10 +124,12 @@ TEST(Finding, SaysWhatTheStepsShowedAndWhatIsLost) {
         return line_of(evidence);
     };
     EXPECT_EQ(line_with_loss(with_weights()),
-              "is only partly confirmed: one repeated step changed the saved state as before, but `history` is lost");
+              "is only partly confirmed: one step was run again, and a spot check found the same results, but "
+              "`history` is lost");
     EXPECT_THAT(line_with_loss(with_weights({1.01F, -2, 3})), HasSubstr("%, but `history` is lost"));
     EXPECT_THAT(line_with_loss(with_weights({1.2F, -2, 3})), HasSubstr("or lost state; besides, `history` is lost"));
-    EXPECT_THAT(line_with_loss(with_weights({2, -2, 3})), HasSubstr("first step; likely cause: `history` is lost"));
+    EXPECT_THAT(line_with_loss(with_weights({2, -2, 3})),
+                HasSubstr("first repeated step; likely cause: `history` is lost"));
     EXPECT_THAT(line_with_loss({.obstacle = "no step"}), HasSubstr("no step; besides, `history` is lost"));
 }
 
