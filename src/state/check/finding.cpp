@@ -64,8 +64,10 @@ private:
     }
 
     [[nodiscard]] std::string describe(Finding::Kind kind) const {
-        const std::string_view steps = steps_ == 2 ? "two steps were" : steps_ == 1 ? "one step was" : "one update was";
-        const std::string agreement = concat({steps, " run again, and a spot check found the same results"});
+        const std::string_view steps = steps_ == 2   ? "two repeated steps"
+                                       : steps_ == 1 ? "one repeated step"
+                                                     : "one update";
+        const std::string agreement = concat({"a spot check of ", steps, " found the same results as before"});
         switch (kind) {
             case Finding::Kind::kNoEvidence:
                 return obstacle();

@@ -178,6 +178,20 @@ TEST(Coordinator, SaysWhatToTypeElsewhereWhileNobodyHasCome) {
     EXPECT_THAT(coordinator.sent<wire::Notice>(0).text, Not(HasSubstr("type this")));
 }
 
+TEST(Coordinator, DoesNotSayWhatToTypeElsewhereAfterARefusal) {
+    CoordinatorSettings settings = for_nodes(2, 2);
+    settings.line_for_others = "type this";
+    C coordinator(settings);
+    coordinator.gather();
+    coordinator.arrive(1);
+    wire::Hello hello = coordinator.hello(1);
+    hello.terms.command_digest = "other";
+    coordinator.say(1, hello);
+    coordinator.time();
+    EXPECT_THAT(coordinator.sent<wire::Notice>(0).text, HasSubstr("it was refused"));
+    EXPECT_THAT(coordinator.sent<wire::Notice>(0).text, Not(HasSubstr("type this")));
+}
+
 TEST(Coordinator, SaysWhatWasInferredWhileAloneAndWhereArgumentsDiffer) {
     CoordinatorSettings settings = for_nodes(4, 4);
     settings.inference = "inferred";

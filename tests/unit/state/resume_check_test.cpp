@@ -124,7 +124,7 @@ TEST(Finding, SaysWhatTheStepsShowedAndWhatIsLost) {
         return line_of(evidence);
     };
     EXPECT_EQ(line_with_loss(with_weights()),
-              "is only partly confirmed: one step was run again, and a spot check found the same results, but "
+              "is only partly confirmed: a spot check of one repeated step found the same results as before, but "
               "`history` is lost");
     EXPECT_THAT(line_with_loss(with_weights({1.01F, -2, 3})), HasSubstr("%, but `history` is lost"));
     EXPECT_THAT(line_with_loss(with_weights({1.2F, -2, 3})), HasSubstr("or lost state; besides, `history` is lost"));
