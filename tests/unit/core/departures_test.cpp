@@ -95,7 +95,7 @@ TEST(Latecomer, OfAnotherJobIsRefused) {
 
 // ---- a checkpoint before leaving --------------------------------------------------------------------------------
 
-constexpr SignalCame kPreempted{SIGTERM, true};
+const SignalCame kPreempted{SIGTERM, true};
 
 wire::StepOrder order(StepAction action, std::uint64_t step = 0) {
     return {{0, 1}, 4, action, step, {}};
