@@ -113,7 +113,7 @@ JobAnswer ask_at(const JobAddress& job, const plan::Endpoint& endpoint, control:
     }
     const bool may_be_id = job.name.find_first_of(":.,") == std::string::npos;
     const std::string nobody =
-        (may_be_id ? "no job with the id " + job.name + " runs here, and if that is a host's name, " : "") +
+        (may_be_id ? "\"" + job.name + "\" is not the id of a job that runs here; if it is a host, " : "") +
         "no job answers at " + host_and_port(endpoint.host, endpoint.port);
     JobAnswer answer = no_answer(nobody, true);
     net::Loop loop;

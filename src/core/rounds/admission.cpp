@@ -136,7 +136,8 @@ UserMessage Admission::objection(const Job& job, const wire::Hello& hello) const
     }
     if (theirs.command_digest != ours.command_digest && !belongs_here) {
         return {.what = how_commands_differ({hello.node.name, hello.node.program}, {job.settings.local_name, own}),
-                .remedy = "use the same command on all nodes, or the same --rdzv-id if they are meant to differ"};
+                .remedy =
+                    "use the same command on all nodes, or add --rdzv-id=NAME on all of them to allow different ones"};
     }
     if (const auto unfit = banned_.find(hello.node.name); unfit != banned_.end()) {
         return {hello.node.name + " was removed as faulty: " + unfit->second};

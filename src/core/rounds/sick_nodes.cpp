@@ -156,8 +156,8 @@ void announce_pattern(Job& job, const wire::FailureStreak& before, const wire::F
     }
     if (streak.same_error == kRoundsWorthANote && job.settings.terms.same_error_limit == 0) {
         job.notify_all(
-            as_notice({.what = "the same error has ended " + std::to_string(streak.same_error) + " rounds in a row",
-                       .remedy = "--same-error-limit ends such jobs early"},
+            as_notice({.what = std::to_string(streak.same_error) + " rounds in a row have failed with the same error",
+                       .remedy = "to give up sooner next time, pass --same-error-limit=N"},
                       true));
     }
 }

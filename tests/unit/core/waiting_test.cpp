@@ -34,7 +34,7 @@ TEST(CoordinatorWaiting, TellsAnotherJobFromAnotherCommandLine) {
              h.node.program.words = {1, 3}, h.terms.command_digest = "other";
          },
          "the arguments of train.py on n1 differ from those on n0, first at argument 2; use the same command on all "
-         "nodes, or the same --rdzv-id if they are meant to differ"},
+         "nodes, or add --rdzv-id=NAME on all of them to allow different ones"},
         {"another id of the same program", [](wire::Hello& h) { h.terms.job_id = "x", h.terms.job_id_typed = true; },
          "--rdzv-id is x on n1 but job on n0; try --rdzv-id job on n1"},
     };
