@@ -180,7 +180,7 @@ def test_a_fault_is_found_on_its_node(four, seed):
     assert all(finding.startswith(f"{severity} on {sick}: ") for finding in findings), findings
     for host, agent in zip(four.hosts, four.agents, strict=True):
         if severity == "error":
-            assert agent.out == "" and agent.err.endswith(f" on {sick}\n"), agent.describe()
+            assert agent.out == "" and agent.err.endswith(f" on {sick} failed\n"), agent.describe()
         else:
             assert agent.out.startswith(f"test passed on {host.name}: "), agent.describe()
 
@@ -215,7 +215,7 @@ def test_a_node_that_cannot_reach_the_store(four, ddlaunch):
              'exec "$0" work-for-test patience=$((GROUP_RANK == 3 ? 1 : 60))', ddlaunch)
     said = four.agents[0].err
     assert re.search(r"test failed on h3, rank [67]: .*h0:31000", said) and "--store-port" in said, said
-    assert said.endswith(" on h3\n")
+    assert said.endswith(" on h3 failed\n")
 
 
 def test_first_another_script_keeps_the_program_from_starting(four, tmp_path):
