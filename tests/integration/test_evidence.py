@@ -94,7 +94,7 @@ if rank == 0:
     socket.create_connection(unused.getsockname())
 """)
     job.expect(1)
-    assert first_cause(tmp_path)["rank"] == 0 and "ended too early" not in job.err
+    assert first_cause(tmp_path)["rank"] == 0 and "too early" not in job.err
 
 
 def test_a_rank_that_tidies_up_after_leaving_its_group_is_named_but_not_counted(start, tmp_path):
