@@ -73,8 +73,12 @@ Result<std::vector<JobAddress>> find_by_start(const plan::AskJob& wish, bool of_
         }
     }
     if (by_id.empty()) {
-        return word == EndedJobs::Word::kOther || !as_host ? as_host
-                                                           : fail("no job with the id " + wish.job + " runs here");
+        // The start of a name that the user chose as an id may also be a host. If that host has no job, the record is
+        // shown.
+        const bool is_drawn_id = wish.job.find_first_not_of("0123456789abcdef") == std::string::npos;
+        const bool may_be_host =
+            word == EndedJobs::Word::kOther || (word == EndedJobs::Word::kStartOfId && !is_drawn_id);
+        return may_be_host || !as_host ? as_host : fail("no job with the id " + wish.job + " runs here");
     }
     std::vector<JobAddress> jobs;
     for (const auto& [id, address] : by_id) {

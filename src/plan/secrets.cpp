@@ -59,12 +59,15 @@ bool holds_secret(std::string_view value) {
     return has_any(lower_case(value), kMarks) || has_login(value);
 }
 
+bool is_hexadecimal(std::string_view word) {
+    return word.find_first_not_of("0123456789abcdef") == std::string_view::npos;
+}
+
 // These are the forms of the keys of Hugging Face, OpenAI, GitHub, GitLab, Slack, AWS, Google and W&B, and of a JWT.
 bool looks_like_key(std::string_view word) {
     const bool has_prefix = starts_with_any(word, {"hf_", "sk-", "ghp_", "gho_", "ghs_", "github_pat_", "glpat-", "xox",
                                                    "AKIA", "ASIA", "AIza", "wandb_v1_", "eyJ"});
-    const bool is_hex = word.find_first_not_of("0123456789abcdef") == std::string_view::npos;
-    return (has_prefix && word.size() >= 20 && lower_case(word) != word) || (is_hex && word.size() >= 32);
+    return (has_prefix && word.size() >= 20 && lower_case(word) != word) || (is_hexadecimal(word) && word.size() >= 32);
 }
 
 // This is true of "token=x", "'api_key': 'x'", "password 'x'", "--token x" and "Bearer x", but not of "KeyError: 'x'".
@@ -122,6 +125,10 @@ std::vector<std::string> secrets_among(const std::vector<std::string>& arguments
         for (const std::string_view line : split(value, '\n')) {
             secrets.emplace_back(trim(line));
         }
+        // Python's requests quotes the path of a URL without its host.
+        if (const std::size_t scheme = value.find("://"); scheme != std::string::npos && !has_login(value)) {
+            secrets.push_back(value.substr(std::min(value.find('/', scheme + 3), value.size())));
+        }
         if (has_login(value)) {  // an error may quote the password alone
             const std::string login = value.substr(0, value.rfind('@'));
             secrets.push_back(login.substr(login.find_last_of(":/") + 1));
@@ -143,7 +150,8 @@ std::string line_without_secrets(std::string line, const std::vector<std::string
     }
     std::vector<std::string> words;
     for (const std::string_view word : split(line, ' ')) {
-        const bool is_secret_url = word.find("://") != std::string_view::npos && holds_secret(word);
+        const bool is_secret_url =
+            (word.find("://") != std::string_view::npos || word.starts_with('/')) && holds_secret(word);
         words.emplace_back(is_secret_url ? kHidden : word);
     }
     line = join(words, " ");
@@ -152,7 +160,8 @@ std::string line_without_secrets(std::string line, const std::vector<std::string
         const std::size_t end = std::min(line.find_first_not_of(kLetters, at), line.size());
         const std::string word = line.substr(at, end - at);
         // Nothing tells where a secret ends, so the rest of the line is left out.
-        if (looks_like_key(word) && (at == 0 || line[at - 1] != '/')) {  // a cache has digests in its paths
+        const bool is_digest_in_path = at > 0 && line[at - 1] == '/' && is_hexadecimal(word);  // as in a cache
+        if (looks_like_key(word) && !is_digest_in_path) {
             return concat({line.substr(0, at), kHidden});
         }
         if (introduces_secret(word, std::string_view(line).substr(end))) {

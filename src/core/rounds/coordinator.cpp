@@ -570,8 +570,8 @@ void Coordinator::on_leaving(PeerId id, const wire::Leaving& leaving) {
         }
     }
     // This node may tell of it in another line: that of the request, that of the round's end, or its own report.
-    const bool stops_own_workers =
-        is<Running>() && peer.member && job_.roster.contains(PeerId::kLocal) && job_.roster.at(PeerId::kLocal).member;
+    const bool stops_own_workers = is<Running>() && peer.member && job_.roster.contains(PeerId::kLocal) &&
+                                   job_.roster.at(PeerId::kLocal).is_working();
     job_.say(is_requested || stops_own_workers || is_own_node_leaving(job_) ? Severity::kDebug : Severity::kWarning,
              why);
     absences_.note_left(peer.node().name, how);

@@ -62,9 +62,11 @@ std::optional<SuspectValue> suspect_value(const std::string& flag, std::string_v
         return std::nullopt;
     }
     const bool is_program = is_the_program(placeholder, value, later);
-    const bool is_only_script = (value.ends_with(".py") && std::ranges::none_of(later, may_name_program)) ||
+    const bool is_only_script = (value.ends_with(".py") && std::ranges::none_of(later, may_name_program) &&
+                                 std::ranges::count(later, "--no-python") == 0) ||
                                 (value.ends_with(".sh") && later.empty());
-    const bool is_no_number = takes_number(placeholder) && value.find_first_of("0123456789") == std::string::npos &&
+    const bool is_no_number = takes_number(placeholder) && value != "none" &&
+                              value.find_first_of("0123456789") == std::string::npos &&
                               concat({"|", placeholder, "|"}).find("|" + value + "|") == std::string::npos;
     if (!is_program && !is_only_script && !is_no_number) {
         return std::nullopt;

@@ -58,6 +58,7 @@ constexpr auto kKnownErrors = std::to_array<KnownError>({
     {kNoInput, "EOFError: EOF when reading a line"},
     {kLoopback, "connectFullMesh", "\\[127."},
     {kLoopback, "connectFullMesh", "\\[::1]"},
+    {kUnknown, "No module named * a package"},  // the package was found, but cannot be used in that way
     {kMissingModule, ": No module named "},
     {kRankArgument, "unrecognized *--local[-_]rank"},  // argparse
     {kRankArgument, "arguments are required*--local[-_]rank"},

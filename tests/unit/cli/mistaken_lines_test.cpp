@@ -56,6 +56,13 @@ TEST(MistakenLines, AFlagThatHasLostItsValueIsBlamed) {
     }
 }
 
+TEST(MistakenLines, AValidValueHidesNoLaterMistake) {
+    for (const char* line :
+         {"--no-restart-exit-codes none --nnodez 2 train.py", "--node-check check.py --nnodez 2 --no-python prog"}) {
+        EXPECT_THAT(messages_of_line(line), Contains(HasSubstr("--nnodez"))) << line;
+    }
+}
+
 TEST(MistakenLines, AValueMayNameAScript) {
     for (const std::string flags : {"--node-check check.py", "--venv-script env.sh", "--env SCRIPT=other.py",
                                     "--log-dir logs/train.py", "--nproc-per-node gpu", "--python python3"}) {

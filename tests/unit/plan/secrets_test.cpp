@@ -39,10 +39,12 @@ TEST(Secrets, AreHiddenInAnError) {
     const auto known =
         secrets_among({"DB=pg://me:hush1@db/x", "NO_TOKEN=1", "t.py", "--hub_token", "hush2", "--lr=0.001"});
     EXPECT_EQ(line_without_secrets("E: hush1, hush2 and 0.001", known), "E: ***, *** and 0.001");
+    const auto hook = secrets_among({"NOTIFY=https://hooks.example.com/services/hush"});
+    EXPECT_EQ(line_without_secrets("with url: /services/hush (refused)", hook), "with url: *** (refused)");
     for (const char* line :
          {"no https://me:hush@host/a", "https://host/a?sig=hush", "{'api_key': 'a hush'}", "token=hush",
           "Authorization: Basic hush", "sent Bearer hush", "['login', '--token', 'hush']", "wrong password 'hush'",
-          "bad hf_hushABCDEFGHIJKLMNOPQRSTUV"}) {
+          "bad hf_hushABCDEFGHIJKLMNOPQRSTUV", "no /hf_hushABCDEFGHIJKLMNOPQRSTUV", "with url: /blob?sv=1&sig=hush"}) {
         EXPECT_EQ(line_without_secrets(line, {}).find("hush"), std::string::npos) << line;
     }
     for (const char* line :

@@ -120,6 +120,7 @@ std::vector<Example> examples() {
         {"GLOO_SOCKET_IFNAME", raised(gloo + "[127.0.1.1]:4711")},
         {"GLOO_SOCKET_IFNAME", raised(gloo + "[::1]:4711")},
         {"install the module for /venv/bin/python3 (from PATH)", raised("ModuleNotFoundError: No module named 'timm'")},
+        {"", raised("ModuleNotFoundError: No module named 'utils.io'; 'utils' is not a package")},
         {"install the module", "/venv/bin/python3: No module named trainer"},
         {kAdded, kRefusal},
         {kAdded, "train.py: error: the following arguments are required: --local_rank"},
