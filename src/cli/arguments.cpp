@@ -1,6 +1,7 @@
 #include "cli/arguments.hpp"
 
 #include <algorithm>
+#include <filesystem>
 #include <string_view>
 
 #include "base/message.hpp"
@@ -82,9 +83,16 @@ const plan::FlagInfo* flag_of_variable(const std::string& name) {
 
 }  // namespace
 
+bool is_executable_file(const std::string& path) {
+    using std::filesystem::perms;
+    std::error_code ignored;
+    const std::filesystem::file_status status = std::filesystem::status(path, ignored);
+    return std::filesystem::is_regular_file(status) && (status.permissions() & perms::owner_exec) != perms::none;
+}
+
 Result<plan::Requested> read_arguments(const std::vector<std::string>& words, plan::Requested requested,
                                        const FurtherFlags& further) {
-    plan::FlagWords line(words);
+    plan::FlagWords line(words, plan::FlagWords::Syntax::kArgparse, is_executable_file);
     const Result<void> read = line.read([&line, &requested, &further](const plan::FlagWord& word) -> Result<void> {
         const Result<bool> taken = further && word.is_long() ? further(line, word) : false;
         if (!taken || *taken) {

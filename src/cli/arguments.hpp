@@ -20,6 +20,8 @@ namespace ddl::cli {
 // Parses the flags that a launcher adds to torchrun's. It sees each long flag first, and returns true if it took it.
 using FurtherFlags = std::function<Result<bool>(plan::FlagWords&, const plan::FlagWord&)>;
 
+[[nodiscard]] bool is_executable_file(const std::string& path);
+
 // `requested`: flags that stood in front of another launcher's name.
 [[nodiscard]] Result<plan::Requested> read_arguments(const std::vector<std::string>& words,
                                                      plan::Requested requested = {}, const FurtherFlags& further = {});

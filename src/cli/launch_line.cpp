@@ -110,6 +110,7 @@ Result<Command> launch_telling_ranks(plan::Requested requested, const std::vecto
     std::vector<std::string>& program = line->requested.program;
     if (!program.empty()) {
         program.insert(program.begin() + 1, "--local-rank=${local_rank}");
+        line->requested.has_added_rank_argument = true;
         line->requested.separator += line->requested.separator > 0 ? 1 : 0;
     }
     return command;

@@ -496,10 +496,7 @@ bool is_no_program(const std::string& word, const std::vector<std::string>& envi
     std::error_code none;
     if (std::filesystem::is_regular_file(word, none)) {
         const Result<std::string> text = read_small_file(word);  // fails for a binary, and for a large file
-        using std::filesystem::perms;
-        const bool is_executable =
-            (std::filesystem::status(word, none).permissions() & perms::owner_exec) != perms::none;
-        return text ? !plan::looks_like_script(word, *text) : !is_executable;
+        return text ? !plan::looks_like_script(word, *text) : !is_executable_file(word);
     }
     return !std::filesystem::exists(word + "/__main__.py", none);
 }

@@ -128,6 +128,8 @@ struct Program {
     std::string python_source;      // where the interpreter came from, for --dry-run; empty when none is used
     std::string target{};           // of argv: what is run, a script, module or program
     Macros macros = Macros::kOwn;
+    // Whether ddlaunch has added --local-rank to argv, as torch.distributed.launch does.
+    bool has_added_rank_argument = false;
 };
 
 struct PreloadPlan {

@@ -107,6 +107,7 @@ void plan_workers(Asked& asked, const HostFacts& host, const Requested& requeste
     plan.mpi = asked.value(Flag::kMpi, MpiPlan{}, parse_mpi);
     plan.program = choose_program(asked, host);
     plan.program.macros = requested.macros;
+    plan.program.has_added_rank_argument = requested.has_added_rank_argument;
     if (plan.program.python_source.empty() && !plan.preload.modules.empty()) {
         asked.note_no_effect(Flag::kPreload);
     }

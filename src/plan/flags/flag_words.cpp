@@ -43,7 +43,7 @@ Result<std::string> FlagWords::value_of(const FlagWord& flag, std::string_view p
         return value_is_missing(flag.name, placeholder, rest_.empty() ? "" : rest_.front());
     }
     if (!suspect_) {
-        suspect_ = suspect_value(flag.name, placeholder, rest_.front(), rest_.subspan(1));
+        suspect_ = suspect_value(flag.name, placeholder, rest_.front(), rest_.subspan(1), is_executable_);
     }
     return next();
 }

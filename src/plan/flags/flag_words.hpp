@@ -38,8 +38,9 @@ public:
     };
 
     // The object refers to `words` without copying them, so they must outlive it.
-    explicit FlagWords(std::span<const std::string> words, Syntax syntax = Syntax::kArgparse)
-        : rest_(words), syntax_(syntax) {
+    explicit FlagWords(std::span<const std::string> words, Syntax syntax = Syntax::kArgparse,
+                       ExecutableTest is_executable = nullptr)
+        : rest_(words), syntax_(syntax), is_executable_(is_executable) {
     }
 
     // Calls `take` for each flag, and stops at the first error. The flags end at the first word that is not a flag, or
@@ -73,6 +74,7 @@ private:
 
     std::span<const std::string> rest_;
     Syntax syntax_;
+    ExecutableTest is_executable_;
     bool ended_by_separator_ = false;
     std::optional<SuspectValue> suspect_;
 };

@@ -39,6 +39,13 @@ bool is_the_program(std::string_view placeholder, const std::string& value, std:
     return value.ends_with(".py") && placeholder != "COMMAND" && std::ranges::none_of(later, is_namesake);
 }
 
+// Whether `value` has to be looked up on disk to know if it is a compiled program. A file or a command may rightly be
+// executable. An absolute path is not looked up, since it may lead to a file server that hangs.
+bool may_be_misplaced_executable(std::string_view placeholder, const std::string& value) {
+    return (placeholder == "DIR" || placeholder == "ID" || placeholder == "NAME") && !value.starts_with('/') &&
+           value.find('/') != std::string::npos;
+}
+
 }  // namespace
 
 bool takes_free_text(std::string_view placeholder) {
@@ -57,11 +64,14 @@ unexpected<Error> value_is_missing(const std::string& flag, std::string_view pla
 }
 
 std::optional<SuspectValue> suspect_value(const std::string& flag, std::string_view placeholder,
-                                          const std::string& value, std::span<const std::string> later) {
+                                          const std::string& value, std::span<const std::string> later,
+                                          ExecutableTest is_executable) {
     if (placeholder == "NAME=VALUE" && value.find('=') != std::string::npos) {
         return std::nullopt;
     }
-    const bool is_program = is_the_program(placeholder, value, later);
+    const bool is_program =
+        is_the_program(placeholder, value, later) ||
+        (is_executable != nullptr && may_be_misplaced_executable(placeholder, value) && is_executable(value));
     const bool is_only_script = (value.ends_with(".py") && std::ranges::none_of(later, may_name_program) &&
                                  std::ranges::count(later, "--no-python") == 0) ||
                                 (value.ends_with(".sh") && later.empty());

@@ -29,9 +29,13 @@ struct SuspectValue {
     bool is_program = false;
 };
 
+// Tells whether a path names an executable file. Only this can tell `./train` from a directory such as `./logs`.
+using ExecutableTest = bool (*)(const std::string& path);
+
 // Returns an error if `value`, the word that `flag` has consumed, looks like the program or is no number where one is
-// expected. `later` holds the remaining words of the command line.
+// expected. `later` holds the remaining words of the command line. `is_executable` may be null.
 [[nodiscard]] std::optional<SuspectValue> suspect_value(const std::string& flag, std::string_view placeholder,
-                                                        const std::string& value, std::span<const std::string> later);
+                                                        const std::string& value, std::span<const std::string> later,
+                                                        ExecutableTest is_executable);
 
 }  // namespace ddl::plan

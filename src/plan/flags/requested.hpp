@@ -57,6 +57,7 @@ public:
     std::vector<std::string> program;  // script, module or program, then its arguments; untouched
     std::size_t separator = 0;         // where it has a `--` that torchrun drops; 0: nowhere
     Macros macros = Macros::kOwn;
+    bool has_added_rank_argument = false;  // see Program
     bool says_torchrun = false;  // or torch.distributed.launch: what the line leaves out has torchrun's defaults
 
     // If the line is refused, this error is reported in place of any other; see missing_value.hpp.

@@ -22,11 +22,13 @@ using wire::DeathKind;
 std::string hint_for_rank_argument(const plan::Program& program) {
     std::vector<std::string> arguments = program.argv;
     std::erase_if(arguments, [](const auto& word) { return !starts_with_any(word, {"--local-rank", "--local_rank"}); });
-    if (arguments.size() != 1 || !arguments[0].ends_with("=${local_rank}")) {
+    const bool is_from_deepspeed =
+        program.macros == plan::Macros::kNone && std::ranges::count(arguments, plan::kDeepspeedRankArgument) > 0;
+    if (arguments.size() != 1 || !(is_from_deepspeed || program.has_added_rank_argument)) {
         return "";
     }
     return concat({"ddlaunch added ", split(arguments[0], '=')[0], "=N; accept it in the script, or pass ",
-                   program.macros == plan::Macros::kNone ? "--no_local_rank" : "--use-env", " and read LOCAL_RANK"});
+                   is_from_deepspeed ? "--no_local_rank" : "--use-env", " and read LOCAL_RANK"});
 }
 
 // Returns the hint for a missing Python module. The usual cause is the wrong interpreter, so the hint names the

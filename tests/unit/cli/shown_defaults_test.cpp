@@ -32,7 +32,7 @@ COMPARE_MEMBERS(RendezvousPlan, kind, endpoint, endpoints, is_host, own_endpoint
                 token, token_is_standard, munge, command_digest, join_timeout, etcd, nodes_are_replaced, endpoint_name,
                 is_told_by_platform, inference, shared_node)
 COMPARE_MEMBERS(PlatformPlan, name, is_pod, shutdown_timeout, stop, failure_file, is_slurm)
-COMPARE_MEMBERS(Program, argv, python_source, target, macros)
+COMPARE_MEMBERS(Program, argv, python_source, target, macros, has_added_rank_argument)
 COMPARE_MEMBERS(PreloadPlan, allowed, modules)
 COMPARE_MEMBERS(MpiPlan, detect, pmi, pmix, reason, pmix_library)
 COMPARE_MEMBERS(LogPlan, directory, redirects, tees, on_console, prefix_template, stdout_filters, stderr_filters,

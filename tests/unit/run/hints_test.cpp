@@ -54,7 +54,9 @@ LocalProgram program_with(std::vector<std::string> arguments, plan::Macros macro
 }
 
 std::string hint_of(const wire::Death& death) {
-    return hint_for(death, "", program_with({"--local-rank=${local_rank}"}));
+    LocalProgram local = program_with({"--local-rank=${local_rank}"});
+    local.program.has_added_rank_argument = true;
+    return hint_for(death, "", local);
 }
 
 struct Example {
@@ -206,6 +208,7 @@ TEST(Hints, FindTheErrorAmongOtherOutput) {
 TEST(Hints, BlameOnlyAnArgumentThatWeAdded) {
     const wire::Death refused = death_after(kRefusal, 2);
     EXPECT_EQ(hint_for(refused, "", program_with({"--local-rank=1"})), "");
+    EXPECT_EQ(hint_for(refused, "", program_with({"--local-rank=${local_rank}"})), "");
     EXPECT_EQ(hint_for(refused, "", program_with({"--local_rank=${local_rank}", "--local-rank=1"})), "");
     EXPECT_EQ(hint_for(death_after("train.py: error: unrecognized arguments: --local_rank=1", 2), "",
                        program_with({plan::kDeepspeedRankArgument}, plan::Macros::kNone)),
