@@ -19,11 +19,6 @@ constexpr std::string_view kBoldRed = "1;31";
 constexpr std::string_view kBoldYellow = "1;33";
 constexpr std::string_view kBoldCyan = "1;36";
 
-std::string painted(std::string_view colour, std::string_view text, TerminalStyle style) {
-    return style.has_colour && !text.empty() && !colour.empty() ? concat({"\x1b[", colour, "m", text, "\x1b[0m"})
-                                                                : std::string(text);
-}
-
 std::string_view colour_of(LogLevel level) {
     return level == LogLevel::kError ? kBoldRed : level == LogLevel::kWarning ? kBoldYellow : kBold;
 }
@@ -71,6 +66,11 @@ std::size_t length_of_word(std::string_view text, std::size_t columns) {
 }
 
 }  // namespace
+
+std::string painted(std::string_view colour, std::string_view text, TerminalStyle style) {
+    return style.has_colour && !text.empty() && !colour.empty() ? concat({"\x1b[", colour, "m", text, "\x1b[0m"})
+                                                                : std::string(text);
+}
 
 std::string render(std::string_view prefix, LogLevel level, const UserMessage& message, TerminalStyle style,
                    bool names_level) {

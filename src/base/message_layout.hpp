@@ -19,6 +19,10 @@ struct TerminalStyle {
     bool has_colour = false;
 };
 
+// Returns `text` in a colour, if the style has colours. `colour` holds the parameters of the ANSI escape sequence, such
+// as "1;31" for bold red. If it is empty, the text stays plain.
+[[nodiscard]] std::string painted(std::string_view colour, std::string_view text, TerminalStyle style);
+
 // Formats one message, including the final newline. It begins with `prefix`, such as "ddlaunch[h0]: 12:00:01 ". For a
 // warning or an error, "warning: " or "error: " follows the prefix, unless `names_level` is false.
 [[nodiscard]] std::string render(std::string_view prefix, LogLevel level, const UserMessage& message,

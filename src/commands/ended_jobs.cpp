@@ -72,9 +72,7 @@ std::string recorded_program(JobRecord& job) {
 // further lines are indented by the width of the label.
 std::string labelled_row(const std::string& label, const std::string& text, TerminalStyle style,
                          std::string_view colour = {}) {
-    const std::string plain = run::plain_text(text);
-    const std::string row =
-        label + (style.has_colour && !colour.empty() ? run::filled("\x1b[{}m{}\x1b[0m", {colour, plain}) : plain);
+    const std::string row = label + painted(colour, run::plain_text(text), style);
     return (style.columns == 0 ? row : wrap_words(row, style.columns, label.size())) + "\n";
 }
 

@@ -73,13 +73,13 @@ plan::RemoteFacts remote_facts(const plan::HostFacts& host) {
 
 // What keeps a job from being started.
 struct Refusal {
-    std::string message;
+    Error error;
     int exit_code = plan::kUsageError;
 };
 using Planned = Expected<plan::RemotePlan, Refusal>;
 
 Planned planned(Result<plan::RemotePlan> plan) {
-    return plan ? Planned(std::move(*plan)) : unexpected(Refusal{plan.error().message});
+    return plan ? Planned(std::move(*plan)) : unexpected(Refusal{plan.error()});
 }
 
 // With the first host's own address in it, where the others need that.
@@ -91,8 +91,8 @@ Planned make_plan_for_all(const plan::Requested& requested, const plan::HostFact
     }
     const AddressAnswer answer = ask_for_address(*plan->first_host, launcher_environment(*plan, host.environment));
     if (answer.address.empty()) {
-        return unexpected(
-            Refusal{answer.error, answer.unreached ? core::kExitTooFewNodes : static_cast<int>(plan::kUsageError)});
+        return unexpected(Refusal{Error{answer.error},
+                                  answer.unreached ? core::kExitTooFewNodes : static_cast<int>(plan::kUsageError)});
     }
     facts.first_host = answer.address;
     return planned(plan::make_remote_plan(requested, host, facts));
@@ -161,14 +161,12 @@ Attempt start_with_address(const plan::Requested& requested, const plan::HostFac
 int start_hosts(const plan::Requested& requested, const plan::HostFacts& host, bool dry_run) {
     Planned plan = make_plan_for_all(requested, host, dry_run);
     if (const Result<void> room = plan && !dry_run ? make_room_for(plan->hosts.size()) : Result<void>(); !room) {
-        plan = unexpected(Refusal{room.error().message});
-    }
-    if (!plan && plan.error().exit_code == plan::kUsageError && requested.lost_value) {
-        return complain(*requested.lost_value);
+        plan = unexpected(Refusal{room.error()});
     }
     if (!plan) {
-        std::fprintf(stderr, "ddlaunch: %s\n", printable(plan.error().message, "\n").c_str());
-        return plan.error().exit_code;
+        const auto& [error, exit_code] = plan.error();
+        static_cast<void>(complain(exit_code == plan::kUsageError ? requested.lost_value.value_or(error) : error));
+        return exit_code;
     }
     if (dry_run) {
         return std::fputs(describe(*plan).c_str(), stdout) < 0 || std::fflush(stdout) != 0 ? 1 : 0;

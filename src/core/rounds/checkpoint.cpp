@@ -37,7 +37,7 @@ void Checkpoint::release_idle_node(Job& job) {
 }
 
 void Checkpoint::tell_that_it_is_over(Job& job) {
-    order_steps(job, {.action = wire::StepAction::kDone});
+    order_steps(job, {.generation = {}, .action = wire::StepAction::kDone});
     release_idle_node(job);
 }
 

@@ -6,6 +6,7 @@
 #include <numeric>
 #include <utility>
 
+#include "base/message_layout.hpp"
 #include "base/node_list.hpp"
 #include "base/plural.hpp"
 #include "base/text.hpp"
@@ -168,7 +169,7 @@ public:
 
 private:
     [[nodiscard]] std::string painted(std::string_view text, std::string_view colour) const {
-        return style_.colour && !colour.empty() ? filled("\x1b[{}m{}\x1b[0m", {colour, text}) : std::string(text);
+        return ddl::painted(colour, text, {.has_colour = style_.colour});
     }
 
     const TableStyle& style_;
