@@ -51,7 +51,7 @@ std::string recorded_outcome(JobRecord& job) {
         return "finished with exit code 0";
     }
     if (!is_end_of_whole_job(job)) {
-        return "ended there with exit code " + job["exit_code"];
+        return "ended on " + job["node"] + " with exit code " + job["exit_code"];
     }
     return (job["stopped_by"].empty() ? "failed with exit code " : "was stopped with exit code ") + job["exit_code"];
 }
@@ -99,16 +99,18 @@ std::string how_to_go_on(JobRecord& job) {
         return "unless it still runs on " + job["node"] +
                " or another node, it was killed or could not write its result; then launch it again";
     }
-    std::string text = is_end_of_whole_job(job) ? "" : "other nodes may have gone on; if not, ";
+    std::string text =
+        is_end_of_whole_job(job) ? "" : "this node cannot tell if the other nodes have ended too; if they have, ";
     if (job["stopped_by"].empty()) {
-        text += "fix the cause, which the job's stderr has in full, and ";
+        text += "fix the cause (see the job's stderr), and ";
     } else if (has_lost_steps_to_write_error(job)) {
         text += "see that snapshots can be written, and ";
     }
     text += job["slurm_step"].empty() ? "run the same command again" : "submit it again unless Slurm has requeued it";
     const bool may_resume = !job["disk_step"].empty() || !job["share_step"].empty();
     if (may_resume) {
-        text += "; to go on from the newest snapshot, give no --resume, or --resume=latest if the program has changed";
+        text +=
+            ". Without --resume, it continues from the newest snapshot. If you change the program, add --resume=latest";
     }
     return text;
 }

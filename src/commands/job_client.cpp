@@ -142,7 +142,9 @@ JobAnswer ask_at(const JobAddress& job, const plan::Endpoint& endpoint, control:
         give_up(nobody + " (" + why + ")", true);
     };
     callbacks.retrying = [&](const std::string& why, bool nobody_listens) {
-        give_up(nobody + " (" + why + "); if the job has not ended, try it on one of its nodes", !nobody_listens);
+        const std::string advice = may_be_id ? "to see this machine's jobs, run `ddlaunch status` alone"
+                                             : "if the job has not ended, try it on one of its nodes";
+        give_up(nobody + " (" + why + "); " + advice, !nobody_listens);
     };
     callbacks.refused = [&](const std::string& why, bool other_job) {
         answer = unexpected<NoAnswer>(NoAnswer{why, false, !other_job});

@@ -65,7 +65,8 @@ def test_an_excluded_module_takes_its_submodules_and_ends_the_opening(package):
     excluded = "excluded", ["b", "numpy"], "b", "starts a thread", ()
     choice = choose(package, frame(0, "a", "b", "c", "numpy", "numpy.x", "torch"), excluded)
     assert names(choice) == ["a", "torch"]
-    assert choice.outcome(["a", "torch"]) == (2.0, "a, torch: 33% of the import time", "b starts a thread")
+    summary = "a, torch: each restart saves 33% of the import time"
+    assert choice.outcome(["a", "torch"]) == (2.0, summary, "b starts a thread")
 
 
 def test_what_differs_between_the_ranks_is_unsteady(package):

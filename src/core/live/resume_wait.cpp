@@ -9,9 +9,9 @@ namespace {
 std::vector<std::string> verdict_lines(const std::vector<wire::ResumeNote>& notes) {
     std::vector<std::string> lines;
     for (const wire::ResumeNote& note : notes) {
-        const std::string unchecked = "the workers have found the snapshot of step " + std::to_string(note.step) +
-                                      ", but the resume was not checked: the program has no check, or has "
-                                      "preferred a newer checkpoint of its own";
+        const std::string unchecked = "the workers have read the snapshot of step " + std::to_string(note.step) +
+                                      ", but their steps were not checked against the earlier run: the program does "
+                                      "not use ddlaunch's check, or has then loaded a newer checkpoint of its own";
         lines.push_back(note.detail.empty() ? unchecked : note.detail);
     }
     if (lines.empty()) {

@@ -25,8 +25,8 @@ JobSizes job_sizes(int min_nodes, int max_nodes, int multiple, const SnapshotNee
     } else if (sizes.contains(needs.nodes)) {
         sizes.min = sizes.max = needs.nodes;
         sizes.why_kept = concat({"the job keeps its size of ", counted_text(needs.nodes, "node"),
-                                 ", because its snapshot loads only at world size ", std::to_string(needs.world_size),
-                                 " (", needs.cause, ")"});
+                                 " and cannot shrink or grow, because its snapshot loads only at world size ",
+                                 std::to_string(needs.world_size), " (", needs.cause, ")"});
     }
     return sizes;
 }

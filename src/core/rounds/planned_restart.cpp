@@ -28,7 +28,7 @@ std::optional<std::string> PlannedRestart::due(Instant now, const Checkpoint& ch
     if (!limit_ || (checkpoint.is_under_way() && now < *limit_)) {
         return std::nullopt;
     }
-    return why_ + (checkpoint.is_under_way() ? "; that request waited for their step to end, but it has not" : "");
+    return why_ + (checkpoint.is_under_way() ? "; their step did not end in time, so they are stopped within it" : "");
 }
 
 }  // namespace ddl::core

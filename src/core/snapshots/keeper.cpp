@@ -654,7 +654,7 @@ std::string SnapshotKeeper::closing_line() const {
                        "; a new launch can continue from there"});
     }
     return concat({"this node's share of ", snapshot_of_step(id), " is in ", printable(directory_),
-                   "; a new launch needs the shares of all nodes"});
+                   "; keep it, because a new launch needs the shares of all nodes"});
 }
 
 }  // namespace ddl::core

@@ -213,4 +213,5 @@ class Choice:
         packages = sorted(saved, key=saved.__getitem__, reverse=True)
         more = f" and {len(packages) - 3} more" if len(packages) > 3 else ""
         cause = max(lost, key=lost.__getitem__) if sum(lost.values()) > total / 20 else ""
-        return seconds, f"{', '.join(packages[:3])}{more}: {100 * seconds / total:.0f}% of the import time", cause
+        saving = f"each restart saves {100 * seconds / total:.0f}% of the import time"
+        return seconds, f"{', '.join(packages[:3])}{more}: {saving}", cause

@@ -169,8 +169,9 @@ private:
         if (has_compared_state_) {
             return "the repeated steps changed nothing in the sample of the saved state";
         }
-        return evidence_.obstacle.empty() ? "the earlier run recorded no later step to compare with, which is normal"
-                                          : evidence_.obstacle;
+        return evidence_.obstacle.empty()
+                   ? "the earlier run recorded no tensors of a later step to compare with, which is normal"
+                   : evidence_.obstacle;
     }
 
     const ResumeEvidence& evidence_;

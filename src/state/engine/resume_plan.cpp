@@ -719,7 +719,7 @@ bool loads_at_any_size(const SnapshotId& id, const ResumeRules& rules) {
 
 std::string cause_of_fixed_size(const ResumeRules& rules) {
     constexpr std::size_t kMaxCauseBytes = 500;
-    return rules.fixed_size_cause.empty() ? "each rank has a part of its own"
+    return rules.fixed_size_cause.empty() ? "each rank saves state of its own"
                                           : rules.fixed_size_cause.substr(0, kMaxCauseBytes);
 }
 

@@ -35,7 +35,7 @@ TEST(EndedJobs, AShareIsNoWholeSnapshot) {
     const std::string text = ended_text("a", {record});
     EXPECT_THAT(text, HasSubstr("step 10 is on disk if"));
     EXPECT_THAT(text, HasSubstr("otherwise step 9"));
-    EXPECT_THAT(text, HasSubstr("may have gone on"));
+    EXPECT_THAT(text, HasSubstr("cannot tell if the other nodes have ended"));
 }
 
 TEST(EndedJobs, TheAdviceCoversAChangedProgramAndAFullDisk) {

@@ -86,7 +86,8 @@ TEST(JobSizes, AreTheMultiplesWithinTheRange) {
     EXPECT_THAT(largest, ::testing::ElementsAre(0, 4, 4, 6, 8, 8));
     EXPECT_FALSE(job_sizes(3, 9, 2, only_at(5)).is_kept());
     EXPECT_EQ(job_sizes(3, 9, 2, only_at(6)).why_kept,
-              "the job keeps its size of 6 nodes, because its snapshot loads only at world size 6 (flat buffers)");
+              "the job keeps its size of 6 nodes and cannot shrink or grow, because its snapshot loads only at world "
+              "size 6 (flat buffers)");
 }
 
 TEST(JobSizes, FollowFromTheNotesOfAllTrainings) {

@@ -404,7 +404,8 @@ TEST_F(Keeper, TheClosingLinePromisesOnlyWhatThisNodeKnows) {
     EXPECT_EQ(keeper_.closing_line(), "");
     EXPECT_EQ(run_jobs(), "1.1 1.0 2.1 2.0 ");
     EXPECT_EQ(keeper_.closing_line(),
-              "this node's share of the snapshot of step 1 is in dir; a new launch needs the shares of all nodes");
+              "this node's share of the snapshot of step 1 is in dir; keep it, because a new launch needs the shares "
+              "of all nodes");
 }
 
 TEST_F(Keeper, ServesALibraryThatSendsNoCommit) {
