@@ -110,7 +110,7 @@ std::string how_to_go_on(JobRecord& job) {
     const bool may_resume = !job["disk_step"].empty() || !job["share_step"].empty();
     if (may_resume) {
         text +=
-            ". Without --resume, it continues from the newest snapshot. If you change the program, add --resume=latest";
+            ". By default, it continues from the newest snapshot; a changed program does so only with --resume=latest";
     }
     return text;
 }

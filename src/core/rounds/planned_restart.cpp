@@ -28,7 +28,7 @@ std::optional<std::string> PlannedRestart::due(Instant now, const Checkpoint& ch
     if (!limit_ || (checkpoint.is_under_way() && now < *limit_)) {
         return std::nullopt;
     }
-    return why_ + (checkpoint.is_under_way() ? "; their step did not end in time, so they are stopped within it" : "");
+    return why_ + (checkpoint.is_under_way() ? "; ddlaunch has stopped waiting for them to finish their step" : "");
 }
 
 }  // namespace ddl::core

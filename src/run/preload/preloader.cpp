@@ -358,8 +358,9 @@ void Preloader::await_imports() {
         return;
     }
     import_limit_.start(kSilentWait, [this] {
-        tell_(LogLevel::kInfo, "only a part so far: the workers wait up to " + std::to_string(longest_wait_.count()) +
-                                   " s for the rest, or else start fresh");
+        tell_(LogLevel::kInfo, "only some of the program's imports so far: the workers wait up to " +
+                                   std::to_string(longest_wait_.count()) +
+                                   " s for the rest, or else import everything themselves");
         import_limit_.start(longest_wait_, [this] { miss_round(); });
     });
 }
