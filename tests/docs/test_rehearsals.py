@@ -77,7 +77,8 @@ def examples():
             if block.language in ("python", "cpp", "c", "sh") and KEEPS_STATE.search(block.text):
                 is_quick = block.options.get("file") == "loop.py"  # the guide's main example
                 marks = [pytest.mark.tier("full" if is_quick else "release"), pytest.mark.release_only]
-                if page.path.name not in NOT_REHEARSED:
+                is_copy = block.options.get("by", "").endswith(".md")  # the page that it names has the same example
+                if page.path.name not in NOT_REHEARSED and not is_copy:
                     yield pytest.param(page, block, id=block.where, marks=marks)
 
 

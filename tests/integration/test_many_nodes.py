@@ -12,7 +12,7 @@ PATIENT = "--rdzv-conf=lease_timeout=120"
 
 # `slack`, in bytes: numbers get longer, and the stack of the one real worker may or may not be taken in time.
 @pytest.mark.parametrize(("last", "said", "slack"), [("cascade", "exited with", 100),
-                                                     in_release("hang", "made no", 1000)])
+                                                     in_release("hang", "hung and was stopped", 1000)])
 def test_no_message_grows_with_the_job(ddlaunch, tmp_path, environment, last, said, slack):
     sizes = {}
     for nodes in (300, 2000):
