@@ -2,6 +2,7 @@
 import collections
 import json
 import os
+import re
 import signal
 from pathlib import Path
 
@@ -245,6 +246,14 @@ def test_new_state_needs_an_explicit_resume(launch):
     assert "model.count" in launch("sole", DDLAUNCH_TEST_NEW_STATE="1").expect(67, 120).err
     job = launch("sole", "--resume=latest", restarts=1, DDLAUNCH_TEST_NEW_STATE="1")
     assert told(job, "start") in ([3, 3], [4, 4]) and "`best`, `model.count`" in job.err, job.err
+
+
+@pytest.mark.parametrize(("generator", "verdict"), [
+    ("torch", "is only partly confirmed: .* but PyTorch's random state is not what it was"),
+    in_release("python", "was exact")])
+def test_a_shifted_random_state_is_reported_although_the_steps_do_not_use_it(launch, generator, verdict):
+    job = launch("late_draw", restarts=1, GENERATOR=generator).expect(0, 120)
+    assert re.search(verdict, job.err), job.err
 
 
 @on_nccl("installed")

@@ -43,7 +43,8 @@ DDL_API ddl_status ddl_check_reach(ddl_snapshots* snapshots, ddl_check_point poi
                                    const uint64_t* bytes);
 /* Records an input of this step. `name` is a phrase, such as "the learning rate". If `type` is "TEXT", the check's
  * report shows the old and the new value. If `type` is "HINT", a changed value does not count as a difference, but may
- * be given as the explanation of one. */
+ * be given as the explanation of one. If `type` is "LATENT", a changed value does not count as a difference either, but
+ * the resume is not reported as exact, because the value may change later steps. */
 DDL_API ddl_status ddl_check_observe(ddl_snapshots* snapshots, const char* name, const char* type, const void* data,
                                      size_t bytes);
 /* Records a reason (`clause`) why the resume may not be exact. The check then reports the resume as exact only if

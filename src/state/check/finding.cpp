@@ -25,8 +25,7 @@ public:
         }
         for (const Moment moment : {Moment::kFirstInputs, Moment::kSecondInputs}) {
             for (const SamplePair& pair : pairs_[moment]) {
-                add_comparison(pair.repeated->label.type == kHintType ? hint_ : observed_, compare_observed(pair),
-                               moment);
+                compare_input(pair, moment);
             }
         }
         find_unloaded_tensor();
@@ -39,8 +38,11 @@ public:
 
     [[nodiscard]] Finding finding() const {
         const Finding::Kind kind = kind_of_steps();
+        const bool do_steps_agree = kind == Finding::Kind::kExact || kind == Finding::Kind::kRounding;
+        const std::string lost = joined_clauses(doubts_, ", and ", unloaded_);
+        // Lost state probably explains a changed latent value, so the verdict names that value only if nothing is lost.
         return {kind, describe(kind), kind == Finding::Kind::kDifferent ? cause() : "",
-                joined_clauses(doubts_, ", and ", unloaded_)};
+                lost.empty() && do_steps_agree ? latent_ : lost};
     }
 
 private:
@@ -126,6 +128,15 @@ private:
         }
     }
 
+    void compare_input(const SamplePair& pair, Moment moment) {
+        const TensorLabel& label = pair.repeated->label;
+        if (label.type != kLatentType) {
+            add_comparison(label.type == kHintType ? hint_ : observed_, compare_observed(pair), moment);
+        } else if (!have_same_bits(pair)) {
+            latent_ = label.name + " is not what it was, so later steps may differ";
+        }
+    }
+
     void add_comparison(Comparison& kept, Comparison other, Moment moment) const {
         const char* const step = moment < Moment::kSecondInputs ? "first" : "second";
         other.clause = concat({other.clause, " in the ", step, " repeated step", evidence_.place});
@@ -183,6 +194,8 @@ private:
     Comparison state_;
     Comparison observed_;
     Comparison hint_;
+    // Describes a LATENT value that has changed. It is empty if none has.
+    std::string latent_;
     // Describes the first tensor that differed from its saved value right after the load. It is empty if none did.
     std::string unloaded_;
     // The clauses of the doubts that the repeated steps have not removed, joined into one text.

@@ -14,10 +14,12 @@
 
 namespace ddl::state {
 
-// Two special type names for values that the program reports during a step, as opposed to saved tensors. A TEXT value
-// is shown to the user if it differs. A changed HINT value does not fail the check, but may explain a failure.
+// Special type names for values that the program reports during a step, as opposed to saved tensors. A TEXT value is
+// shown to the user if it differs. A changed HINT value does not fail the check, but may explain a failure. A LATENT
+// value is state that may take effect only after the repeated steps, so a change leaves agreeing steps in doubt.
 inline constexpr std::string_view kTextType = "TEXT";
 inline constexpr std::string_view kHintType = "HINT";
+inline constexpr std::string_view kLatentType = "LATENT";
 
 struct TensorLabel {
     std::string object{};  // The name of the saved object that contains the tensor.

@@ -2,6 +2,7 @@
 import json
 import multiprocessing
 import os
+import random
 import signal
 import sys
 from pathlib import Path
@@ -70,6 +71,24 @@ def sole():
         if step == 4:
             die_once("in the loop")
         training.step_done()
+    training.finish()
+
+
+def late_draw():
+    """The steps use no random numbers. A draw follows each snapshot, so a resume skips one."""
+    model, optimizer = make_state(0)
+    training = ddlaunch.Training("snapshots", model=model, optimizer=optimizer)
+    for step in range(training.step, 9):
+        model(torch.ones(2)).square().sum().backward()
+        optimizer.step()
+        optimizer.zero_grad()
+        if step == 4:
+            die_once("in the loop")
+        training.step_done()
+        if os.environ["GENERATOR"] == "torch":
+            torch.rand(1)
+        else:
+            random.random()
     training.finish()
 
 

@@ -182,4 +182,15 @@ TEST(Finding, AnObservedValueMayRoundAndExplainsADifference) {
     EXPECT_THAT(line_of(wrong), HasSubstr("likely cause: the batch is not what it was"));
 }
 
+TEST(Finding, AChangedLatentValueLeavesAgreeingStepsInDoubt) {
+    ResumeEvidence evidence = with_weights();
+    add(evidence, "the seed", {1}, {1}, "LATENT", Moment::kFirstInputs);
+    EXPECT_EQ(judge_resume(evidence).doubts, "");
+    add(evidence, "the seed", {1}, {2}, "LATENT", Moment::kSecondInputs);
+    EXPECT_THAT(line_of(evidence), HasSubstr("is only partly confirmed"));
+    EXPECT_EQ(judge_resume(evidence).doubts, "the seed is not what it was, so later steps may differ");
+    evidence.doubts.push_back({"the sampler is not named"});
+    EXPECT_EQ(judge_resume(evidence).doubts, "the sampler is not named");
+}
+
 }  // namespace resume_check_test

@@ -231,7 +231,12 @@ class ResumeCheck:
         with self._reading():
             self._observe_text("the learning rate", "TEXT", _listed(learning_rates(self._state.optimizers)))
             self._observe_text("the batch", "HINT", self.batch_digest())
-            self._observe_text("the random state", "HINT", random_state.global_checksum(self._state.device))
+            generators = random_state.capture(self._state.device)
+            self._observe_text("the random state", "HINT", random_state.checksum(generators))
+            # Libraries draw from the other global generators for purposes that leave the training alone, such as the
+            # delay before a retry. So only PyTorch's generators can put agreeing steps in doubt.
+            of_pytorch = {name: one for name, one in generators.items() if name not in ("python", "numpy")}
+            self._observe_text("PyTorch's random state", "LATENT", random_state.checksum(of_pytorch))
 
     def _observe_text(self, name: str, kind: str, text: str) -> None:
         if text:

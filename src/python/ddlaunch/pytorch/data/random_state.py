@@ -36,13 +36,14 @@ def capture(device: torch.device | None = None) -> dict[str, Any]:
     return state
 
 
-def global_checksum(device: torch.device | None = None) -> str:
-    checksum = 0
-    for state in capture(device).values():
+def checksum(states: dict[str, Any]) -> str:
+    """Returns a checksum of generators' states, as capture() returns them."""
+    total = 0
+    for state in states.values():
         is_tensor = isinstance(state, torch.Tensor)
         data = ctypes.string_at(state.data_ptr(), state.numel()) if is_tensor else repr(state).encode()
-        checksum = zlib.crc32(data, checksum)
-    return str(checksum)
+        total = zlib.crc32(data, total)
+    return str(total)
 
 
 def restore(state: dict[str, Any], device: torch.device | None = None) -> None:
