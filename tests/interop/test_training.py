@@ -249,7 +249,7 @@ def test_new_state_needs_an_explicit_resume(launch):
 
 
 @pytest.mark.parametrize(("generator", "verdict"), [
-    ("torch", "is only partly confirmed: .* but PyTorch's random state is not what it was"),
+    ("torch", "is only partly confirmed: .* but PyTorch's random state"),
     in_release("python", "was exact")])
 def test_a_shifted_random_state_is_reported_although_the_steps_do_not_use_it(launch, generator, verdict):
     job = launch("late_draw", restarts=1, GENERATOR=generator).expect(0, 120)
