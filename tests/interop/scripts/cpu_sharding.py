@@ -2,12 +2,13 @@
 
     arguments = transformers.TrainingArguments("out", **cpu_sharding.arguments("zero3", "bf16"))
 
-Do not pass use_cpu. The patches only answer questions about the hardware; all sharding is the frameworks' own code.
+Do not pass use_cpu. The patches only stand in for the hardware; all sharding is the frameworks' own code.
 """
 import os
 import sys
 
 import accelerate
+import ordered_gathers
 import torch
 import transformers.training_args
 
@@ -48,6 +49,7 @@ def prepare_deepspeed():
     import deepspeed
     sys.modules["deepspeed.comm.torch"].build_shm_op = lambda: None  # it would compile an optional allreduce
     deepspeed.get_accelerator().is_fp16_supported = lambda: True  # PyTorch emulates it on any processor
+    ordered_gathers.install()
 
 
 def deepspeed_config(stage, settings):

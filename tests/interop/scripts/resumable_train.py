@@ -5,6 +5,7 @@ import sys
 
 import ddlaunch
 import numpy
+import ordered_gathers
 import step_log
 import torch
 import torch.distributed as dist
@@ -90,6 +91,7 @@ def fsdp():
 def make_engine(stage):
     import deepspeed
     deepspeed.ops.__compatible_ops__["deepspeed_shm_comm"] = False  # compiling it would take a minute
+    ordered_gathers.install()
     model = make_model(width=16).to(torch.bfloat16 if stage == 2 else torch.float32)
     config = {"train_micro_batch_size_per_gpu": BATCH_SIZE, "gradient_accumulation_steps": MICRO_BATCHES,
               "bf16": {"enabled": stage == 2}, "scheduler": {"type": "WarmupLR", "params": {"warmup_max_lr": 0.01}},
