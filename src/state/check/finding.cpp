@@ -40,7 +40,8 @@ public:
         const Finding::Kind kind = kind_of_steps();
         const bool do_steps_agree = kind == Finding::Kind::kExact || kind == Finding::Kind::kRounding;
         const std::string lost = joined_clauses(doubts_, ", and ", unloaded_);
-        // Lost state probably explains a changed latent value, so the verdict names that value only if nothing is lost.
+        // The verdict mentions a changed LATENT value, such as the random state, only if no state is known to be lost.
+        // Otherwise the lost state has probably caused that change, and is the more useful thing to report.
         return {kind, describe(kind), kind == Finding::Kind::kDifferent ? cause() : "",
                 lost.empty() && do_steps_agree ? latent_ : lost};
     }
@@ -194,7 +195,7 @@ private:
     Comparison state_;
     Comparison observed_;
     Comparison hint_;
-    // Describes a LATENT value that has changed. It is empty if none has.
+    // The verdict's clause about a value of type kLatentType that differs after the resume. It is empty if none does.
     std::string latent_;
     // Describes the first tensor that differed from its saved value right after the load. It is empty if none did.
     std::string unloaded_;

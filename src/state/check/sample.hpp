@@ -16,7 +16,8 @@ namespace ddl::state {
 
 // Special type names for values that the program reports during a step, as opposed to saved tensors. A TEXT value is
 // shown to the user if it differs. A changed HINT value does not fail the check, but may explain a failure. A LATENT
-// value is state that may take effect only after the repeated steps, so a change leaves agreeing steps in doubt.
+// value, such as the random state, may take effect only after the repeated steps. If it has changed, the resume is not
+// called exact, even if those steps gave the same results as before.
 inline constexpr std::string_view kTextType = "TEXT";
 inline constexpr std::string_view kHintType = "HINT";
 inline constexpr std::string_view kLatentType = "LATENT";

@@ -10,7 +10,7 @@ import sys
 def install():
     """Makes each gather finish before the next one starts. DeepSpeed must have been imported."""
     version = tuple(int(number) for number in sys.modules["deepspeed"].__version__.split(".")[:2])
-    if version >= (0, 20):  # This release waits for each gather, so its gathers may go on overlapping the computation.
+    if version >= (0, 20):  # DeepSpeed 0.20 waits for each gather itself, so it needs no patch.
         return
     backend = sys.modules["deepspeed.comm.torch"].TorchBackend
     start = backend.all_gather_into_tensor

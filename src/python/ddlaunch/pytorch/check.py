@@ -233,8 +233,8 @@ class ResumeCheck:
             self._observe_text("the batch", "HINT", self.batch_digest())
             generators = random_state.capture(self._state.device)
             self._observe_text("the random state", "HINT", random_state.checksum(generators))
-            # Libraries draw from the other global generators for purposes that leave the training alone, such as the
-            # delay before a retry. So only PyTorch's generators can put agreeing steps in doubt.
+            # A resume is not called exact if PyTorch's generators have changed. Python's and NumPy's generators are
+            # left out here, because libraries also use them outside the training, as for the delay before a retry.
             of_pytorch = {name: one for name, one in generators.items() if name not in ("python", "numpy")}
             self._observe_text("PyTorch's random state", "LATENT", random_state.checksum(of_pytorch))
 
