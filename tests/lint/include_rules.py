@@ -28,8 +28,8 @@ class Layer:
 # The parts of os and net that are linked into the library too.
 LIBRARY_HEADERS = {"os/fd.hpp", "os/clock.hpp", "os/shared_memory.hpp", "os/unix_socket.hpp", "os/write_all.hpp",
                    "os/renaming.hpp", "net/socket.hpp", "net/tls.hpp"}
-# A folder of src/state includes only those before it. So nothing but its public headers leads into `compat`.
-STATE_FOLDERS = ["format", "io", "memory", "pieces", "peers", "engine", "check", "training", "api", "compat"]
+# A folder of src/state includes only those before it. So nothing but its public headers leads into `checkpoints`.
+STATE_FOLDERS = ["format", "io", "memory", "pieces", "peers", "engine", "check", "training", "api", "checkpoints"]
 
 LAYERS = {
     # A pipe without a writer can be told only by what POSIX has.

@@ -101,7 +101,8 @@ class IncludeRules(unittest.TestCase):
         self.assertIn("net must not include plan", self.refused("src/net/a.cpp", '"plan/launch_plan.hpp"'))
         self.assertIn("cli must not include run", self.refused("src/cli/a.cpp", '"run/driver.hpp"'))
         self.assertIn("worker must not include state", self.refused("src/worker/a.cpp", '"state/io/io.hpp"'))
-        self.assertIn("must not include state/compat", self.refused("src/state/api/a.cpp", '"state/compat/a.hpp"'))
+        self.assertIn("must not include state/checkpoints",
+                      self.refused("src/state/api/a.cpp", '"state/checkpoints/a.hpp"'))
         self.assertIn("worker must not include core", self.refused("src/worker/a.cpp", '"core/agent/agent.hpp"'))
         self.assertIn("write the layer", self.refused("src/core/a.cpp", '"agent.hpp"'))
         self.assertIn("no such layer", self.refused("src/misc/a.cpp", "<vector>"))

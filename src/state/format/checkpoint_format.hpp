@@ -1,4 +1,5 @@
-// Encodes and decodes a checkpoint's header, its file name and the label file of its directory (../compat/README.md).
+// Encodes and decodes a checkpoint's header, its file name and the label file of its directory
+// (../checkpoints/README.md).
 // This code does no I/O.
 //
 // A checkpoint has the same bytes on disk, in memory and on the network: the header, then the user's data. Every later

@@ -1,5 +1,5 @@
 // Which state a round loads: single cases, and random histories on real directories.
-#include "state/compat/load_choice.hpp"
+#include "state/checkpoints/load_choice.hpp"
 
 #include <gmock/gmock.h>
 
@@ -10,7 +10,7 @@
 #include <set>
 
 #include "core/live/checkpoint_marks.hpp"
-#include "state/compat/directory.hpp"
+#include "state/checkpoints/directory.hpp"
 
 namespace ddl::state {
 namespace {

@@ -1,4 +1,4 @@
-#include "state/compat/load_plan.hpp"
+#include "state/checkpoints/load_plan.hpp"
 
 #include <gmock/gmock.h>
 

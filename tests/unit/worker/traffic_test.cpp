@@ -10,7 +10,7 @@
 #include <mutex>
 
 #include "ddlaunch/state.hpp"
-#include "state/compat/comparison.hpp"
+#include "state/checkpoints/comparison.hpp"
 #include "unit/worker/loopback.hpp"
 #include "worker/collectives/channel.hpp"
 

@@ -15,8 +15,8 @@
 #include <utility>
 #include <vector>
 
-#include "state/compat/directory.hpp"
-#include "state/compat/load_plan.hpp"
+#include "state/checkpoints/directory.hpp"
+#include "state/checkpoints/load_plan.hpp"
 #include "worker/collectives/channel.hpp"
 
 namespace ddl::state {

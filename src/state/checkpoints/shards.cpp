@@ -1,4 +1,4 @@
-#include "state/compat/shards.hpp"
+#include "state/checkpoints/shards.hpp"
 
 #include <algorithm>
 

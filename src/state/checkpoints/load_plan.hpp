@@ -11,7 +11,7 @@
 #include <string_view>
 #include <vector>
 
-#include "state/compat/load_choice.hpp"
+#include "state/checkpoints/load_choice.hpp"
 #include "state/peers/contact.hpp"
 
 namespace ddl::state {

@@ -2,8 +2,8 @@
 // converts exceptions into status codes.
 #include "ddlaunch/state.h"
 #include "ddlaunch/state.hpp"
-#include "state/compat/comparison.hpp"
-#include "state/compat/kept_state.hpp"
+#include "state/checkpoints/comparison.hpp"
+#include "state/checkpoints/kept_state.hpp"
 #include "worker/c_calls.hpp"
 
 struct ddl_checkpoints {

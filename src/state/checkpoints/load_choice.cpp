@@ -1,4 +1,4 @@
-#include "state/compat/load_choice.hpp"
+#include "state/checkpoints/load_choice.hpp"
 
 #include <algorithm>
 #include <utility>

@@ -1,4 +1,4 @@
-#include "state/compat/comparison.hpp"
+#include "state/checkpoints/comparison.hpp"
 
 #include <algorithm>
 #include <bit>

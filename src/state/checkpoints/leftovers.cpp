@@ -1,4 +1,4 @@
-#include "state/compat/leftovers.hpp"
+#include "state/checkpoints/leftovers.hpp"
 
 #include <algorithm>
 #include <iterator>

@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "os/durable_file.hpp"
-#include "state/compat/leftovers.hpp"
+#include "state/checkpoints/leftovers.hpp"
 #include "state/memory/image.hpp"
 
 namespace ddl::state {

@@ -1,4 +1,4 @@
-#include "state/compat/directory.hpp"
+#include "state/checkpoints/directory.hpp"
 
 #include <dirent.h>
 #include <fcntl.h>

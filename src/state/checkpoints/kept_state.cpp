@@ -1,4 +1,4 @@
-#include "state/compat/kept_state.hpp"
+#include "state/checkpoints/kept_state.hpp"
 
 #include <atomic>
 #include <system_error>
