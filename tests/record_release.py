@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""Records a release's symbols, files and snapshots in tests/data. Run it as root, after tests/run --full:
+"""Records a release's files and snapshots in tests/data. Run it as root, after tests/run --full:
 
   tests/record_release.py BUILD
 
@@ -26,10 +26,6 @@ from harness.fixtures import ROOT  # noqa: E402
 from harness.releases import RELEASES, releases_since  # noqa: E402
 
 CLONE_NEWUTS = 0x04000000
-# Functions and type information, in the output of nm. The other exports are inline, and depend on the optimiser, or
-# are private to the library (src/worker/process_wide.hpp).
-PUBLIC_SYMBOL = re.compile(r"(?<= T )(?!_ZNK?3ddl6worker)\w+|_ZT[IS]N8ddlaunch\w+")
-UNSTABLE_HEADER = "include/ddlaunch/detail/pieces.h"  # it says that its calls may change in any release
 
 
 def release_of(build):
@@ -45,15 +41,6 @@ def hide_host_name():
     if ctypes.CDLL(None).unshare(CLONE_NEWUTS) != 0:
         sys.exit("cannot make a namespace for the host's name: run this as root")
     socket.sethostname("h0")
-
-
-def record_symbols(build):
-    path = ROOT / "tests/data/libddlaunch_worker.symbols"
-    exported = checked("nm", "--dynamic", "--defined-only", "src/worker/libddlaunch_worker.so", cwd=build)
-    header = build.parent / UNSTABLE_HEADER
-    unstable = re.findall(r"DDL_API [^(]*?(\w+)\(", header.read_text()) if header.exists() else []
-    symbols = set(PUBLIC_SYMBOL.findall(exported)).difference(unstable).union(path.read_text().split())
-    path.write_text("\n".join(sorted(symbols)) + "\n")
 
 
 def record_files(build, folder):
@@ -90,7 +77,6 @@ def main():
     release = release_of(build)
     folder = ROOT / "tests/data/releases" / release
     hide_host_name()
-    record_symbols(build)
     record_files(build, folder)
     record_snapshots(build, release)
     refuse_private_paths(build, folder)

@@ -20,7 +20,7 @@ from harness.builds import ccache_basedir, checked, compiled, current_sources  #
 from harness.environment import clean_environment
 from harness.fixtures import ROOT, python_package
 from harness.launching import agent
-from harness.releases import NEWEST_RELEASE, RELEASE_0_3, RELEASE_0_4, releases_since
+from harness.releases import NEWEST_RELEASE, RELEASE_0_3, RELEASE_0_4, RELEASE_0_5, RELEASE_0_6, releases_since
 from harness.repeats import mostly_in_release
 
 pytestmark = pytest.mark.release_only
@@ -42,7 +42,6 @@ class Kind:
 
 KINDS = {
     "cpp": Kind(RELEASE_0_3, needs_torch=False),
-    "resumable": Kind(RELEASE_0_3, "ddlaunch-snapshots", ranks=1),
     "trainer": Kind(RELEASE_0_3, "_snapshots", ranks=1),
     "lightning": Kind(RELEASE_0_3, "_snapshots", ranks=1),
     # This program has no identity, so it needs the flag once it has been compiled again.
@@ -53,6 +52,9 @@ KINDS = {
     "fsdp2": Kind(RELEASE_0_4),
     "unchanged_trainer": Kind(RELEASE_0_4, "output/_snapshots", ranks=1, flags=("--snapshots",)),
     "unchanged_lightning": Kind(RELEASE_0_4, "_snapshots", ranks=1, flags=("--snapshots",)),
+    # These two snapshots hold objects of the script's own classes, most of which do not exist before the first step.
+    "classes_trainer": Kind(RELEASE_0_6, "output/_snapshots", ranks=1, flags=("--snapshots",)),
+    "classes_lightning": Kind(RELEASE_0_6, "_snapshots", ranks=1, flags=("--snapshots",)),
 }
 FINISHED_KIND = "training_cpp"  # the folder "finished" has what its undisturbed run has left
 
@@ -60,6 +62,8 @@ CASES = [(release, name) for name, kind in KINDS.items() for release in releases
 # Release 0.3.0 has readers of its own. In later ones, train() and fit() store the same state as --snapshots does.
 CASES_IN_FULL = [(release, kind) for release, kind in CASES if release == RELEASE_0_3]
 CASES_IN_FULL += [(NEWEST_RELEASE, kind) for kind in KINDS if kind not in ("trainer", "lightning")]
+# Releases up to 0.6.0 have recorded these too. test_ported_loop.py resumes them, because their program no longer runs.
+CASES_OF_RESUMABLE = [(release, "resumable") for release in (RELEASE_0_3, RELEASE_0_4, RELEASE_0_5, RELEASE_0_6)]
 
 
 def records_of(release):
@@ -116,7 +120,9 @@ def test_a_released_snapshot_is_resumed(release, kind, launch, folder):
         (resume,) = json.loads((folder / "result.json").read_text())["resumes"]
         # 0.4.0 noted only what entered a step. C and C++ note a step at its end, which these programs never reached.
         is_python = (folder / f"with_{kind}.py").exists()
-        wanted = "exact" if is_python and release != RELEASE_0_4 else "unchecked"
+        # 0.6.0 recorded a Lightning callback's attribute as lost, although the callback's own state_dict() restores it.
+        has_false_doubt = (release, kind) == (RELEASE_0_6, "classes_lightning")
+        wanted = "exact" if is_python and release != RELEASE_0_4 and not has_false_doubt else "unchecked"
         assert (resume["step"], resume["check"]) == (RECORDED_STEP, wanted), job.describe()
 
 
@@ -135,9 +141,10 @@ def test_a_finished_training_stays_finished(release, launch, folder):
     assert not (folder / "steps.txt").exists(), job.describe()
 
 
-@pytest.mark.parametrize(("release", "kind"), CASES)
+@pytest.mark.parametrize(("release", "kind"), CASES + CASES_OF_RESUMABLE)
 def test_a_released_snapshot_is_listed_and_verified(release, kind, run, ddlaunch, folder):
-    shutil.copytree(records_of(release) / kind / KINDS[kind].directory, folder)
+    directory = KINDS[kind].directory if kind in KINDS else "ddlaunch-snapshots"
+    shutil.copytree(records_of(release) / kind / directory, folder)
     newest = run([ddlaunch, "snapshots", "list", folder]).expect(0).out.splitlines()[1]
     assert newest.split()[0] == str(RECORDED_STEP) and " complete " in newest
     assert release == RELEASE_0_3 or f"with_{kind}" in newest, "the command comes from the training's record"

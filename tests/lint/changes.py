@@ -8,7 +8,7 @@ from pathlib import Path
 
 import tree
 
-LAST_RELEASE = "7712bc3a787df59509f8cd89f3c020a7e7bd007d"
+LAST_RELEASE = "03fc4e1a2cb8531c831a027e86a9e9e30d1268ee"
 
 _HUNK = re.compile(r"^@@ \S+ \+(\d+)\S* @@.*\n((?:[-+\\].*\n)*)", re.MULTILINE)
 

@@ -1,7 +1,8 @@
-"""The releases that the tests compare this version with. CONTRIBUTING.md says how to add one."""
+"""The releases whose stored files must open in this version. CONTRIBUTING.md says how to add one."""
 
-RELEASES = ["9aafad0", "717f2db", "df2c6aa", "bfd39ef9", "43c04ad4", "7712bc3a"]  # their commits, the oldest first
-RELEASE_0_2, RELEASE_0_3, RELEASE_0_4, RELEASE_0_5 = RELEASES[2:6]
+# Their commits, the oldest first.
+RELEASES = ["9aafad0", "717f2db", "df2c6aa", "bfd39ef9", "43c04ad4", "7712bc3a", "03fc4e1a"]
+RELEASE_0_3, RELEASE_0_4, RELEASE_0_5, RELEASE_0_6 = RELEASES[3:7]
 NEWEST_RELEASE = RELEASES[-1]
 
 
