@@ -1,4 +1,4 @@
-# The target `ddlaunch` of a parent project that has not set DDLAUNCH_LAUNCHER. Released versions have offered it.
+# The target `ddlaunch` of a parent project that has not set DDLAUNCH_LAUNCHER.
 #
 # The launcher's packages must not be searched in the parent's own run of CMake, where they would replace the parent's
 # choices. So this target builds a dummy program. A post-build step builds the real launcher in a separate folder, and

@@ -8,10 +8,6 @@ cmake_policy(PUSH)
 cmake_policy(VERSION 3.13...3.22)
 include(${CMAKE_CURRENT_LIST_DIR}/ddlaunchCollectives.cmake)
 
-if(CMAKE_C_COMPILER_LOADED OR CMAKE_CXX_COMPILER_LOADED)
-  find_package(Threads QUIET) # projects may rely on Threads::Threads, which released versions have defined
-endif()
-
 if(NOT TARGET ddlaunch::bootstrap)
   include(${CMAKE_CURRENT_LIST_DIR}/ddlaunchTargets.cmake)
   foreach(_ddlaunch_target ddlaunch::bootstrap ddlaunch::worker_static)

@@ -4,8 +4,6 @@
 // No rank connects before all have arrived, and every meeting uses its own store keys. A group's name can therefore be
 // reused, a call that has timed out can be repeated, and its error names the missing ranks. All shared state is in the
 // store. After a successful meeting, the last rank to leave removes the keys.
-//
-// Meeting is part of the library's binary interface, so its layout must not change.
 #pragma once
 
 #include <chrono>
@@ -62,10 +60,6 @@ bool in_time(const Wait& wait) {
         return false;
     }
 }
-
-// The inline namespace gives this class its own symbol names. Programs that were compiled with earlier headers contain
-// a different class named Meeting, which must not clash with this one.
-inline namespace in_library {
 
 class Meeting {
 public:
@@ -132,7 +126,5 @@ private:
     std::int64_t full_ = 0;
     Group group_;
 };
-
-}  // namespace in_library
 
 }  // namespace ddlaunch::detail

@@ -1,6 +1,6 @@
 // ddlaunch::version() returns the release of the library that the program runs with.
 //
-// A shared library may be newer than the headers. DDLAUNCH_VERSION gives the release of the headers.
+// DDLAUNCH_VERSION gives the release of the headers. A shared library may differ from it in the last number.
 #pragma once
 
 #include <ddlaunch/version.h>

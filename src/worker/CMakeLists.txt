@@ -69,13 +69,10 @@ ddl_worker_library(ddlaunch_worker STATIC worker_static ${objects})
 add_library(ddlaunch::worker_static ALIAS ddlaunch_worker)
 if(NOT DDLAUNCH_SANITIZE)
   ddl_worker_library(ddlaunch_worker_shared SHARED worker ${objects})
-  # These vtables are released symbols, which a packager's -flto would make local.
-  foreach(class 10StoreError 11RoundBroken 15CheckpointError 16EnvironmentError)
-    target_link_options(ddlaunch_worker_shared PRIVATE LINKER:--undefined=_ZTVN8ddlaunch${class}E)
-  endforeach()
-  # A program runs with every later library of the same SONAME. To remove a symbol or to change a public type's layout
-  # takes a new SOVERSION: see tests/integration/test_abi.py.
-  set_target_properties(ddlaunch_worker_shared PROPERTIES VERSION ${PROJECT_VERSION} SOVERSION 1)
+  # Symbols and layouts may change with each release, so the SONAME does too. The loader then refuses a program that
+  # was linked with another release.
+  set_target_properties(ddlaunch_worker_shared PROPERTIES
+    VERSION ${PROJECT_VERSION} SOVERSION ${PROJECT_VERSION_MAJOR}.${PROJECT_VERSION_MINOR})
   target_link_libraries(ddlaunch_worker_shared PRIVATE ddl_hardening)
   target_link_options(ddlaunch_worker_shared PRIVATE LINKER:--as-needed,--gc-sections,--exclude-libs,ALL)
   target_link_options(ddlaunch_worker_shared PRIVATE LINKER:--version-script,${CMAKE_CURRENT_SOURCE_DIR}/exports.map)
@@ -98,16 +95,6 @@ if(NOT DDLAUNCH_INSTALL)
 endif()
 include(CMakePackageConfigHelpers)
 set(CMAKE_INSTALL_DEFAULT_COMPONENT_NAME development)
-if(SHARED IN_LIST installed_kinds)
-  add_library(ddlaunch_worker_first_soname SHARED first_soname.c)
-  target_link_libraries(ddlaunch_worker_first_soname PRIVATE ddlaunch_worker_shared ddl_hardening)
-  target_link_options(ddlaunch_worker_first_soname PRIVATE LINKER:--no-as-needed,--disable-new-dtags)
-  set_target_properties(ddlaunch_worker_first_soname PROPERTIES
-    OUTPUT_NAME ddlaunch_worker SUFFIX .so.0 INSTALL_RPATH $ORIGIN BUILD_WITH_INSTALL_RPATH ON)
-  # Only on request, which the packages make. Unreleased builds used this name with another layout of World, and the
-  # loader cannot tell their programs apart: a plain install leaves the .so.0 that a machine already has.
-  install(TARGETS ddlaunch_worker_first_soname LIBRARY COMPONENT first_soname EXCLUDE_FROM_ALL)
-endif()
 install(DIRECTORY ${PROJECT_SOURCE_DIR}/include/ddlaunch DESTINATION ${CMAKE_INSTALL_INCLUDEDIR})
 install(FILES ${PROJECT_SOURCE_DIR}/examples/train.cpp DESTINATION ${CMAKE_INSTALL_DATADIR}/ddlaunch/examples OPTIONAL)
 set(package_dir ${CMAKE_INSTALL_LIBDIR}/cmake/ddlaunch)

@@ -126,13 +126,6 @@ add_executable(nccl_members workers/nccl_members.cpp)
 target_include_directories(nccl_members PRIVATE ${PROJECT_SOURCE_DIR})
 target_link_libraries(nccl_members PRIVATE ddlaunch::worker Threads::Threads)
 ddl_test_code(nccl_members)
-# For the static checks. test_released_launcher.py compiles it with each release's headers.
-add_library(mixed_ranks OBJECT EXCLUDE_FROM_ALL workers/mixed_ranks.cpp)
-target_include_directories(mixed_ranks PRIVATE ${PROJECT_SOURCE_DIR})
-target_link_libraries(mixed_ranks PRIVATE ddlaunch::worker ddl_options)
-# Likewise, for test_released_binaries.py.
-add_library(released_probe OBJECT EXCLUDE_FROM_ALL workers/released_probe.cpp)
-target_link_libraries(released_probe PRIVATE ddlaunch::worker ddl_options)
 # Programs on the real NCCL, about which LeakSanitizer has much to say.
 if(TARGET ddlaunch::nccl AND NOT DDLAUNCH_SANITIZE)
   add_executable(nccl_probe_real workers/nccl_probe.cpp)
@@ -199,12 +192,10 @@ set_tests_properties(integration/package integration/foreign_builds integration/
                      integration/toolchain_choice PROPERTIES
   ENVIRONMENT_MODIFICATION PATH=path_list_prepend:${cmake_folder})
 
-set_tests_properties(integration/released_launcher PROPERTIES TIMEOUT 3600) # without a cache, it builds each launcher
-ddl_computing_tests(integration/foreign_builds integration/released_binaries integration/subproject
-                    integration/toolchain_choice)
-ddl_computing_tests(integration/abi integration/package integration/chaos integration/many_nodes
+ddl_computing_tests(integration/foreign_builds integration/subproject integration/toolchain_choice)
+ddl_computing_tests(integration/package integration/chaos integration/many_nodes
                     integration/many_ranks)
 # The longest start first.
-set_tests_properties(integration/abi integration/package integration/live integration/preload integration/rendezvous
+set_tests_properties(integration/package integration/live integration/preload integration/rendezvous
                      integration/preload_results integration/sick_nodes integration/told_differently
                      integration/interruptions integration/nccl PROPERTIES COST 100)

@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 from harness.builds import ccache_basedir, checked, current_sources  # noqa: F401
+from harness.elf import SONAME
 from harness.fixtures import ROOT, program
 from harness.launching import agent
 from harness.repeats import in_release
@@ -96,7 +97,7 @@ def test_a_packagers_flags_are_the_last_word(tmp_path):
         elif re.search(r" -o (ddlaunch|\S+\.so[.\d]*) ", command):
             assert "-Wl,-O1" in command and not re.search("strip|nodefaultlibs", command), command
     rules = (tmp_path / "build/src/worker/cmake_install.cmake").read_text()
-    assert "libddlaunch_worker.so.1" in rules and "libddlaunch_worker.a" not in rules
+    assert SONAME in rules and "libddlaunch_worker.a" not in rules
 
 
 @pytest.mark.tier("release")

@@ -6,13 +6,11 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from harness.builds import ccache_basedir, checked, compiled, current_sources, released_sources  # noqa: F401
-from harness.elf import weaknesses
+from harness.builds import ccache_basedir, checked, compiled, current_sources  # noqa: F401
+from harness.elf import SONAME, weaknesses
 from harness.fixtures import PYTHON, ROOT, need, program
 from harness.hooked import HOOKED, write_program
 from harness.launching import agent
-from harness.releases import NEWEST_RELEASE, RELEASES
-from harness.repeats import mostly_in_release
 
 pytestmark = [pytest.mark.release_only, pytest.mark.tier("full")]
 
@@ -95,7 +93,6 @@ int main() {
 
 WITHOUT_PACKAGES = [f"-DCMAKE_DISABLE_FIND_PACKAGE_{name}=ON" for name in ("CLI11", "nlohmann_json", "spdlog", "GTest")]
 LIBRARY_TARGETS = {"ddl_headers", "ddl_bootstrap_common", "ddl_worker", "ddl_state_common", "ddl_state"}
-SONAMES = {**dict.fromkeys(RELEASES, "libddlaunch_worker.so.1"), "9aafad0": "libddlaunch_worker.so.0"}
 
 
 @pytest.fixture(scope="module")
@@ -103,13 +100,11 @@ def prefix(tmp_path_factory):
     build = Path(program("DDLAUNCH_BIN", "build/ddlaunch")).parent
     folder = tmp_path_factory.mktemp("prefix")
     checked("cmake", "--install", build, "--prefix", folder, "--strip", cwd=folder)
-    assert not list(folder.rglob(SONAMES["9aafad0"])), "only on request"
-    checked("cmake", "--install", build, "--prefix", folder, "--component", "first_soname", cwd=folder)
     return folder
 
 
 def library(prefix):
-    return next(path for path in prefix.rglob("libddlaunch_worker.so.1"))
+    return next(path for path in prefix.rglob(SONAME))
 
 
 def plain_c(folder):
@@ -134,7 +129,7 @@ def test_the_shared_library_stands_alone(prefix):
     dynamic = checked("readelf", "--dynamic", "--wide", path, cwd=prefix)
     needed = set(re.findall(r"\(NEEDED\).*\[(.*)\]", dynamic))
     assert needed <= {"libstdc++.so.6", "libm.so.6", "libgcc_s.so.1", "libc.so.6", "ld-linux-x86-64.so.2"}, needed
-    assert "[libddlaunch_worker.so.1]" in dynamic, "its own name has the version of its interface"
+    assert f"[{SONAME}]" in dynamic, "its own name changes with each release"
     names = checked("nm", "--dynamic", "--defined-only", "--demangle", path, cwd=prefix).splitlines()
     # What templates of the C++ library leave behind is shared by everybody who uses them.
     known = r"ddl_\w+$|\bddlaunch::| ddl::worker::|\bstd::|operator (new|delete)"
@@ -220,7 +215,7 @@ def expect_two_ranks(run, ddlaunch, path, **environment):
 
 
 def is_linked_dynamically(path):
-    return "[libddlaunch_worker.so.1]" in checked("readelf", "--dynamic", path, cwd=ROOT)
+    return f"[{SONAME}]" in checked("readelf", "--dynamic", path, cwd=ROOT)
 
 
 def configure_parent(folder, way, *options):
@@ -269,7 +264,7 @@ def test_a_parent_may_ask_for_more(tmp_path):
 
     build = configure_parent(tmp_path, "add_subdirectory", "-DDDLAUNCH_INSTALL=ON")
     assert not has_launcher("all")
-    assert "libddlaunch_worker.so.1" in install_rules() and "bin/ddlaunch" not in install_rules()
+    assert SONAME in install_rules() and "bin/ddlaunch" not in install_rules()
     checked("cmake", "-DDDLAUNCH_LAUNCHER=ON", ".", cwd=build)
     assert has_launcher("all") and "bin/ddlaunch" in install_rules()
 
@@ -278,8 +273,8 @@ def test_the_library_is_configured_without_the_launchers_packages(tmp_path):
     checked("cmake", "-S", ROOT, "-B", ".", "-G", "Ninja", "-DDDLAUNCH_LAUNCHER=OFF", *WITHOUT_PACKAGES, cwd=tmp_path)
     commands = checked("ninja", "-t", "commands", "all", cwd=tmp_path)
     targets = set(re.findall(r"(\w+)\.dir/\S+\.o\b", commands))
-    assert targets == {*LIBRARY_TARGETS, "ddlaunch_worker_first_soname"}
-    for name in ("libddlaunch_bootstrap.a", "libddlaunch_worker.a", "libddlaunch_worker.so.1"):
+    assert targets == LIBRARY_TARGETS
+    for name in ("libddlaunch_bootstrap.a", "libddlaunch_worker.a", SONAME):
         assert name in commands
 
 
@@ -289,42 +284,14 @@ def test_linked_statically_by_pkg_config(prefix, tmp_path, run, ddlaunch):
     assert done.out.count("all squares are there") == 2, done.describe()
 
 
-def test_no_released_symbol_is_gone(prefix):
-    released = set((ROOT / "tests/data/libddlaunch_worker.symbols").read_text().split())
-    assert not released - set(checked("nm", "--dynamic", "--defined-only", library(prefix), cwd=prefix).split())
-
-
-@pytest.mark.parametrize("release", mostly_in_release(RELEASES, in_full=["9aafad0", NEWEST_RELEASE]))
-def test_a_program_compiled_with_released_headers_runs(release, prefix, tmp_path, run, ddlaunch):
-    """--full has the newest release of each SONAME."""
-    released_sources(release, tmp_path, "include")
-    (tmp_path / "train.cpp").write_text(TRAIN)
-    # To be linked with, the released library needs only its name and its symbols.
-    old = tmp_path / SONAMES[release]
-    symbols = (ROOT / "tests/data/libddlaunch_worker.symbols").read_text().split()
-    (tmp_path / "old.c").write_text("".join(f"void {name}(void) {{}}\n" for name in symbols))
-    checked("cc", "-shared", f"-Wl,-soname,{old.name}", "old.c", "-o", old, cwd=tmp_path)
-    train = compiled("c++", "train.cpp", "-std=c++17", "-Iinclude", cwd=tmp_path)
-    checked("c++", train, old, "-o", "train", cwd=tmp_path)
-    old.unlink()
-    expect_two_ranks(run, ddlaunch, tmp_path / "train", LD_LIBRARY_PATH=str(library(prefix).parent))
-
-
-def test_ldconfig_lists_the_soname_of_every_release(prefix):
-    listed = checked("/sbin/ldconfig", "-n", "-N", "-X", "-v", library(prefix).parent, cwd=prefix)
-    assert set(SONAMES.values()) <= set(re.findall(r"(\S+) -> ", listed)), listed
-
-
 def test_everything_installed_is_hardened(prefix):
     glibc = tuple(map(int, re.findall(r"\d+", os.confstr("CS_GNU_LIBC_VERSION"))))
     excused = set() if glibc >= (2, 36) and os.uname().machine == "x86_64" else {"packed relocations"}
     files = [path for path in prefix.rglob("*") if path.is_file() and path.read_bytes().startswith(b"\x7fELF")]
-    assert {"ddlaunch", "libddlaunch_worker.so.1", "ddlaunch-etcd.so"} <= {path.name for path in files}
+    assert {"ddlaunch", SONAME, "ddlaunch-etcd.so"} <= {path.name for path in files}
     for path in files:
         # A module may be too small to have a call that can be fortified.
         small = {"fortified"} if path.name.startswith("ddlaunch-") else set()
-        if path.name == SONAMES["9aafad0"]:  # has no code, and finds the real library beside it
-            small = {"fortified", "stack protector", "RPATH"}
         assert not weaknesses(path) - excused - small, path
 
 

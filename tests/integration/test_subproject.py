@@ -4,6 +4,7 @@ import subprocess
 
 import pytest
 from harness.builds import ccache_basedir, checked, current_sources  # noqa: F401
+from harness.elf import SONAME
 from harness.launching import agent
 
 pytestmark = [pytest.mark.release_only, pytest.mark.tier("full")]
@@ -71,7 +72,7 @@ def test_the_bootstrap_alone_is_built_survives_the_parents_flags_and_starts_when
 def test_a_parent_that_wants_shared_libraries_installs_ours(tmp_path):
     build = configure(tmp_path, TAKE + program("worker"), "-DBUILD_SHARED_LIBS=ON")
     assert "libddlaunch_worker.so" in checked("ninja", "-t", "commands", "-s", "train", cwd=build)
-    assert "libddlaunch_worker.so.1" in (build / "ddlaunch/src/worker/cmake_install.cmake").read_text()
+    assert SONAME in (build / "ddlaunch/src/worker/cmake_install.cmake").read_text()
 
 
 @pytest.mark.parametrize("installs_ours", ["OFF", "ON"])

@@ -12,7 +12,7 @@ import time
 from pathlib import Path
 
 import pytest
-from harness.elf import weaknesses
+from harness.elf import SONAME, weaknesses
 from harness.etcd import Certificates, Etcd
 from harness.fixtures import need, program, result_of
 from pages import named_block
@@ -219,7 +219,7 @@ def test_nothing_is_looked_for_where_it_was_built(wheel, tarball):
 
 def test_the_packaged_programs_are_hardened(wheel, tarball):
     for file in (wheel / "root/venv/bin/ddlaunch", tarball / "root/.local/bin/ddlaunch",
-                 tarball / "root/.local/lib/libddlaunch_worker.so.1"):
+                 tarball / "root/.local/lib" / SONAME):
         assert weaknesses(file) <= {"packed relocations"}, file  # those take glibc 2.36
 
 
@@ -341,7 +341,7 @@ def test_the_deb_needs_no_other_package(node, bare):
     assert seconds_to_train(".deb", root, install_page("deb") + manual("train")) < 60
     assert set(root.shell("dpkg --get-selections").split()) - set(bare.shell("dpkg --get-selections").split()) == {
         "ddlaunch"}
-    assert {"libddlaunch_worker.so.0", "libddlaunch_worker.so.1"} <= set(root.shell("ldconfig -p").split())
+    assert SONAME in root.shell("ldconfig -p").split()
     assert sorted(os.listdir(root / "usr/include/ddlaunch")) == sorted(os.listdir(REPOSITORY / "include/ddlaunch"))
 
 

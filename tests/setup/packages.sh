@@ -6,7 +6,7 @@ packages_of() { # TIER
     echo libcli11-dev libasio-dev nlohmann-json3-dev libspdlog-dev libgtest-dev libgmock-dev libgloo-dev
     echo libcurl4-openssl-dev libssl-dev openssl libhwloc-dev libyaml-cpp-dev libdw-dev
     [ "$1" = default ] && return
-    echo git python3-venv python3-torch nftables spin clang-format clang-tidy-22 abigail-tools elfutils lld
+    echo git python3-venv python3-torch nftables spin clang-format clang-tidy-22 elfutils lld
     echo etcd-server slurm-wlm munge openssh-client openssh-server pdsh openmpi-bin mpich
     echo libmpich-dev libopenmpi-dev libpmix-dev python3-mpi4py make libfuse3-dev zsh fish tcsh man-db
     [ "$1" = full ] && return

@@ -1,8 +1,7 @@
 /* Defines the table of function pointers through which ddlaunch's worker library calls NCCL and CUDA.
  *
  * The library links neither of them. The program fills in the table (nccl_binding.h), so the calls go to the program's
- * own NCCL and CUDA runtime, static or shared. The layouts here are part of the library's binary interface. The int
- * results are values of ncclResult_t or cudaError_t. */
+ * own NCCL and CUDA runtime, static or shared. The int results are values of ncclResult_t or cudaError_t. */
 #ifndef DDLAUNCH_DETAIL_NCCL_CALLS_H
 #define DDLAUNCH_DETAIL_NCCL_CALLS_H
 

@@ -1,7 +1,5 @@
 // Declares the functions of the worker library (src/worker/nccl) that ddlaunch's NCCL headers call. Programs do not use
 // this header directly.
-//
-// It is part of the library's binary interface, so layouts must not change, and new virtual functions go at the end.
 #pragma once
 
 #include <ddlaunch/detail/nccl_calls.h>

@@ -3,7 +3,7 @@
 //
 // The library lists the pieces again for each snapshot and each load, so it keeps no addresses. Listing never changes
 // the program's state: a value that cannot be loaded in place is loaded into a copy, and assigned in after_load().
-// Programs do not use this header directly, but its types are part of the library's binary interface.
+// Programs do not use this header directly.
 #pragma once
 
 #include <cstddef>

@@ -1,5 +1,5 @@
 /* The calls that the Python package needs in addition to <ddlaunch/snapshots.h>. They tell the library which training
- * the program runs, and how the steps after a resume compare with the original run. Programs do not use them directly.
+ * the program runs, and how it starts and stops. Programs do not use them directly.
  *
  * Only the thread that takes the snapshots may make these calls. A returned string is valid until the next call of the
  * same function. */
@@ -18,30 +18,31 @@ typedef enum ddl_training_fact {
     /* A digest of the state's shapes. If it is given and the training has no explicit identity, the command line
      * identifies the training. */
     DDL_FACT_MODEL = 1,
-    /* The library ignores this fact. */
-    DDL_FACT_CALL = 2,
     /* NAME=PATH of a Python module that belongs to the program. It may also be reported after the resume. */
-    DDL_FACT_MODULE = 3,
+    DDL_FACT_MODULE = 2,
     /* The path of a file that the program has read. */
-    DDL_FACT_SETTINGS = 4,
+    DDL_FACT_SETTINGS = 3,
     /* The path of a file that the program has written. It may also be reported after the resume. */
-    DDL_FACT_OUTPUT = 5,
+    DDL_FACT_OUTPUT = 4,
     /* The path of the checkpoint that the user has named. An empty path means that the program has loaded a checkpoint
      * whose path is unknown. */
-    DDL_FACT_CHECKPOINT = 6,
-    /* The identity under which release 0.3.0 stored this training's snapshots. */
-    DDL_FACT_LEGACY_IDENTITY = 7,
+    DDL_FACT_CHECKPOINT = 5,
+    /* An identity under which release 0.3.0 may have stored this training's snapshots. There may be several. */
+    DDL_FACT_LEGACY_IDENTITY = 6,
     /* Any text to store in the training's record. Report it after ddl_snapshots_choose(). */
-    DDL_FACT_REMARKS = 8,
+    DDL_FACT_REMARKS = 7,
     /* NAME=TEXT of a property that may distinguish this training from other trainings of the same launch. NAME is
      * "shapes", "settings", "data" or "directory", or for the freshly initialised state "values" or "tensors". */
-    DDL_FACT_TRAIT = 9,
+    DDL_FACT_TRAIT = 8,
     /* The name of an environment variable that the program has read. It may also be reported after the resume. */
-    DDL_FACT_VARIABLE = 10,
+    DDL_FACT_VARIABLE = 9,
     /* A text that describes the freshly initialised state, which a resume would overwrite. If it is reported between
      * the resume and the load, it describes the state that the program has built since the resume. That later call
      * fails if a changed environment variable has led to different state. */
-    DDL_FACT_FRESH_STATE = 11
+    DDL_FACT_FRESH_STATE = 10,
+    /* The caller can load the snapshots that resumable() of releases 0.4.0 to 0.6.0 has stored, although their records
+     * name another model. The value is ignored. */
+    DDL_FACT_CONTINUES_RESUMABLE = 11
 } ddl_training_fact;
 
 /* The result of ddl_snapshots_choose(), which decides which stored training this call continues. `is_finished` is set
@@ -57,8 +58,6 @@ typedef struct ddl_training_choice {
     int goes_back;
     const char* remarks;
 } ddl_training_choice;
-
-typedef enum ddl_resume_check { DDL_UNCHECKED = 0, DDL_EXACT = 1, DDL_DIFFERED = 2 } ddl_resume_check;
 
 /* Reports one fact that helps to identify the training. Only the facts from rank 0 are used. */
 DDL_API ddl_status ddl_snapshots_describe(ddl_snapshots* snapshots, ddl_training_fact fact, const char* value);
@@ -89,17 +88,6 @@ DDL_API void ddl_lifecycle_leave(ddl_snapshots* snapshots);
 /* Returns 1 if the program left this training unfinished in an earlier run, in which case the caller should stop at the
  * same step again. Rank 0 calls it after ddl_snapshots_choose(). */
 DDL_API int ddl_lifecycle_repeats_stop(ddl_snapshots* snapshots);
-
-/* The next four calls exist only for version 0.4.0 of the Python package; later versions use check.h.
- * ddl_snapshots_observe() appends a line to this rank's notes on the steps since the last snapshot was begun or
- * loaded. */
-DDL_API void ddl_snapshots_observe(ddl_snapshots* snapshots, const char* line);
-/* Returns the lines that this rank passed to ddl_snapshots_observe() after the loaded snapshot in earlier rounds, as
- * far as this node still has them. */
-DDL_API const char* ddl_snapshots_observed(ddl_snapshots* snapshots);
-DDL_API void ddl_snapshots_report_check(ddl_snapshots* snapshots, ddl_resume_check check, const char* line);
-/* Returns 1 if the job was launched with --strict, so that a resume that differs from the original run must end it. */
-DDL_API int ddl_is_launch_strict(void);
 
 /* The checksum that a range of a snapshot part should have: the sum of its 64-bit words, modulo 2^64. */
 typedef struct ddl_expected_sum {

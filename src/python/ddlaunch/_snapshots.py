@@ -45,8 +45,8 @@ class Fact(enum.IntEnum):
     The values mirror ddl_training_fact in <ddlaunch/detail/training.h>.
     """
 
-    ARGUMENT, MODEL, CALL, MODULE, SETTINGS, OUTPUT, CHECKPOINT, LEGACY_IDENTITY, REMARKS, TRAIT = range(10)
-    VARIABLE, FRESH_STATE = range(10, 12)
+    ARGUMENT, MODEL, MODULE, SETTINGS, OUTPUT, CHECKPOINT, LEGACY_IDENTITY, REMARKS, TRAIT = range(9)
+    VARIABLE, FRESH_STATE, CONTINUES_RESUMABLE = range(9, 12)
 
 
 def identity_text(identity: str) -> str:

@@ -1,7 +1,8 @@
 // Supports the state of a C program that is not a tensor of fixed size: ddl_allocated() and ddl_save_and_load().
 //
-// ddl_named_state is part of the binary interface, so it cannot gain members. The two functions therefore tag the
-// struct that they return with an impossible value in `dimensions`, and store their extra arguments in `offsets`.
+// A program may fill in a ddl_named_state by itself, and would leave further members uninitialised. The two functions
+// therefore tag the struct that they return with an impossible value in `dimensions`, and store their extra arguments
+// in `offsets`.
 #pragma once
 
 #include "ddlaunch/detail/piece_list.hpp"

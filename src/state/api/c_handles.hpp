@@ -16,8 +16,7 @@
 
 struct ddl_snapshots {
     ddl::state::OpenTraining::Pointer training;
-    std::string folder{};    // owns the string that ddl_snapshots_folder() returned last
-    std::string observed{};  // owns the string that ddl_snapshots_observed() returned last
+    std::string folder{};  // owns the string that ddl_snapshots_folder() returned last
     std::vector<ddl::state::CheckedTensor> checked{};
 };
 

@@ -24,8 +24,6 @@ void add_fact(ddl::state::OpenTraining& training, ddl_training_fact fact, const 
             program.model = value;
             program.is_named_by_command = true;
             break;
-        case DDL_FACT_CALL:  // ignored; only version 0.4.0 of the Python package reports this fact
-            break;
         case DDL_FACT_TRAIT:
             program.traits[ddl::state::trait_named(value.substr(0, value.find('=')))] = value;
             break;
@@ -49,7 +47,10 @@ void add_fact(ddl::state::OpenTraining& training, ddl_training_fact fact, const 
             program.has_loaded_checkpoint = true;
             break;
         case DDL_FACT_LEGACY_IDENTITY:
-            program.legacy_identity = value;
+            program.legacy_identities.push_back(value);
+            break;
+        case DDL_FACT_CONTINUES_RESUMABLE:
+            program.continues_resumable = true;
             break;
         case DDL_FACT_VARIABLE:
             program.variables.insert(value);
@@ -129,33 +130,6 @@ void ddl_lifecycle_leave(ddl_snapshots* snapshots) {
 int ddl_lifecycle_repeats_stop(ddl_snapshots* snapshots) {
     const TrainingTracker* const tracker = snapshots != nullptr ? snapshots->training->lifecycle().tracker() : nullptr;
     return tracker != nullptr && tracker->record().profile.was_left ? 1 : 0;
-}
-
-void ddl_snapshots_observe(ddl_snapshots* snapshots, const char* line) {
-    c::status_of(snapshots, [&] {
-        c::need(line, "line");
-        snapshots->training->engine().observe(line);
-    });
-}
-
-const char* ddl_snapshots_observed(ddl_snapshots* snapshots) {
-    const ddl_status status =
-        c::status_of(snapshots, [&] { snapshots->observed = snapshots->training->engine().observed(); });
-    return status == DDL_OK ? snapshots->observed.c_str() : "";
-}
-
-void ddl_snapshots_report_check(ddl_snapshots* snapshots, ddl_resume_check check, const char* line) {
-    c::status_of(snapshots, [&] {
-        c::need(line, "line");
-        if (TrainingStart* const start = snapshots->training->chosen()) {
-            const auto level = check == DDL_DIFFERED ? ddl::LogLevel::kWarning : ddl::LogLevel::kInfo;
-            start->report_check(static_cast<ddl::wire::ResumeCheck>(check), level, {line});
-        }
-    });
-}
-
-int ddl_is_launch_strict() {
-    return ddl::state::is_launch_strict() ? 1 : 0;
 }
 
 ddl_status ddl_snapshots_expect_sums(ddl_snapshots* snapshots, ddl_snapshot_part part, const ddl_expected_sum* sums,

@@ -1,7 +1,12 @@
-"""Which protections a program or library lacks."""
+"""The worker library's SONAME, and which protections a program or library lacks."""
 import os
 import re
 import subprocess
+
+from .fixtures import ROOT
+
+_RELEASE = re.search(r'DDLAUNCH_VERSION "(\d+\.\d+)', (ROOT / "include/ddlaunch/version.h").read_text())[1]
+SONAME = f"libddlaunch_worker.so.{_RELEASE}"
 
 
 def weaknesses(path):
