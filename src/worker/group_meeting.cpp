@@ -1,6 +1,6 @@
 // Implements two protocols over the store: a "meeting", in which the ranks of a group wait for each other before they
 // create a communicator, and a "split", which divides ranks into groups by colour as MPI_Comm_split does. README.md
-// lists their keys, and what must stay the same for ranks that run earlier releases.
+// lists their keys.
 #include "ddlaunch/group_meeting.hpp"
 
 #include <algorithm>

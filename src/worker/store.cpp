@@ -77,7 +77,7 @@ std::string absent_ranks(std::string_view arrived, std::int64_t world_size) {
     return absent == 0 ? "" : (absent == 1 ? "rank " : "ranks ") + ddl::join(named, ", ") + more;
 }
 
-// Callers of earlier releases and of PyTorch do not count themselves out, so their keys stay.
+// PyTorch's callers do not count themselves out, so their keys stay.
 void leave_barrier(StoreSteps& steps, const std::string& base, std::int64_t callers,
                    std::initializer_list<const char*> keys) {
     steps.tidy([&] {

@@ -12,8 +12,11 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
         fuzz::promise(result ? result->size() <= 2 : !result.error().message.empty(), "a result or a reason");
     }
     const CollectiveResult result = decode_result(bytes, {CollectiveKind::kAllGather, 2}, 2);
-    fuzz::promise(!result || bytes.starts_with(encode_result(result, bytes.starts_with('p'))),
-                  "a result has two forms");
+    fuzz::promise(
+        !result || decode_result(encode_result(result), {CollectiveKind::kAllGather, 2}, 2).value() == *result,
+        "what is read can be written");
+    fuzz::promise(!result || !bytes.starts_with('p') || bytes.starts_with(encode_result(result)),
+                  "a packed result has one form");
     fuzz::promise(!result || (result->size() == 2 && result->back().size() == 2), "a result fits the caller's buffer");
     return 0;
 }

@@ -2,7 +2,7 @@
 
 Each call blocks for at most `timeout` seconds (300 if None), and then raises Timeout, which names the missing ranks.
 The calls go through the job's key-value store. Each rank sends it a few requests and receives only the result, and
-repeated calls do not make the store grow. Ranks that use the library of release 0.2.0 can take part.
+repeated calls do not make the store grow.
 """
 from __future__ import annotations
 

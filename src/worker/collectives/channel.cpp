@@ -17,9 +17,6 @@ using ddlaunch::StoreError;
 // This marker is appended to a session's result keys to close the session. No real result begins with it.
 constexpr std::string_view kSessionClosed = "x";
 constexpr std::string_view kLastSession = "last";
-// A rank appends this marker to its records of step 0 to show that it is newer than release 0.2.0. That release ignores
-// anything after a record.
-constexpr char kCurrentRelease = '+';
 constexpr std::uint64_t kFirstSafeStep = 2;  // closing a session touches only the keys of steps 0 and 1
 constexpr std::int64_t kMaxNamedRanks = 16;
 constexpr std::int64_t kMaxExactCount = 64;
@@ -37,11 +34,7 @@ std::string request_or_throw(const CollectiveCall& call, std::string_view data, 
 
 CollectiveChannel::CollectiveChannel(const std::optional<ddlaunch::Store>& store, int rank, int world_size,
                                      bool is_private)
-    : rank_(rank),
-      world_size_(world_size),
-      step_(is_private ? kFirstSafeStep : 0),
-      claimed_(is_private),
-      are_all_current_(is_private) {
+    : rank_(rank), world_size_(world_size), step_(is_private ? kFirstSafeStep : 0), claimed_(is_private) {
     if (store) {
         store_ = store->prefixed(std::to_string(world_size));
     }
@@ -75,15 +68,13 @@ std::string CollectiveChannel::result_of(const std::string& name, const std::str
         if (!claimed_) {
             claim_rank();
         }
-        const std::string own = step_ == 0 ? request_or_throw({}, {}, rank_, world_size_) + kCurrentRelease : request;
+        const std::string own = step_ == 0 ? request_or_throw({}, {}, rank_, world_size_) : request;
         const std::vector<std::string> requests = post_and_wait(name, own, decider != nullptr, deadline);
         std::string result = finish_step(combines_ ? std::optional(combine(requests, decider)) : std::nullopt);
         posted_ = false;
         if (step_ < kFirstSafeStep && result.starts_with(kSessionClosed)) {
             claimed_ = false;
-        } else if (step_++ == 0) {
-            are_all_current_ = result.find(kCurrentRelease) == 1;
-        } else {
+        } else if (step_++ > 0) {
             unfinished_.reset();
             return result;
         }
@@ -132,17 +123,14 @@ std::vector<std::string> CollectiveChannel::post_and_wait(const std::string& nam
 // Combines the requests into the result. The write of the result is only queued, and is sent to the store together with
 // this rank's next requests.
 std::string CollectiveChannel::combine(const std::vector<std::string>& requests, const Decider& decider) {
-    std::string result =
-        decider ? decider(requests) : encode_result(combine_requests(requests), step_ > 0 && are_all_current_);
+    std::string result = decider ? decider(requests) : encode_result(combine_requests(requests));
     StoreSteps steps(*store_, reply_limit_, kCollective);
     if (step_ == 0) {
-        if (std::ranges::all_of(requests, [](const std::string& one) { return one.ends_with(kCurrentRelease); })) {
-            result += kCurrentRelease;
-        }
         steps.set(kLastSession, std::to_string(session_));
-    } else {
-        steps.remove(key(step_ - 1, "count"));
-        steps.remove(key(step_ - 1, "result"));
+    } else if (step_ == 1) {
+        // The ranks do not count themselves out of step 0. All of them have read its result by now.
+        steps.remove(key(0, "count"));
+        steps.remove(key(0, "result"));
     }
     steps.set(key(step_, "result"), result);
     return result;

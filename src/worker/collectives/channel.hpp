@@ -11,9 +11,6 @@
 // that ended before the last claim cannot have a request in step 1, the first real collective. After step 1, a rank
 // deletes its claim and advances the session number at which later processes start. That number is the only key that
 // stays in the store.
-//
-// Ranks that run release 0.2.0 can take part. They do not increment the counter a second time, so each step also
-// deletes the keys of the previous step.
 #pragma once
 
 #include <cstdint>
@@ -37,8 +34,8 @@ public:
     using Decider = std::function<std::string(const std::vector<std::string>&)>;
 
     // `store` must have a key prefix that is reserved for this channel. It may be nullopt if the world size is 1.
-    // `is_private` promises that no other processes ever use the prefix, and that no rank runs release 0.2.0. A private
-    // channel needs no session, and leaves no key behind.
+    // `is_private` promises that no other processes ever use the prefix. A private channel needs no session, and
+    // leaves no key behind.
     CollectiveChannel(const std::optional<ddlaunch::Store>& store, int rank, int world_size, bool is_private = false);
 
     // Runs one collective and returns its values. After it has thrown kTimeout, the next call must repeat that request.
@@ -67,8 +64,6 @@ private:
     std::int64_t session_ = 0;
     std::uint64_t step_;
     bool claimed_;
-    // Whether it is known that no rank runs release 0.2.0.
-    bool are_all_current_;
     // Whether this rank has already stored its request for the current step.
     bool posted_ = false;
     // Whether this rank is the one that combines the requests of the current step.

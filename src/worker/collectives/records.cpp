@@ -219,13 +219,12 @@ CollectiveResult combine_requests(const std::vector<std::string>& requests) {
     return values;
 }
 
-std::string encode_result(const CollectiveResult& result, bool may_pack) {
+std::string encode_result(const CollectiveResult& result) {
     if (!result) {
         return kErrorTag + wire::encode_words({result.error().message.size()}) + result.error().message;
     }
-    const bool is_packed = may_pack && std::ranges::all_of(*result, [&result](const std::string& value) {
-                               return value.size() == result->front().size();
-                           });
+    const bool is_packed = std::ranges::all_of(
+        *result, [&result](const std::string& value) { return value.size() == result->front().size(); });
     std::string bytes(1, is_packed ? kPackedTag : kValuesTag);
     for (const std::string& value : *result) {
         if (!is_packed || bytes.size() == 1) {

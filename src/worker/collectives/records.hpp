@@ -32,9 +32,8 @@ using CollectiveResult = Result<std::vector<std::string>>;
 // Computes the result from the requests, which are in rank order. Fails if they disagree, or if one is damaged.
 [[nodiscard]] CollectiveResult combine_requests(const std::vector<std::string>& requests);
 
-// Encodes a result. If `may_pack` is true and all values have the same size, that size is written only once. Release
-// 0.2.0 cannot read this packed form.
-[[nodiscard]] std::string encode_result(const CollectiveResult& result, bool may_pack = false);
+// Encodes a result. If all values have the same size, that size is written only once.
+[[nodiscard]] std::string encode_result(const CollectiveResult& result);
 // Decodes a result, and ignores any bytes after it. Also fails if the number or sizes of the values do not match
 // `call`, so the caller may copy them into its buffer without a further check.
 [[nodiscard]] CollectiveResult decode_result(std::string_view bytes, const CollectiveCall& call, int world_size);

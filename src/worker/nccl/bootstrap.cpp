@@ -156,9 +156,9 @@ private:
         if (meeting_) {
             meeting_->sign_ready();
         }
-        if (removes_keys_) {
+        if (has_entered_last_) {
             std::vector<std::string> keys = StoredIds(roots_, group_.rank).all_keys();
-            keys.insert(keys.end(), {"devices", "entered ranks", "removers", kAllEntered});
+            keys.insert(keys.end(), {"devices", "entered ranks", kAllEntered});
             meeting_->remove_when_ready(keys, check_abort_);
         }
     }
@@ -189,12 +189,11 @@ private:
             steps.add("devices", devices_.count);
         }
         stored.post_offer(steps);
-        steps.post_add("removers", 1);
         steps.post_add("entered ranks", 1);
         steps.post_wait(needs_all ? kAllEntered : stored.awaited_key());
         stored.read_answer(steps);
-        removes_keys_ = steps.integer() == group_.size();
-        if (steps.integer() == group_.size()) {
+        has_entered_last_ = steps.integer() == group_.size();
+        if (has_entered_last_) {
             if (steps.has(shared::kFailedList)) {
                 meeting_->give_up("the other ranks had given up before this one entered NCCL");
             }
@@ -236,9 +235,8 @@ private:
     const ddlaunch::Group& group_;
     std::string who_;
     int roots_ = 1;
-    // Whether this rank removes the attempt's keys from the store. That is the last rank to enter, unless some rank
-    // runs an earlier release of the library, which does not count itself under "removers".
-    bool removes_keys_ = false;
+    // Whether this rank is the last to enter NCCL. That rank removes the attempt's keys from the store.
+    bool has_entered_last_ = false;
     std::vector<std::string> own_ids_;  // the unique ids of the bootstrap roots that this process has started
     SupervisedComm::Set comms_;
     const std::function<void()> check_abort_ = [this] {

@@ -283,7 +283,7 @@ TEST_F(Ranks, TheRemoverOfKeysNeitherPollsForAStuckRankNorStaysWithIt) {
         }
         Request last = request();
         last.on_start = [this](const auto&) {
-            scripted_nccl::spin_until([this] { return Value(keys(), Contains(EndsWith("/removers"))); });
+            scripted_nccl::spin_until([this] { return Value(keys(), Contains(EndsWith("/entered ranks"))); });
         };
         start(last, world, store);
         std::size_t writes = 0;
