@@ -19,7 +19,7 @@ typedef struct ddl_part {
 } ddl_part;
 
 /* Both functions open the checkpoints in `directory`, and return NULL on failure. The newest `files` checkpoints are
- * kept on disk. If `directory` is "", checkpoints are kept only in memory. */
+ * kept on disk. */
 DDL_API ddl_checkpoints* ddl_round_open_checkpoints(ddl_round* round, const char* directory, int files, char* message,
                                                     size_t message_size);
 DDL_API ddl_checkpoints* ddl_world_open_checkpoints(const ddl_world* world, const char* directory, int files,
@@ -30,26 +30,12 @@ DDL_API void ddl_checkpoints_close(ddl_checkpoints* checkpoints);
 DDL_API void ddl_checkpoints_allow_starting_over(ddl_checkpoints* checkpoints);
 
 /* Loads the newest checkpoint into `*newest`, which the caller frees with ddl_checkpoint_free(). If there is none yet,
- * it stores NULL and returns DDL_OK. All ranks must call it before they save or keep a checkpoint. */
+ * it stores NULL and returns DDL_OK. All ranks must call it before they save a checkpoint. */
 DDL_API ddl_status ddl_checkpoints_load(ddl_checkpoints* checkpoints, ddl_checkpoint** newest, int64_t timeout_ms,
                                         char* message, size_t message_size);
 /* Writes a checkpoint to disk. Only rank 0 writes. */
 DDL_API ddl_status ddl_checkpoints_save(ddl_checkpoints* checkpoints, uint64_t step, const ddl_part* parts,
                                         size_t count, char* message, size_t message_size);
-/* Stores a checkpoint in the memory of the node's agent, where it survives the workers. Only local rank 0 of each node
- * stores it. */
-DDL_API ddl_status ddl_checkpoints_keep(ddl_checkpoints* checkpoints, uint64_t step, const ddl_part* parts,
-                                        size_t count, char* message, size_t message_size);
-/* Lets a language binding serialise directly into the memory of the next ddl_checkpoints_keep(). This call writes
- * `part` at `offset` of an in-memory file, the draft. Passing ddl_checkpoints_draft() to ddl_checkpoints_keep() then
- * needs no copy. An empty `part` truncates the draft to `offset`, and each draft must begin with a truncation to 0. The
- * draft is empty if memory is short. */
-DDL_API ddl_status ddl_checkpoints_write_draft(ddl_checkpoints* checkpoints, uint64_t offset, ddl_part part);
-/* Returns the bytes of the draft. They are valid until the next write to the draft or ddl_checkpoints_keep(). */
-DDL_API ddl_part ddl_checkpoints_draft(ddl_checkpoints* checkpoints);
-/* A language binding calls this if the program has passed state to keep() that the binding did not serialise on this
- * rank. The next load from memory then warns that the ranks' states were not compared. */
-DDL_API void ddl_checkpoints_note_unseen_state(const ddl_world* world);
 
 /* Writes a sharded checkpoint to disk. Every rank saves its own shard, and gets it back from ddl_checkpoints_load(). */
 DDL_API ddl_status ddl_checkpoints_save_shard(ddl_checkpoints* checkpoints, uint64_t step, const ddl_part* parts,
@@ -65,7 +51,6 @@ DDL_API ddl_status ddl_checkpoints_read_shard(const ddl_checkpoints* checkpoints
 DDL_API uint64_t ddl_checkpoint_step(const ddl_checkpoint* checkpoint);
 /* Returns the saved bytes. They are valid until the checkpoint is freed. */
 DDL_API ddl_part ddl_checkpoint_bytes(const ddl_checkpoint* checkpoint);
-DDL_API int ddl_checkpoint_from_memory(const ddl_checkpoint* checkpoint);
 DDL_API void ddl_checkpoint_free(ddl_checkpoint* checkpoint);
 
 /* The state of a sampler. The caller fills it in, and adds ddl_sampler_batch_size() to `position` after each step. */

@@ -1,18 +1,16 @@
-// ddlaunch::Checkpoints saves a training's state on disk or in the memory of the agents (the ddlaunch process on each
-// node), and finds the newest state again after a crash.
+// ddlaunch::Checkpoints saves a training's state in files, and finds the newest undamaged one again after a crash. It
+// works under any launcher, and its files stay when the training has ended.
 //
 //   ddlaunch::Checkpoints checkpoints(round, "checkpoints");
 //   if (const auto newest = checkpoints.load()) {
 //       newest->copy_to(weights, momentum);
 //       step = newest->step();
 //   }
-//   checkpoints.keep(step, weights, momentum);    // often: in memory
-//   checkpoints.save(step, weights, momentum);    // now and then: on disk
+//   checkpoints.save(step, weights, momentum);
 //
-// The state must be the same on all ranks, except with save_shard(). Under ddlaunch, save() and keep() compare the
-// ranks' bytes in their 1st, 2nd, 4th, 8th… call, and warn of a difference. save(), save_shard() and keep() refuse
-// state that an aborted NCCL collective may have corrupted. An object serves one round and one thread at a time, and
-// starts no thread.
+// The state must be the same on all ranks, except with save_shard(). Under ddlaunch, save() compares the ranks' bytes
+// in its 1st, 2nd, 4th, 8th… call, and warns of a difference. save() and save_shard() refuse state that an aborted NCCL
+// collective may have corrupted. An object serves one round and one thread at a time, and starts no thread.
 // Calls throw CheckpointError, StoreError or RoundBroken, and std::invalid_argument when they are misused.
 //
 // The state must be in host memory; a pointer to GPU memory is refused. Copy such state to the host after
@@ -36,10 +34,6 @@
 
 namespace ddlaunch {
 
-namespace detail {
-class CheckpointsAccess;
-}
-
 class DDLAUNCH_API CheckpointError : public std::runtime_error {
 public:
     using std::runtime_error::runtime_error;
@@ -52,8 +46,6 @@ public:
     [[nodiscard]] std::uint64_t step() const noexcept;
     // Returns the saved parts, concatenated without padding. The start is aligned to 64 bytes.
     [[nodiscard]] std::string_view bytes() const noexcept;
-    // Returns true if the checkpoint came from an agent's memory, and false if it was read from a file.
-    [[nodiscard]] bool from_memory() const noexcept;
 
     // Restores `parts`, which must have the sizes that they were saved with. If their total size differs from the
     // checkpoint's, it throws and changes no part.
@@ -83,8 +75,7 @@ private:
 
 class DDLAUNCH_API Checkpoints {
 public:
-    // `directory` must belong to a single training, and its path also identifies that training's state in memory. It
-    // need not exist or be shared between the nodes. If it is "", checkpoints are kept only in memory. The newest
+    // `directory` must belong to a single training. It need not exist or be shared between the nodes. The newest
     // `files` checkpoints are kept on disk.
     DDLAUNCH_STRINGS Checkpoints(Round& round, const std::string& directory, int files = 2);
     DDLAUNCH_STRINGS Checkpoints(const World& world, const std::string& directory, int files = 2);
@@ -93,11 +84,10 @@ public:
     // call it warns and finds nothing instead. All ranks call it.
     void allow_starting_over() noexcept;
 
-    // Returns the newest checkpoint of this training that any node has in memory or on disk. All ranks call it before
-    // they save or keep, and all get the same checkpoint. A damaged file is skipped with a line on stderr; load()
-    // throws if only damaged files exist. If the checkpoint came from save_shard(), each rank gets its own shard, and
-    // load() throws if the world size has changed. `timeout` limits each wait for another rank (default 300 s). The
-    // call also throws if the round breaks.
+    // Returns the newest checkpoint of this training that any node has. All ranks call it before they save, and all get
+    // the same checkpoint. A damaged file is skipped with a line on stderr; load() throws if only damaged files exist.
+    // If the checkpoint came from save_shard(), each rank gets its own shard, and load() throws if the world size has
+    // changed. `timeout` limits each wait for another rank (default 300 s). The call also throws if the round breaks.
     [[nodiscard]] std::optional<Checkpoint> load(Store::Timeout timeout = Store::kDefault);
 
     // Rank 0 writes a file, and returns when it is durable. Other ranks do not wait, and need not call.
@@ -121,21 +111,10 @@ public:
     // which is 0 if there is no checkpoint, and 1 if it is not sharded. Read the shards with read_shard().
     [[nodiscard]] int load_shards(Store::Timeout timeout = Store::kDefault);
     // Returns the shard that rank `index` had saved, read from the directory as this node sees it. Call it before the
-    // next save or keep.
+    // next save.
     [[nodiscard]] Checkpoint read_shard(int index) const;
 
-    // Stores the state in memory: local rank 0 of each node hands a copy to its agent, which replaces the previous
-    // copy. Other ranks do not wait, and need not call. It only prints a warning if the program does not run under
-    // ddlaunch, if the newest checkpoint is sharded, or if memory is short. The class Snapshots (snapshots.hpp) uses
-    // the same memory, and can also hold shards.
-    DDLAUNCH_VECTORS void keep(std::uint64_t step, const std::vector<std::string_view>& parts);
-    template <class... Parts>
-    void keep(std::uint64_t step, const Parts&... parts) {
-        keep(step, detail::bytes_to_save(parts...));
-    }
-
 private:
-    friend class detail::CheckpointsAccess;
     struct State;
     std::shared_ptr<State> state_;
 };

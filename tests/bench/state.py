@@ -19,8 +19,6 @@ WAYS = {
     "ddlaunch, buffers": ("buffers", 2),
     "ddlaunch, 64 tensors": ("tensors", 2),
     "ddlaunch, 1,024 tensors": ("many-tensors", 6),
-    "ddlaunch, `keep` with buffers": ("keep-buffers", 2),
-    "ddlaunch, `keep` with `torch.save`": ("keep-save", None),
     "ddlaunch, `torch.save` into a snapshot's folder": ("folder", None),
     "`torch.save` to tmpfs": ("peer-save", None),
     "`async_save`": ("peer-async", None),
@@ -28,7 +26,7 @@ WAYS = {
 }
 # The same for state_training.py.
 TRAININGS = {
-    "ddlaunch, `resumable` with Adam": ("resumable", 0.4),
+    "ddlaunch, a loop with Adam": ("ddlaunch", 0.4),
     "`async_save` with Adam and a reused stager": ("stager", None),
     "`async_save` with Adam, staged by a thread": ("thread", None),
 }

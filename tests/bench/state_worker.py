@@ -65,20 +65,6 @@ def snapshot_way(way, size):
     return save, lambda: settle(snapshots)
 
 
-def keep_way(way, size):
-    import torch
-
-    checkpoints = ddlaunch.Checkpoints(ddlaunch.World.from_environment(), "checkpoints")
-    checkpoints.load()
-    state = buffers_of(size) if way == "keep-buffers" else tensors_of(size)
-
-    def write(file):
-        torch.save(state, file)
-
-    parts = state if way == "keep-buffers" else [write]
-    return lambda step: checkpoints.keep(step, *parts), lambda: time.sleep(0.3)
-
-
 def peer_way(way, size):
     import torch
     import torch.distributed.checkpoint as dcp
@@ -98,7 +84,7 @@ def peer_way(way, size):
 def stall(way, size, turns):
     """Of each turn: the save, and a memcpy into warm memory."""
     size = int(size)
-    save, wait = {"keep": keep_way, "peer": peer_way}.get(way.partition("-")[0], snapshot_way)(way, size)
+    save, wait = (peer_way if way.startswith("peer-") else snapshot_way)(way, size)
     target, source = ctypes.create_string_buffer(size), b"x" * size
     samples = []
     for step in range(1, 1 + COLD_TURNS + int(turns)):

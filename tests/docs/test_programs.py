@@ -43,7 +43,7 @@ def test_program(program, launch):
         assert expected in job.out, job.describe()
 
 
-def test_a_failure_goes_back_to_memory_and_a_planned_stop_saves_to_disk(launch):
+def test_a_failure_goes_back_to_the_last_save_and_a_planned_stop_loses_no_step(launch):
     def load_and_stop(expected):
         job = launch((PROGRAMS / "planned.py").read_text(), f"{TWO} --max-restarts=1")
         wait_until(lambda: job.out.count("goes on") == 2, job.describe, 60)
@@ -54,8 +54,8 @@ def test_a_failure_goes_back_to_memory_and_a_planned_stop_saves_to_disk(launch):
         assert len(saved) == 2 and saved[0] == saved[1], job.describe()
         return saved[0]
 
-    state = load_and_stop("state 20 from memory")
-    load_and_stop(f"{state} from disk")
+    state = load_and_stop("state 20")
+    load_and_stop(state)
 
 
 def test_two_ranks_with_a_sampler_learn_what_one_does(launch):

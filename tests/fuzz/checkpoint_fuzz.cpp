@@ -17,7 +17,6 @@
 #include "wire/job_note.hpp"
 #include "wire/memory_advice.hpp"
 #include "wire/part_request.hpp"
-#include "wire/state_request.hpp"
 
 using namespace ddl;
 using namespace ddl::state;
@@ -114,15 +113,15 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     const auto stamp = stamp_in_name(bytes);
     fuzz::promise(!stamp || (stamp->run + 1 > 1 && bytes.starts_with(file_name_of(*stamp))), "a stamp has one name");
     fuzz::promise(stamp || !is_shard_name(bytes), "a shard has a stamp");
-    const auto offer = decode_offer(bytes);
-    fuzz::promise(!offer || bytes.starts_with(encode_offer(*offer)), "an offer has one form");
+    const std::string sound = encode_offer({});
+    const std::string headed = sound.substr(0, sound.find('\n') + 1).append(bytes);  // no mutation finds the heading
+    const auto offer = decode_offer(headed);
+    fuzz::promise(!offer || headed.starts_with(encode_offer(*offer)), "an offer has one form");
     const auto task = decode_task(bytes);
     fuzz::promise(!task || bytes.starts_with(encode_task(*task)), "a task has one form");
     const auto mark = wire::decode_mark(bytes);
     fuzz::promise(!mark || bytes.starts_with(wire::encode_mark(*mark)), "a mark has one form");
     const std::uint64_t training = training_in_label(bytes);
     fuzz::promise(training_in_label(encode_label(training)) == training, "a label names its training");
-    const auto request = wire::decode_state_request(bytes);
-    fuzz::promise(!request || bytes == wire::encode_state_request(*request), "a request has one form");
     return 0;
 }

@@ -27,9 +27,9 @@ def second_round(gpus, cluster, ddlaunch):
 
 @on_nccl("installed", "newest")
 @pytest.mark.parametrize("communicator, check, store", [
-    ("call", "never", "nothing"), ("get", "never", "save"), ("c", "never", "keep"), ("own", "never", "shards"),
+    ("call", "never", "nothing"), ("get", "never", "save"), ("c", "never", "save"), ("own", "never", "shards"),
     ("c", "never", "nothing"), ("get", "in_a_loader", "nothing"), ("call", "at_first", "nothing"),
-    ("c", "at_first", "keep"), ("get", "too_late", "keep")])
+    ("c", "at_first", "save"), ("get", "too_late", "save")])
 def test_a_survivor_in_doubt_is_restarted_and_has_stored_no_garbage(second_round, communicator, check, store):
     job = second_round(communicator, check, store)
     assert f"source -1, state 0, stored {0 if store == 'nothing' else 6}\n" in job.out, job.describe()
@@ -42,6 +42,6 @@ def test_a_survivor_in_doubt_is_restarted_and_has_stored_no_garbage(second_round
 @pytest.mark.parametrize("communicator, check", [
     ("call", "wait"), ("get", "each_step"), ("c", "each_step"), ("own", "each_step")])
 def test_a_survivor_that_checks_keeps_its_process_and_its_state(second_round, communicator, check):
-    job = second_round(communicator, check, "keep")
+    job = second_round(communicator, check, "save")
     assert "source 0, state 6, stored 6\n" in job.out, job.describe()
     assert messages.STATE_IN_DOUBT not in job.err

@@ -278,7 +278,7 @@ REFUSED = {  # each with a word of its remedy
     'own("x", some<std::vector<Layer<2>>>)': "View(pointer, shape)", 'own("x", some<Meter>)': "kIsPlainData<Type>",
     'own("x", std::vector<int>())': "name a variable", 'own("x", some<const std::vector<int>>)': "cannot be const",
     "some<Snapshots>.take(1, some<float*>)": "plain value",
-    "some<Checkpoints>.keep(1, some<std::vector<int*>>)": "plain value",
+    "some<Checkpoints>.save(1, some<std::vector<int*>>)": "plain value",
     "some<Snapshots>.take_async(1, std::vector<std::string>())": "pass a variable",
 }
 

@@ -42,7 +42,7 @@ void train_with_checkpoints(ddlaunch::Round& round) {
         if (++step % 2 == 0) {
             cudaStreamSynchronize(r.stream);
             cudaMemcpy(copy.data(), r.weights, r.size * sizeof(float), cudaMemcpyDeviceToHost);
-            checkpoints.keep(step, copy);
+            checkpoints.save(step, copy);
         }
     }
 }

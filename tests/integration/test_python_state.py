@@ -39,25 +39,25 @@ def test_both_languages_write_the_documented_file(passes, run, ddlaunch, tmp_pat
 def test_data_lives_as_long_as_a_view_and_is_the_processes_own(passes):
     passes("""
 assert checkpoints.load() is None
-checkpoints.keep(1, lambda file: pickle.dump({"a": 1 / (1 - world.rank)}, file))  # rank 1 must not call it
+checkpoints.save(1, lambda file: pickle.dump({"a": 1 / (1 - world.rank)}, file))  # rank 1 must not call it
 view = checkpoints.load().data[:2]
 gc.collect()
 view[0] = 0
 newest = checkpoints.load()
-assert (newest.step, newest.from_memory, pickle.load(newest.open())) == (1, True, {"a": 1})
+assert (newest.step, pickle.load(newest.open())) == (1, {"a": 1})
 del view, newest
 assert "memfd:ddlaunch-state" not in open("/proc/self/maps").read()
 """, ranks=2)
 
 
-def test_a_large_kept_state_has_the_checksum_of_all_its_parts(passes):
+def test_a_large_state_has_the_checksum_of_all_its_parts(passes):
     passes("""
 checkpoints.load()
 parts = [os.urandom(size) for size in (5 << 20, 0, 3, (1 << 20) + 1)]
 for step, values in enumerate([parts, [lambda file: file.writelines(parts)]], 1):
-    checkpoints.keep(step, *values)
+    checkpoints.save(step, *values)
     newest = checkpoints.load()
-    assert (newest.step, newest.from_memory) == (step, True) and newest.data == b"".join(parts)
+    assert newest.step == step and newest.data == b"".join(parts)
 """, ranks=1)
 
 
@@ -148,53 +148,31 @@ raises(ddlaunch.Error, "too large", checkpoints.save_shard, 4, bytes(2000))
     assert sorted(path.name.split(".")[0][-5:] for path in tmp_path.glob("disk*/run*")) == ["step1"] * 3 + ["step2"] * 3
 
 
-@pytest.mark.parametrize("calls", [
-    "checkpoints.save_shard(1, own); checkpoints.keep(2, own)",
-    "checkpoints.keep(1, own); checkpoints.save_shard(1, own)",
-    "checkpoints.save_shard(1, own); checkpoints.load(); checkpoints.keep(2, lambda file: file.write(own))"])
-def test_a_kept_copy_never_takes_the_place_of_shards(passes, calls):
-    job = passes(f"""
-own = b"of rank %d" % world.rank
-checkpoints.load()
-{calls}
-newest = checkpoints.load()
-assert (newest.step, newest.data) == (1, own)
-""", ranks=3)
-    assert job.err.count("keep()") == 1, job.describe()
+DIFFERENT = "passed different bytes to save()"
 
 
-DIFFERENT, UNSEEN = "passed different bytes to", "states were not compared"
-
-
-@pytest.mark.parametrize("call, state, warnings", [
-    ("keep", "b'equal'", []),
-    ("keep", "b'equal' if world.rank == 0 else None", []),
-    ("keep", "b'%d' % (world.rank * (step > 2))", [DIFFERENT, DIFFERENT]),  # in the call, and in the load
-    ("keep", "lambda file: file.write(b'equal')", [UNSEEN]),
-    ("save", "b'%d' % world.rank", [DIFFERENT]),
-    ("save", "lambda file: file.write(b'equal')", [])])
-def test_ranks_that_may_have_other_states_go_on_with_a_warning(passes, call, state, warnings):
+@pytest.mark.parametrize("state, warnings", [
+    ("b'equal'", 0), ("b'equal' if world.rank == 0 else None", 0), ("lambda file: file.write(b'equal')", 0),
+    ("b'%d' % world.rank", 1), ("b'%d' % (world.rank * (step > 2))", 1)])
+def test_ranks_that_have_other_states_go_on_with_a_warning(passes, state, warnings):
     job = passes(f"""
 checkpoints.load()
 for step in range(1, 6):
-    checkpoints.{call}(step, {state})
+    checkpoints.save(step, {state})
 ddlaunch.barrier()
 assert checkpoints.load().step == 5
 """, ranks=3)
-    lines = [line for line in job.err.splitlines() if "checkpoint:" in line]
-    assert len(lines) == len(warnings), job.describe()
-    assert all(warning in line and f"{call}()" in line for warning, line in zip(warnings, lines, strict=True))
+    assert job.err.count("checkpoint:") == job.err.count(DIFFERENT) == warnings, job.describe()
 
 
-@pytest.mark.parametrize("call", ["keep", "save"])
-def test_shards_that_follow_a_load_of_one_ranks_copy_get_a_warning(passes, call):
-    job = passes(f"""
+def test_shards_that_follow_a_load_of_one_ranks_copy_get_a_warning(passes):
+    job = passes("""
 checkpoints.load()
 if world.rank == 0:  # the other had died before its call
-    checkpoints.{call}(1, b"of rank 0")
+    checkpoints.save(1, b"of rank 0")
 checkpoints.save_shard(2, checkpoints.load().data)
 """, ranks=2)
-    assert job.err.count(f"{call}() of step 1") == 1, job.describe()
+    assert job.err.count("save() of step 1") == 1, job.describe()
 
 
 def test_bad_arguments(passes):
@@ -255,14 +233,14 @@ checkpoints = ddlaunch.Checkpoints(ddlaunch.World.from_environment(), "saved")
 def test_a_store_that_is_silent_for_a_while_changes_no_result(passes):
     job = passes(SILENT_STORE + """
 checkpoints.load()
-checkpoints.keep(1, b"%d" % world.rank)
+checkpoints.save(1, b"%d" % world.rank)
 ddlaunch.barrier()
 silence()
 assert ddlaunch.all_gather(world.rank) == [0, 1]
 silence()
 assert checkpoints.load().step == 1
 """, ranks=2)
-    assert job.err.count(DIFFERENT) == 2, job.describe()
+    assert job.err.count(DIFFERENT) == 1, job.describe()
 
 
 @pytest.mark.tier("release")
@@ -308,7 +286,7 @@ def count_keys():
         store.sendall(struct.pack("<BIB", 0, 0x3C85F7CE, 7))
         return struct.unpack("<q", store.recv(8))[0]
 for step in range(1, 31):
-    for name in ("keep", "save", "save_shard"):
+    for name in ("save", "save_shard"):
         checkpoints = ddlaunch.Checkpoints(world, name)
         checkpoints.load()
         getattr(checkpoints, name)(step, b"state")

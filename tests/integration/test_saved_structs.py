@@ -57,7 +57,7 @@ void save_and_load(ddlaunch::Checkpoints& checkpoints, ddlaunch::Snapshots& snap
         return;
     }
     fill(1);
-    checkpoints.keep(1, Progress());
+    checkpoints.save(1, Progress());
     checkpoints.save(2, lists...);
     snapshots.take(2, lists...);
     snapshots.wait();

@@ -123,17 +123,3 @@ peak = bytearray(b"x") * (205 << 20)
 os._exit(0)
 """, "--max-restarts=1", ranks=1, start=small).expect(0, 90)
     assert "memory ran out" in launcher.err
-
-
-def test_keep_frees_its_unused_buffer(probes, small):
-    probes.launch(PROGRAM + """
-checkpoints = ddlaunch.Checkpoints(ddlaunch.World.from_environment(), "checkpoints")
-if newest := checkpoints.load():
-    assert newest.step == 2 and newest.data == b"".join(STATE)
-else:
-    checkpoints.keep(1, *STATE)
-    checkpoints.keep(2, *STATE)
-    assert mib_in_memory() == 120
-    grow(100, until=60)
-    os._exit(3)
-""", "--max-restarts=1", ranks=1, start=small).expect(0, 90)

@@ -1,8 +1,7 @@
-"""Checkpoints on disk and in the agents' memory, with several ranks and hosts."""
+"""Checkpoints with several ranks and hosts."""
 import contextlib
 import os
 import random
-import shutil
 import signal
 import time
 from pathlib import Path
@@ -39,8 +38,8 @@ def states_held_by(process):
 
 
 @both_restarts
-def test_memory_outlives_workers_and_the_disk_outlives_the_job(run, ddlaunch, probe, mode):
-    command = agent(ddlaunch, probe(mode, "once", "save", "keep", "keep", "wait"), "--max-restarts=9",
+def test_a_checkpoint_outlives_workers_and_the_job(run, ddlaunch, probe, mode):
+    command = agent(ddlaunch, probe(mode, "once", "save", "save", "wait"), "--max-restarts=9",
                     "--restart-backoff=0", workers_here=3)
     launcher = run(command)
     loads = next_loads([launcher], 3)
@@ -48,38 +47,24 @@ def test_memory_outlives_workers_and_the_disk_outlives_the_job(run, ddlaunch, pr
     for victims in ([0], [2], [0, 1, 2]):
         procfs.kill_all(loads[rank].pid for rank in victims)
         loads = next_loads([launcher], 3, loads)
-        assert found(loads) == {("memory", 3)} and states_held_by(launcher) == 1
+        assert found(loads) == {("disk", 2)}
     launcher.signal(signal.SIGTERM)
     launcher.expect(66)
     again = run(command)
-    assert found(next_loads([again], 3)) == {("disk", 1)}
-    assert states_held_by(again) == 0, "only keep() takes memory"
+    assert found(next_loads([again], 3)) == {("disk", 2)}
 
 
-@both_restarts
-def test_spares_take_over_without_a_disk_until_no_first_node_is_left(job, probe, tmp_path, mode):
-    running = job(5, "3", agents=3, lease=5,
-                  program=probe(mode, "once", "save", "keep", "wait"))
-    loads = next_loads(running.agents.values(), 6)
-    shutil.rmtree(tmp_path / "saved")
-    for victim, spare in ((1, 3), (2, 4), (0, 1)):
-        running.start(spare).wait_for_text("waits as a spare", 30)
-        running.agents[victim].signal(signal.SIGKILL)
-        loads = next_loads(running.agents.values(), 6, loads)
-        assert found(loads) == {("memory", 2)} and states_held_by(running.agents[spare]) == 1
-
-
-def test_kills_at_random_moments_lose_nothing_that_was_kept(job, probe):
-    running = job(2, "2", lease=5, program=probe("elastic", "keep", "churn"))
+def test_kills_at_random_moments_lose_nothing_that_was_saved(job, probe):
+    running = job(2, "2", lease=5, program=probe("elastic", "save", "churn"))
     agents, chance = running.agents.values(), random.Random(1)
     loads = next_loads(agents, 4)
     for _ in range(int(os.environ.get("DDLAUNCH_STATE_KILLS", "4"))):
         time.sleep(chance.random() / 20)
-        kept = max(line.step for line in lines(agents, "keep") if line.rank % 2 == 0)
+        saved = max(line.step for line in lines(agents, "save") if line.rank == 0)
         procfs.kill_all([chance.choice(loads).pid])
         loads = next_loads(agents, 4, loads)
         ((source, step),) = found(loads)
-        assert source == "memory" and step >= kept
+        assert source == "disk" and step >= saved
 
 
 @pytest.mark.parametrize("owner", ["h0", "h3"])
@@ -108,7 +93,7 @@ def test_a_broken_round_ends_a_load(run, ddlaunch, probe, mark):
 
 def test_a_broken_round_ends_a_transfer(job, probe):
     running = job(2, "1:2", "--restart-grace=20", agents=1, workers=1, lease=5,
-                  program=probe("elastic", "keep", "wait"))
+                  program=probe("elastic", "save", "wait"))
     first = next_loads(running.agents.values(), 1)
     slow = ["tc", "qdisc", "add", "dev", "port1n0", "root", "tbf", "rate", "1mbit", "burst", "16k", "latency", "50ms"]
     run_checked(*running.hosts.switch.inside(*slow))
@@ -118,7 +103,7 @@ def test_a_broken_round_ends_a_transfer(job, probe):
     procfs.kill_all([first[0].pid])
     wait_until(lambda: len(lines([newcomer], "entered")) > 1, running.said, 30)
     assert {line.pid for line in lines([newcomer], "entered")} == {receiver.pid}
-    assert not lines([newcomer], *SOURCES) and states_held_by(newcomer) == 0
+    assert not lines([newcomer], *SOURCES)
 
 
 def test_without_a_launcher_and_with_uninvited_callers(cluster, probe):
@@ -128,7 +113,7 @@ def test_without_a_launcher_and_with_uninvited_callers(cluster, probe):
 
     def start(rank):
         place = {"RANK": str(rank), "WORLD_SIZE": "2", "MASTER_ADDR": "h0", "MASTER_PORT": "29500"}
-        return hosts[rank].run(probe("plain", "keep", "keep")[1:], env=place)
+        return hosts[rank].run(probe("plain")[1:], env=place)
 
     def ports():
         rows = [row.split() for name in ("tcp", "tcp6")
@@ -142,4 +127,3 @@ def test_without_a_launcher_and_with_uninvited_callers(cluster, probe):
     caller.wait_for_text("in", 30, "out")
     assert found(lines([start(1).expect(0), first.expect(0)], *SOURCES)) == {("disk", 1)}
     assert caller.expect(0).out.split() == ["in", "0", "0"]
-    assert first.err.count("keep() has no effect") == 1

@@ -47,7 +47,7 @@ def launch(run, ddlaunch, tmp_path):
 
 def test_a_hang_is_seen_in_the_round_after_the_socket_was_removed(launch):
     process = launch("if first_round: os.unlink(agent_socket); sys.exit(3)\n"
-                     "socket.socket(socket.AF_UNIX).connect(agent_socket)  # as released libraries do\n" + HANGS,
+                     "socket.socket(socket.AF_UNIX).connect(agent_socket)  # by its path\n" + HANGS,
                      *RESTARTS).expect(HUNG)
     assert process.err.count(".sock was deleted while the job was running, and has been recreated") == 1
 
@@ -133,11 +133,12 @@ shutil.rmtree("logs"); os.unlink(agent_socket); wait_for(agent_socket); time.sle
 def test_state_in_memory_outlives_the_files(launch):
     launch("""
 import ddlaunch
-checkpoints = ddlaunch.Checkpoints(ddlaunch.World.from_environment(), "saved")
-loaded = checkpoints.load()
+snapshots = ddlaunch.Snapshots("saved")
+loaded = snapshots.resume()
 if first_round:
     os.unlink(agent_socket); remove_at_once(os.environ["TMPDIR"])
-    checkpoints.keep(7, b"state")
+    snapshots.take(7, b"state")
+    assert snapshots.wait()
     sys.exit(3)
 assert (loaded.step, loaded.from_memory) == (7, True)
 """, *RESTARTS).expect(0)

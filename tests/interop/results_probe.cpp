@@ -2,6 +2,7 @@
 // scripts/results_probe.py is the same program in Python.
 #include <ddlaunch/collectives.h>
 #include <ddlaunch/nccl.h>
+#include <ddlaunch/snapshots.h>
 #include <ddlaunch/state.h>
 #include <gloo/allreduce.h>
 #include <gloo/math.h>
@@ -14,6 +15,7 @@
 #include <ctime>
 #include <ddlaunch/gloo.hpp>
 #include <ddlaunch/nccl.hpp>
+#include <ddlaunch/snapshots.hpp>
 #include <ddlaunch/state.hpp>
 #include <fstream>
 #include <string>
@@ -55,6 +57,8 @@ struct Place {
     std::function<void()> check;
     std::function<void(State&)> load;
     std::function<void(const std::string& call, const State&)> write;
+    std::function<void(State&)> resume;  // leaves the state as it is, unless a snapshot is at least as new
+    std::function<void(const State&)> take;
 };
 
 // The kernel sends the signal, so it comes in the middle of whatever follows.
@@ -128,8 +132,11 @@ void take_from_source(const Place& place, State& state) {
 
 void restore(const Place& place, State& state) {
     State stored{0, 0, uses("own") ? static_cast<std::uint64_t>(place.rank) + 1 : 0};
-    if (uses("keep") || uses("save") || uses("save_shard")) {
+    if (uses("save") || uses("save_shard")) {
         place.load(stored);
+    }
+    if (uses("snapshot")) {
+        place.resume(stored);
     }
     if (uses("source") && place.state_source >= 0) {
         take_from_source(place, state);
@@ -143,9 +150,9 @@ void store(const Place& place, const State& state) {
     if ((uses("save") || uses("save_shard")) && state.step % kSaveEvery == 0) {
         reach("saving", place, state.step);
         place.write(uses("save") ? "save" : "save_shard", state);
-    } else if (uses("keep") && (!uses("save_shard") || state.step > kSaveEvery)) {
-        reach("keeping", place, state.step);
-        place.write("keep", state);
+    } else if (uses("snapshot")) {
+        reach("taking", place, state.step);
+        place.take(state);
     }
 }
 
@@ -175,10 +182,12 @@ void expect_ok(ddl_status status, const char* message) {
     }
 }
 
+void expect_ok(ddl_status status) {
+    expect_ok(status, ddl_last_error());
+}
+
 void wait_for_all() {
-    if (ddl_barrier(DDL_DEFAULT) != DDL_OK) {
-        throw std::runtime_error(ddl_last_error());
-    }
+    expect_ok(ddl_barrier(DDL_DEFAULT));
 }
 
 using NcclCall = std::function<ncclResult_t(ncclComm_t)>;
@@ -250,6 +259,10 @@ std::string directory() {
     return setting("FOLDER") + "/checkpoints";
 }
 
+std::string snapshot_directory() {
+    return setting("FOLDER") + "/snapshots";
+}
+
 struct Rank {
     int number = 0;
     State state;  // survives the rounds
@@ -258,7 +271,7 @@ struct Rank {
 template <class World>
 Place enter(const World& world, Rank& rank) {
     rank.number = world.rank;
-    Place place{world.rank, world.state_source, world.generation, {}, {}, {}, {}, {}};
+    Place place{world.rank, world.state_source, world.generation, {}, {}, {}, {}, {}, {}, {}};
     reach("connecting", place, 0);
     return place;
 }
@@ -272,13 +285,22 @@ void train_in_cpp(Where& where, Place& place, State& state) {
         }
     };
     place.write = [&checkpoints](const std::string& call, const State& now) {
-        if (call == "keep") {
-            checkpoints.keep(now.step, now);
-        } else if (call == "save") {
+        if (call == "save") {
             checkpoints.save(now.step, now);
         } else {
             checkpoints.save_shard(now.step, now);
         }
+    };
+    ddlaunch::Snapshots snapshots(where, snapshot_directory());
+    place.resume = [&snapshots](State& stored) {
+        if (const auto newest = snapshots.resume(stored.step)) {
+            newest->copy_to(stored);
+        }
+        snapshots.mark_loaded();
+    };
+    place.take = [&snapshots](const State& now) {
+        uses("own") ? snapshots.take(now.step, now) : snapshots.take_replicated(now.step, now);
+        snapshots.wait();
     };
     if (setting("BACKEND") == "nccl") {
         train_on_nccl(where, place, state);
@@ -300,11 +322,29 @@ void use_c_checkpoints(Place& place, ddl_round* round) {
         }
     };
     place.write = [checkpoints](const std::string& call, const State& now) {
-        const auto write = call == "keep"   ? ddl_checkpoints_keep
-                           : call == "save" ? ddl_checkpoints_save
-                                            : ddl_checkpoints_save_shard;
+        const auto write = call == "save" ? ddl_checkpoints_save : ddl_checkpoints_save_shard;
         const ddl_part part{&now, sizeof now};
         expect_ok(write(checkpoints.get(), now.step, &part, 1, why, sizeof why), why);
+    };
+}
+
+void use_c_snapshots(Place& place, ddl_round* round) {
+    const std::shared_ptr<ddl_snapshots> snapshots(
+        ddl_round_open_snapshots(round, snapshot_directory().c_str(), nullptr), ddl_snapshots_close);
+    const ddl_snapshot_part part = uses("own") ? DDL_OWN : DDL_REPLICATED;
+    place.resume = [snapshots, part](State& stored) {
+        ddl_snapshot* newest = nullptr;
+        expect_ok(ddl_snapshots_resume(snapshots.get(), stored.step, &newest, DDL_DEFAULT));
+        if (newest != nullptr) {
+            std::memcpy(&stored, ddl_snapshot_bytes(newest, part).data, sizeof stored);
+            ddl_snapshot_free(newest);
+        }
+        ddl_snapshots_mark_loaded(snapshots.get());
+    };
+    place.take = [snapshots, part](State now) {
+        const ddl_buffer buffer{&now, sizeof now};
+        expect_ok(ddl_snapshots_take(snapshots.get(), now.step, part, &buffer, 1));
+        expect_ok(ddl_snapshots_wait(snapshots.get(), nullptr));
     };
 }
 
@@ -318,6 +358,7 @@ int train_in_c(ddl_round* round, void* context) {
         }
         use_nccl(place, [comm](const NcclCall& call) { call_plainly(call, comm); });
         use_c_checkpoints(place, round);
+        use_c_snapshots(place, round);
         place.check = [round] {
             expect_ok(ddl_round_broken(round) != 0 ? DDL_FAILED : DDL_OK, "broken");
         };

@@ -15,12 +15,12 @@ from harness.waiting import TIME_SCALE, wait_until
 RANKS, EPOCHS, VICTIM = 3, 6, 1
 TIMEOUT = 120 * TIME_SCALE  # of a collective: survivors wait in one while a replacement imports PyTorch
 EXAMPLE = DDP_SCRIPT.with_name("train_elastic.py")
-WITH_KEEP = Path(__file__).with_name("scripts") / "digits_with_keep.py"
+WITH_SNAPSHOTS = Path(__file__).with_name("scripts") / "digits_with_snapshots.py"
 
 
 @pytest.mark.parametrize("script, torch_python", [
-    in_release(EXAMPLE, "newest"), (WITH_KEEP, "newest"), in_release(WITH_KEEP, "distribution")
-], indirect=["torch_python"], ids=["training", "keep", "keep-distribution"])
+    in_release(EXAMPLE, "newest"), (WITH_SNAPSHOTS, "newest"), in_release(WITH_SNAPSHOTS, "distribution")
+], indirect=["torch_python"], ids=["training", "snapshots", "snapshots-distribution"])
 def test_survivors_train_on(run, ddlaunch, script, torch_python, tmp_path, mark, hold):
     """One is killed while all train, and the one in its place while the others wait for it in init_process_group()."""
     training = Training(tmp_path, ["--no-python", torch_python, script], epochs=EPOCHS, step_delay_ms=10,
@@ -52,8 +52,8 @@ def test_survivors_train_on(run, ddlaunch, script, torch_python, tmp_path, mark,
 
 
 @pytest.mark.tier("release")
-@pytest.mark.parametrize("script, torch_python", [(EXAMPLE, "newest"), (WITH_KEEP, "distribution")],
-                         indirect=["torch_python"], ids=["training", "keep-distribution"])
+@pytest.mark.parametrize("script, torch_python", [(EXAMPLE, "newest"), (WITH_SNAPSHOTS, "distribution")],
+                         indirect=["torch_python"], ids=["training", "snapshots-distribution"])
 def test_the_replacement_is_a_fork(run, ddlaunch, script, torch_python, tmp_path, mark, hold):
     training = Training(tmp_path, [torch_python, script], epochs=EPOCHS, step_delay_ms=10)
     held = hold(EPOCHS // 2)

@@ -1,7 +1,7 @@
 """A small training meets seeded faults under each way to recover, and must end with the bits of an undisturbed run.
 
-The test computes those bits itself. Every job must exit with 0. Only a program that keeps different state on each rank
-may end with other bits, and only after a warning. harness/results.py describes the variants and the faults.
+The test computes those bits itself. Every job must exit with 0. harness/results.py describes the variants and the
+faults.
 
 DDLAUNCH_RESULT_FAULTS faults, in jobs with the seeds from DDLAUNCH_FAULT_FIRST on. The seed selects the variant.
 DDLAUNCH_RESULT_VARIANTS is a regular expression that leaves out the seeds of other variants."""
@@ -30,7 +30,6 @@ FAULTS_PER_JOB = 4
 JOB_SECONDS = 120
 # After a failed collective, PyTorch's flight recorder imports modules for seconds, and the abort waits for it.
 LEAN = {"TORCH_FR_BUFFER_SIZE": "0", "NCCL_RAS_ENABLE": "0", "OMP_NUM_THREADS": "1"}
-KEEP_WARNING = re.compile(r"warning: checkpoint: .* passed different bytes to keep")
 
 
 def variants(*patterns):
@@ -41,23 +40,23 @@ def variants(*patterns):
 
 SHORT_RUN = variants(
     "python-nccl-elastic-unchecked-source_save", "python-nccl-elastic-checked-source",
-    "python-gloo-elastic-unchecked-shards_keep", "python-gloo-plain-unchecked-keep_save",
-    "cpp-gloo-plain-unchecked-restart,keep,save,shards,shards_keep,own_keep",
-    "cpp-gloo-elastic-unchecked-source,keep,save,shards,tagged_keep",
-    "cpp-nccl-plain-unchecked-keep_save", "cpp-nccl-elastic-unchecked-source,keep", "cpp-nccl-elastic-checked-source",
-    "cpp-nccl-elastic-waited-shards", "cpp-nccl-elastic-top-keep_save", "cpp-nccl-elastic-late-keep",
-    "c-nccl-elastic-unchecked-keep_save")
+    "python-gloo-elastic-unchecked-shards_snapshot", "python-gloo-plain-unchecked-snapshot_save",
+    "cpp-gloo-plain-unchecked-restart,snapshot,save,shards,shards_snapshot,own_snapshot",
+    "cpp-gloo-elastic-unchecked-source,snapshot,save,shards,tagged_save",
+    "cpp-nccl-plain-unchecked-snapshot_save", "cpp-nccl-elastic-unchecked-source,snapshot",
+    "cpp-nccl-elastic-checked-source", "cpp-nccl-elastic-waited-shards", "cpp-nccl-elastic-top-snapshot_save",
+    "cpp-nccl-elastic-late-snapshot", "c-nccl-elastic-unchecked-snapshot_save")
 # The styles top and late make the same calls as the style checked, so the library cannot know that their state is
 # spoilt. They do not use state_source.
 OTHERS = variants(
-    "cpp-gloo-plain-unchecked-keep_save,tagged_keep",
-    "cpp-gloo-elastic-unchecked-source_save,keep_save,shards_keep,own_keep",
-    "cpp-nccl-plain-unchecked,waited-restart,keep,save,shards",
-    "cpp-nccl-elastic-unchecked,checked,waited-source,source_save,keep,save,shards,shards_keep",
-    "cpp-nccl-elastic-top,late-keep,save,shards", "c-nccl-elastic-unchecked,checked-source,keep,save,shards",
-    "python-gloo-plain-unchecked-restart,shards,own_keep", "python-gloo-elastic-unchecked-source,tagged_keep",
-    "python-nccl-plain-unchecked-keep_save", "python-nccl-elastic-unchecked-keep,shards",
-    "python-nccl-elastic-checked,top,late-keep_save")
+    "cpp-gloo-plain-unchecked-snapshot_save,tagged_save",
+    "cpp-gloo-elastic-unchecked-source_save,snapshot_save,shards_snapshot,own_snapshot",
+    "cpp-nccl-plain-unchecked,waited-restart,snapshot,save,shards",
+    "cpp-nccl-elastic-unchecked,checked,waited-source,source_save,snapshot,save,shards,shards_snapshot",
+    "cpp-nccl-elastic-top,late-snapshot,save,shards", "c-nccl-elastic-unchecked,checked-source,snapshot,save,shards",
+    "python-gloo-plain-unchecked-restart,shards,own_snapshot", "python-gloo-elastic-unchecked-source,tagged_save",
+    "python-nccl-plain-unchecked-snapshot_save", "python-nccl-elastic-unchecked-snapshot,shards",
+    "python-nccl-elastic-checked,top,late-snapshot_save")
 VARIANTS = list(dict.fromkeys(SHORT_RUN + OTHERS))
 
 
@@ -147,17 +146,12 @@ class Job:
         os.close(second)
 
     def judge_result(self):
-        """Returns "right", or "warned"."""
         statuses = [launcher.wait(JOB_SECONDS) for launcher in self.launchers]
         assert statuses == [128 + signal.SIGKILL if f"h{node}" == self.lost_node else 0
                             for node in range(len(statuses))], f"exit codes {statuses}"
         results = set(self.printed("result"))
         assert {rank for rank, *_ in results} == set(range(self.plan.ranks)), "a rank has no result"
-        if results == right_results(self.plan):
-            return "right"
-        is_warned = any(KEEP_WARNING.search(launcher.err) for launcher in self.launchers)
-        assert self.plan.variant.way == "own_keep" and is_warned, "wrong bits with exit code 0"
-        return "warned"
+        assert results == right_results(self.plan), "wrong bits with exit code 0"
 
     def judge_recovery(self):
         begun, resumed = self.begun(), self.printed("resumes")
@@ -212,13 +206,13 @@ def train(gpus, torch_python, cluster, ddlaunch, tmp_path, mark):
         try:
             job.start(hosts, ddlaunch, program, {**variables, **LEAN})
             job.send_faults()
-            verdict = job.judge_result()
+            job.judge_result()
             job.judge_recovery()
         except (AssertionError, ProcessLookupError) as error:
             job.stop()
             return "failed", "\n".join([f"seed {plan.seed}, {plan.variant}: {error}", str(plan),
                                         *(launcher.describe() for launcher in job.launchers)])
-        return verdict, ""
+        return "right", ""
 
     def run(some):
         with ThreadPoolExecutor(3) as pool:
@@ -242,9 +236,9 @@ def test_an_undisturbed_run_has_the_computed_result(train):
 
 
 def test_faults_do_not_change_the_result_in_any_language(train):
-    chosen = variants("python-nccl-elastic-checked-source", "cpp-gloo-plain-unchecked-keep,save",
+    chosen = variants("python-nccl-elastic-checked-source", "cpp-gloo-plain-unchecked-snapshot,save",
                       "cpp-gloo-elastic-unchecked-shards", "cpp-nccl-elastic-checked-source",
-                      "c-nccl-elastic-unchecked-keep_save")
+                      "c-nccl-elastic-unchecked-snapshot_save")
     train([draw(VARIANTS.index(variant), variant, FAULTS_PER_JOB) for variant in chosen])
 
 

@@ -55,15 +55,15 @@ class Round:
         - The round breaks in the first step of a DDP wrapper, or in the first two steps of the process. Little is lost
           then.
 
-        The job then resumes from what was last kept or saved. An update that is written by hand cannot be seen, so a
-        loop that checks only at its top would offer garbage through state_source.
+        The job then resumes from its last snapshot or checkpoint. An update that is written by hand cannot be seen, so
+        a loop that checks only at its top would offer garbage through state_source.
 
         When a round breaks, all ranks of a node hear of it before any aborts. That order does not hold between nodes,
         nor for a rank that aborts on its own timeout or error. There a check can pass although a peer's aborted kernel
         has sent garbage.
 
-        Once the round is broken, save(), keep() and save_shard() raise, so that no garbage is stored. A process that
-        can stay may call them again after check() has raised.
+        Once the round is broken, save() and save_shard() raise, so that no garbage is stored. A process that can stay
+        may call them again after check() has raised.
         """
         handle = self._live()
         results.report()

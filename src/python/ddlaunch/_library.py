@@ -92,19 +92,14 @@ _SIGNATURES = {
     "ddl_world_open_checkpoints": (c_void_p, [POINTER(RawWorld), c_char_p, c_int, *_REASON]),
     "ddl_checkpoints_close": (None, [c_void_p]),
     "ddl_checkpoints_allow_starting_over": (None, [c_void_p]),
-    "ddl_checkpoints_note_unseen_state": (None, [POINTER(RawWorld)]),
     "ddl_checkpoints_load": (c_int, [c_void_p, POINTER(c_void_p), c_int64, *_REASON]),
     "ddl_checkpoints_save": (c_int, [c_void_p, c_uint64, POINTER(RawPart), c_size_t, *_REASON]),
-    "ddl_checkpoints_keep": (c_int, [c_void_p, c_uint64, POINTER(RawPart), c_size_t, *_REASON]),
     "ddl_checkpoints_save_shard": (c_int, [c_void_p, c_uint64, POINTER(RawPart), c_size_t, *_REASON]),
     "ddl_checkpoints_load_shards": (c_int, [c_void_p, POINTER(c_int), c_int64, *_REASON]),
     "ddl_checkpoints_read_shard": (c_int, [c_void_p, c_int, POINTER(c_void_p), *_REASON]),
     "ddl_checkpoint_step": (c_uint64, [c_void_p]),
     "ddl_checkpoint_bytes": (RawPart, [c_void_p]),
-    "ddl_checkpoint_from_memory": (c_int, [c_void_p]),
     "ddl_checkpoint_free": (None, [c_void_p]),
-    "ddl_checkpoints_write_draft": (c_int, [c_void_p, c_uint64, RawPart]),
-    "ddl_checkpoints_draft": (RawPart, [c_void_p]),
     "ddl_world_open_snapshots": (c_void_p, [POINTER(RawWorld), c_char_p, POINTER(RawSnapshotOptions)]),
     "ddl_round_open_snapshots": (c_void_p, [c_void_p, c_char_p, POINTER(RawSnapshotOptions)]),
     "ddl_snapshots_close": (None, [c_void_p]),
@@ -135,7 +130,7 @@ _SIGNATURES = {
     "ddl_check_wants": (c_int, [c_void_p, c_int]),
     "ddl_check_reach": (c_int, [c_void_p, c_int, c_void_p, c_void_p]),
     "ddl_check_observe": (c_int, [c_void_p, c_char_p, c_char_p, c_void_p, c_size_t]),
-    "ddl_check_doubt": (None, [c_void_p, c_char_p, c_int]),
+    "ddl_check_doubt": (None, [c_void_p, c_char_p]),
     "ddl_check_suggest_cause": (None, [c_void_p, c_char_p]),
     "ddl_check_conclude": (c_int, [c_void_p]),
     "ddl_snapshots_delay_stop": (None, [c_void_p]),
@@ -227,9 +222,10 @@ def unsigned(name: str, value: int, least: int = 0) -> int:
 
 
 def _load():
-    beside = Path(__file__).with_name("libddlaunch_worker.so")
-    of_wheel = beside.parent / "lib/libddlaunch_worker.so.1"  # the one that C++ programs link
-    library = ctypes.CDLL(str(of_wheel if of_wheel.exists() else beside))
+    package = Path(__file__).parent
+    # A wheel has the library under its SONAME, in the folder from which C++ programs link it.
+    path = next(package.glob("lib/libddlaunch_worker.so.*"), package / "libddlaunch_worker.so")
+    library = ctypes.CDLL(str(path))
     for name, (result, arguments) in _SIGNATURES.items():
         function = getattr(library, name)
         function.restype, function.argtypes = result, arguments

@@ -2,8 +2,6 @@
 // converts exceptions into status codes.
 #include "ddlaunch/state.h"
 #include "ddlaunch/state.hpp"
-#include "state/checkpoints/comparison.hpp"
-#include "state/checkpoints/kept_state.hpp"
 #include "worker/c_calls.hpp"
 
 struct ddl_checkpoints {
@@ -28,10 +26,6 @@ std::vector<std::string_view> views_of(const ddl_part* parts, std::size_t count)
         }
     }
     return views;
-}
-
-ddl::state::KeptState& kept_state_of(ddl_checkpoints* checkpoints) {
-    return ddlaunch::detail::CheckpointsAccess::kept_state(checkpoints->checkpoints);
 }
 
 }  // namespace
@@ -90,36 +84,6 @@ ddl_status ddl_checkpoints_save(ddl_checkpoints* checkpoints, uint64_t step, con
     });
 }
 
-ddl_status ddl_checkpoints_keep(ddl_checkpoints* checkpoints, uint64_t step, const ddl_part* parts, size_t count,
-                                char* message, size_t message_size) {
-    return with_message(message, message_size, [&] {
-        need(checkpoints, "checkpoints");
-        checkpoints->checkpoints.keep(step, views_of(parts, count));
-    });
-}
-
-ddl_status ddl_checkpoints_write_draft(ddl_checkpoints* checkpoints, uint64_t offset, ddl_part part) {
-    return with_message(nullptr, 0, [&] {
-        need(checkpoints, "checkpoints");
-        const std::vector<std::string_view> bytes = views_of(&part, 1);
-        kept_state_of(checkpoints).write_draft(offset, bytes.empty() ? std::string_view() : bytes.front());
-    });
-}
-
-ddl_part ddl_checkpoints_draft(ddl_checkpoints* checkpoints) {
-    const std::string_view bytes = checkpoints == nullptr ? std::string_view() : kept_state_of(checkpoints).draft();
-    return {bytes.data(), bytes.size()};
-}
-
-void ddl_checkpoints_note_unseen_state(const ddl_world* world) {
-    with_message(nullptr, 0, [&] {
-        need(world, "world");
-        ddl::state::leave_warning_for_load(
-            world->generation, std::string("keep() was given a function, so the ranks' states were not compared") +
-                                   ddl::state::kOneStateForAll);
-    });
-}
-
 ddl_status ddl_checkpoints_save_shard(ddl_checkpoints* checkpoints, uint64_t step, const ddl_part* parts, size_t count,
                                       char* message, size_t message_size) {
     return with_message(message, message_size, [&] {
@@ -155,10 +119,6 @@ uint64_t ddl_checkpoint_step(const ddl_checkpoint* checkpoint) {
 ddl_part ddl_checkpoint_bytes(const ddl_checkpoint* checkpoint) {
     const std::string_view bytes = checkpoint == nullptr ? std::string_view() : checkpoint->checkpoint.bytes();
     return {bytes.data(), bytes.size()};
-}
-
-int ddl_checkpoint_from_memory(const ddl_checkpoint* checkpoint) {
-    return checkpoint != nullptr && checkpoint->checkpoint.from_memory() ? 1 : 0;
 }
 
 void ddl_checkpoint_free(ddl_checkpoint* checkpoint) {

@@ -10,7 +10,6 @@
 #include "ddlaunch/state.hpp"
 #include "state/checkpoints/comparison.hpp"
 #include "state/checkpoints/directory.hpp"
-#include "state/checkpoints/kept_state.hpp"
 #include "state/checkpoints/shards.hpp"
 #include "state/format/checksum.hpp"
 #include "state/peers/agent_memory.hpp"
@@ -51,33 +50,22 @@ void refuse_unreadable(Parts parts) {
     }
 }
 
-std::optional<Image> intact_copy(AgentMemory& memory, const WaitLimit& limit) {
-    std::optional<Image> image = memory.get(limit);
-    if (image && !image->is_intact()) {
-        warn_of_checkpoint(concat({"the copy of step ", std::to_string(image->stamp().step), " in memory is damaged"}));
-        return std::nullopt;
-    }
-    return image;
-}
-
 struct LoadAttempt {
     LoadTask task;
     std::optional<Image> image;
     std::string damage;  // describes the damage if the chosen checkpoint file could not be read
 };
 
-LoadAttempt try_to_load(const ddlaunch::World& world, CheckpointDirectory& directory, AgentMemory& memory,
+LoadAttempt try_to_load(const ddlaunch::World& world, CheckpointDirectory& directory, const AgentMemory& memory,
                         LoadAgreement& agreement, const LoadRules& rules, const WaitLimit& limit) {
-    const bool first_on_node = is_first_on_node(world);
-    std::optional<Image> image = first_on_node ? intact_copy(memory, limit) : std::nullopt;
     RankListener server(world, world.world_size > 1 ? worker::checkpoint_key() : "");
     Offer offer{node_key(world), {}, server.contact()};
-    if (first_on_node) {
+    if (is_first_on_node(world)) {
         // Read the mark (the agent's record of the last save) before listing the directory. A file is written before
         // its mark, so the listing then includes the file that the mark refers to.
         const auto mark = memory.get_mark(limit);
         const Stamp on_disk = directory.note_earlier_files();
-        offer.holdings = {image ? image->stamp() : Stamp(), on_disk, on_disk.run > 0 ? directory.training() : 0, mark};
+        offer.holdings = {on_disk, on_disk.run > 0 ? directory.training() : 0, mark};
     }
     const LoadTask task = agree_on_task(agreement, kLoadCodec, offer, plan_load, rules);
     if (!task.error.empty()) {
@@ -86,22 +74,19 @@ LoadAttempt try_to_load(const ddlaunch::World& world, CheckpointDirectory& direc
     if (task.newest == Stamp()) {
         return {task, std::nullopt, {}};
     }
+    std::optional<Image> image;
     if (task.source != static_cast<std::uint64_t>(world.rank)) {
-        if (const std::string damage = task.from_disk ? agreement.await_damage() : ""; !damage.empty()) {
+        if (const std::string damage = agreement.await_damage(); !damage.empty()) {
             return {task, std::nullopt, damage};
         }
         image = fetch_image(world, task.contact, task.source, task.newest, limit);
-    } else if (task.from_disk) {
+    } else {
         auto file = directory.read(task.newest, limit);
         agreement.tell_damage(file ? "" : file.error().message);
         if (!file) {
             return {task, std::nullopt, file.error().message};
         }
         image = std::move(*file);
-    }
-    if (first_on_node && !task.from_disk && offer.holdings.in_memory != task.newest) {
-        // Give this node's agent a copy too, in case the node that the checkpoint came from fails next.
-        memory.put(image->fd(), limit);
     }
     serve_image(server, *image, task.receivers, limit);
     return {task, std::move(image), {}};
@@ -116,7 +101,6 @@ namespace state = ddl::state;
 
 struct __attribute__((visibility("hidden"))) Checkpoint::State {
     state::Image image;
-    bool from_memory = false;
 
     [[nodiscard]] int count() const {
         return image.is_shard_list() ? state::shard_count(image) : 1;
@@ -134,10 +118,6 @@ std::string_view Checkpoint::bytes() const noexcept {
     return state_->image.bytes().substr(state::kCheckpointHeaderBytes);
 }
 
-bool Checkpoint::from_memory() const noexcept {
-    return state_->from_memory;
-}
-
 void Checkpoint::expect_size(std::size_t size) const {
     if (size != bytes().size()) {
         throw std::invalid_argument(
@@ -150,13 +130,11 @@ struct __attribute__((visibility("hidden"))) Checkpoints::State {
     World world;
     state::CheckpointDirectory directory;
     state::AgentMemory memory;
-    state::KeptState kept{world.generation};
     std::optional<Round> round{};
-    // The stamp of the most recent save or keep. `last.run` is 0 until a load has succeeded.
+    // The stamp of the most recent save. `last.run` is 0 until a load has succeeded.
     state::Stamp last{};
     ddl::wire::CheckpointMark mark{};
     bool may_start_over = false;
-    bool warned = false;
     // Coordinates the ranks when they save or check shards. Each load replaces it.
     std::optional<state::ShardExchange> shards{};
     // The checkpoint that load_shards() found. It is a list of shards, or the state itself if it is not sharded.
@@ -166,11 +144,8 @@ struct __attribute__((visibility("hidden"))) Checkpoints::State {
     struct SinceLoad {
         Wanted wanted = Wanted::kOwnState;
         state::Stamp loaded{};
-        bool came_from_memory = false;
-        bool has_copy_in_memory = false;
         bool is_sharded = false;  // whether the ranks have different states, so that each must load its own shard
-        state::StateComparison of_saves{""};
-        state::StateComparison of_keeps{""};
+        state::StateComparison comparison{""};
     };
     SinceLoad since_load{};
 
@@ -189,9 +164,12 @@ struct __attribute__((visibility("hidden"))) Checkpoints::State {
         return round ? round->store(options) : world.connect_store(options);
     }
 
-    void move_to(std::uint64_t step) {
+    void prepare_save(std::uint64_t step) {
+        if (directory.path().empty()) {
+            throw std::invalid_argument("checkpoint: save() needs a directory");
+        }
         if (last.run == 0) {
-            throw std::invalid_argument("checkpoint: call load() on all ranks before save() or keep()");
+            throw std::invalid_argument("checkpoint: call load() on all ranks before save()");
         }
         if (step < last.step) {
             throw std::invalid_argument(ddl::concat({"checkpoint: step ", std::to_string(step), " comes after step ",
@@ -201,41 +179,24 @@ struct __attribute__((visibility("hidden"))) Checkpoints::State {
         opened.reset();
     }
 
-    void prepare_save(std::uint64_t step) {
-        if (directory.path().empty()) {
-            throw std::invalid_argument("checkpoint: save() needs a directory");
-        }
-        move_to(step);
-    }
-
-    void warn_once(const std::string& warning) {
-        if (!std::exchange(warned, true)) {
-            state::warn_of_checkpoint(warning);
-        }
-    }
-
-    // Checks that the ranks have passed the same bytes to `call`. Returns a warning if they differ, and "" otherwise.
-    // The first rank that finds a difference also prints the warning.
-    std::string compare(state::StateComparison& comparison, const char* call, state::Parts parts, bool writes) const {
+    // Checks that the ranks have passed the same bytes to save(). The first rank that finds a difference prints a
+    // warning.
+    void compare(state::Parts parts) {
         const bool is_possible = world.world_size > 1 && world.store_is_served && memory.available();
-        if (is_possible || writes) {
+        if (is_possible || world.rank == 0) {
             state::refuse_unreadable(parts);
         }
-        const auto difference = is_possible ? comparison.compare(world, last.step, parts) : std::nullopt;
-        if (!difference) {
-            return {};
+        const auto other_rank = is_possible ? since_load.comparison.compare(world, last.step, parts) : std::nullopt;
+        if (other_rank) {
+            state::warn_of_checkpoint(ddl::concat(
+                {"ranks ", std::to_string(*other_rank), " and ", std::to_string(world.rank),
+                 " passed different bytes to save() at step ", std::to_string(last.step),
+                 "; load() gives every rank the same copy, so state that differs between ranks needs save_shard() "
+                 "instead"}));
         }
-        std::string warning = ddl::concat({"ranks ", std::to_string(difference->other_rank), " and ",
-                                           std::to_string(world.rank), " passed different bytes to ", call, " at step ",
-                                           std::to_string(last.step), state::kOneStateForAll});
-        if (difference->is_first) {
-            state::warn_of_checkpoint(warning);
-        }
-        return warning;
     }
 
-    // Switches to sharded checkpoints at the first save_shard() after a load. It clears the copy in the agent's memory,
-    // because that copy holds only one rank's state, and a later load must not prefer it to the shards.
+    // Warns at the first save_shard() after a load, if that load has given all ranks the state of a single rank.
     void begin_shards() {
         if (world.world_size == 1 || since_load.wanted != Wanted::kOwnState ||
             std::exchange(since_load.is_sharded, true)) {
@@ -243,20 +204,16 @@ struct __attribute__((visibility("hidden"))) Checkpoints::State {
         }
         if (since_load.loaded.run > 0 && world.rank == 0) {
             state::warn_of_checkpoint(
-                ddl::concat({"save_shard() is called, but all ranks have resumed from one rank's ",
-                             since_load.came_from_memory ? "keep()" : "save()", " of step ",
+                ddl::concat({"save_shard() is called, but all ranks have resumed from one rank's save() of step ",
                              std::to_string(since_load.loaded.step), ": if their states differed, this job is wrong"}));
-        }
-        if (since_load.has_copy_in_memory && state::is_first_on_node(world)) {
-            memory.put(state::Image::of({}, {}).fd(), limit());
         }
     }
 
-    void note_progress(ddl::wire::Durability durability) {
+    void note_progress() {
         if (world.rank == 0) {
             mark.sequence = state::next_sequence();
             mark.step = last.step;
-            mark.durability = std::max(mark.durability, durability);
+            mark.durability = ddl::wire::Durability::kDisk;
             memory.put_mark(mark);
         }
     }
@@ -267,18 +224,11 @@ struct __attribute__((visibility("hidden"))) Checkpoints::State {
         mark.run = run;
         directory.write_for(mark.training, memory.available());
         since_load.loaded = task.newest;
-        since_load.came_from_memory = since_load.has_copy_in_memory = task.newest.run > 0 && !task.from_disk;
         if (!task.warning.empty()) {
             state::warn_of_checkpoint(task.warning);
         }
-        if (!state::is_first_on_node(world)) {
-            return;
-        }
-        memory.put_mark(mark);
-        const std::string doubt = since_load.came_from_memory ? state::warning_for_load(world.generation, limit()) : "";
-        if (!doubt.empty()) {
-            state::warn_of_checkpoint(
-                ddl::concat({"resuming from step ", std::to_string(task.newest.step), ": ", doubt}));
+        if (state::is_first_on_node(world)) {
+            memory.put_mark(mark);
         }
     }
 
@@ -303,7 +253,6 @@ struct __attribute__((visibility("hidden"))) Checkpoints::State {
         state::WaitLimit wait = limit();
         wait.timeout = timeout.count() < 0 ? wait.timeout : timeout;
         last = {};
-        kept.forget();
         opened.reset();
         state::LoadAgreement agreement(world, connect(wait.timeout), wait, "load");
         // The run number for later saves. It is the maximum over all attempts, so it also exceeds those of damaged
@@ -327,16 +276,14 @@ struct __attribute__((visibility("hidden"))) Checkpoints::State {
             shards.emplace(world, agreement.attempt(), task, wait.timeout);
             const std::string name =
                 ddl::concat({std::to_string(world.generation), "/", std::to_string(agreement.attempt())});
-            since_load = {.wanted = wanted,
-                          .of_saves = state::StateComparison(name + "/save"),
-                          .of_keeps = state::StateComparison(name + "/keep")};
+            since_load = {.wanted = wanted, .comparison = state::StateComparison(name)};
             if (image && image->is_shard_list()) {
                 since_load.is_sharded = wanted == Wanted::kOwnState && world.world_size > 1;
                 damage = check_shards(*image, wanted, wait);
             }
             if (damage.empty()) {
                 finish_load(task, run);
-                return image ? std::optional(Checkpoint::State{std::move(*image), !task.from_disk}) : std::nullopt;
+                return image ? std::optional(Checkpoint::State{std::move(*image)}) : std::nullopt;
             }
             damaged.insert(task.newest);
             last_damage = damage;
@@ -345,7 +292,7 @@ struct __attribute__((visibility("hidden"))) Checkpoints::State {
 };
 
 Checkpoints::Checkpoints(const World& world, const std::string& directory, int files)
-    : state_(new State{world, {directory, static_cast<std::size_t>(files)}, {directory, world.generation}}) {
+    : state_(new State{world, {directory, static_cast<std::size_t>(files)}, state::AgentMemory(directory)}) {
     if (files < 1) {
         throw std::invalid_argument("checkpoint: the number of files must be at least 1");
     }
@@ -354,10 +301,6 @@ Checkpoints::Checkpoints(const World& world, const std::string& directory, int f
 Checkpoints::Checkpoints(Round& round, const std::string& directory, int files)
     : Checkpoints(round.world(), directory, files) {
     state_->round = round;
-}
-
-state::KeptState& detail::CheckpointsAccess::kept_state(Checkpoints& checkpoints) {
-    return checkpoints.state_->kept;
 }
 
 void Checkpoints::allow_starting_over() noexcept {
@@ -383,7 +326,7 @@ Checkpoint Checkpoints::read_shard(int index) const {
     if (!state_->opened || index < 0 || index >= state_->opened->state_->count()) {
         throw std::invalid_argument(
             ddl::concat({"checkpoint: there is no shard ", std::to_string(index),
-                         ": use an index below the count from load_shards(), before the next save() or keep()"}));
+                         ": use an index below the count from load_shards(), before the next save()"}));
     }
     const state::Image& list = state_->opened->state_->image;
     if (!list.is_shard_list()) {
@@ -400,12 +343,12 @@ void Checkpoints::save(std::uint64_t step, const std::vector<std::string_view>& 
     State& state = *state_;
     state.prepare_save(step);
     state::refuse_aborted_results(step, state.world.rank == 0);
-    state.compare(state.since_load.of_saves, "save()", parts, state.world.rank == 0);
+    state.compare(parts);
     if (state.world.rank == 0) {
         state.directory.make_room(state.last, state.since_load.loaded);
         state.directory.write(state.last, parts);
     }
-    state.note_progress(ddl::wire::Durability::kDisk);
+    state.note_progress();
 }
 
 void Checkpoints::save_shard(std::uint64_t step, const std::vector<std::string_view>& parts) {
@@ -414,39 +357,7 @@ void Checkpoints::save_shard(std::uint64_t step, const std::vector<std::string_v
     state::refuse_unreadable(parts);
     state_->begin_shards();
     state_->shards->save(state_->directory, state_->last, parts);
-    state_->note_progress(ddl::wire::Durability::kDisk);
-}
-
-void Checkpoints::keep(std::uint64_t step, const std::vector<std::string_view>& parts) {
-    State& state = *state_;
-    state.move_to(step);
-    state::refuse_aborted_results(step, state.world.local_rank == 0);
-    if (state.since_load.is_sharded) {
-        if (state.world.rank == 0) {
-            state.warn_once("keep() has no effect after save_shard(): it cannot hold a shard for each rank");
-        }
-        return;
-    }
-    const bool writes = state.world.local_rank == 0 && state.memory.available();
-    // Compare the ranks' states before storing one. A load gives all ranks the same state, so a difference that was
-    // stored without being noticed might never be found.
-    if (const std::string warning = state.compare(state.since_load.of_keeps, "keep()", parts, writes);
-        !warning.empty()) {
-        state::leave_warning_for_load(state.world.generation, warning, state.limit());
-    }
-    if (writes) {
-        state.since_load.has_copy_in_memory = true;
-        if (const std::string why = state.kept.keep(state.memory, state.last, parts, state.limit()); why.empty()) {
-            state.note_progress(ddl::wire::Durability::kMemory);
-        } else {
-            state.warn_once(
-                ddl::concat({"step ", std::to_string(step), " is not kept, and later ones may not be: ", why}));
-        }
-    }
-    // Warn only under a launcher. Without one, nothing would restart this process, so a kept state would have no use.
-    if (state.world.local_rank == 0 && state.world.launched && !state.memory.available()) {
-        state.warn_once("keep() has no effect: no ddlaunch agent that holds state can be reached");
-    }
+    state_->note_progress();
 }
 
 }  // namespace ddlaunch

@@ -3,9 +3,7 @@
 #include <algorithm>
 #include <bit>
 
-#include "ddlaunch/state.hpp"
 #include "state/format/checksum.hpp"
-#include "state/peers/agent_memory.hpp"
 #include "wire/words.hpp"
 
 namespace ddl::state {
@@ -17,8 +15,7 @@ constexpr std::string_view kEntriesKey = "ddlaunch/compare2";
 constexpr std::size_t kEntryBytes = 3 * wire::kWordBytes;
 constexpr std::size_t kMaxEntries = 64;
 constexpr int kMaxTries = 4;
-// The timeout is short because the comparison only yields a warning. It should not delay the training, or a save() that
-// follows a keep().
+// The timeout is short because the comparison only yields a warning. It should not delay the training.
 constexpr std::chrono::seconds kComparisonTimeout(2);
 
 // Tries to add the entry `own` to the store, and returns the entry that was stored first for the same topic. If other
@@ -38,8 +35,7 @@ std::string first_entry(ddlaunch::Store& store, const std::string& own) {
 
 }  // namespace
 
-std::optional<StateComparison::Difference> StateComparison::compare(const ddlaunch::World& world, std::uint64_t step,
-                                                                    Parts parts) try {
+std::optional<int> StateComparison::compare(const ddlaunch::World& world, std::uint64_t step, Parts parts) try {
     if (!std::has_single_bit(++calls_) || is_over_ || std::ranges::all_of(parts, &std::string_view::empty)) {
         return std::nullopt;
     }
@@ -57,22 +53,10 @@ std::optional<StateComparison::Difference> StateComparison::compare(const ddlaun
     }
     is_over_ = true;
     const std::string finder = first_entry(store, wire::encode_words({checksum_of(name_), 0, rank}));
-    return Difference{static_cast<int>(wire::word_at(first, 2)), wire::word_at(finder, 2) == rank};
+    return wire::word_at(finder, 2) == rank ? std::optional(static_cast<int>(wire::word_at(first, 2))) : std::nullopt;
 } catch (const ddlaunch::StoreError&) {
     is_over_ = true;
     return std::nullopt;
-}
-
-void leave_warning_for_load(std::uint64_t generation, const std::string& warning, const WaitLimit& limit) try {
-    const std::string_view text = warning;
-    AgentMemory(wire::StateRequest{wire::kLoadWarningName, generation}).put(Image::of({}, {&text, 1}).fd(), limit);
-} catch (const std::runtime_error&) {
-    // The round is broken or the agent does not answer. The caller's next request to the agent reports that error.
-}
-
-std::string warning_for_load(std::uint64_t generation, const WaitLimit& limit) {
-    const std::optional<Image> held = AgentMemory(wire::StateRequest{wire::kLoadWarningName, generation}).get(limit);
-    return held ? std::string(held->bytes().substr(kCheckpointHeaderBytes)) : "";
 }
 
 }  // namespace ddl::state

@@ -31,24 +31,20 @@ void add_warning(LoadChoice& choice, const std::string& text) {
     choice.warning += choice.warning.empty() ? text : concat({"; ", text});
 }
 
-// Chooses the newest checkpoint of the job's training. A copy in memory wins over a file with the same stamp. A
-// checkpoint that has reached the job's last step wins over one that has not, whatever their stamps: two jobs that
-// could not see each other's disks have numbered their runs independently.
+// Chooses the newest checkpoint of the job's training. A checkpoint that has reached the job's last step wins over one
+// that has not, whatever their stamps: two jobs that could not see each other's disks have numbered their runs
+// independently.
 LoadChoice newest_of(std::span<const Holdings> holdings, const CheckpointMark& job) {
     LoadChoice choice;
     std::vector<Stamp> candidates;
-    for (const bool from_disk : {false, true}) {
-        for (const Holdings& one : holdings) {
-            candidates.push_back(!from_disk ? one.in_memory : has_file_of(one, job) ? one.on_disk : Stamp());
-            // The new run number must exceed that of every file. A copy in memory does not increment it, because all
-            // such copies can be lost, and a later job could then not see that the number was used.
-            choice.mark.run = std::max(choice.mark.run, candidates.back().run + (from_disk ? 1 : 0));
-        }
+    for (const Holdings& one : holdings) {
+        candidates.push_back(has_file_of(one, job) ? one.on_disk : Stamp());
+        // The new run number must exceed that of every file.
+        choice.mark.run = std::max(choice.mark.run, candidates.back().run + 1);
     }
-    if (const std::optional<std::size_t> index = choose_newest(candidates, job.step)) {
-        choice.newest = candidates[*index];
-        choice.from_disk = *index >= holdings.size();
-        choice.reader = *index % holdings.size();
+    if (const std::optional<std::size_t> rank = choose_newest(candidates, job.step)) {
+        choice.newest = candidates[*rank];
+        choice.reader = *rank;
     }
     choice.mark.training = job.training;
     return choice;
@@ -70,9 +66,9 @@ LoadChoice choose_at_first(std::span<const Holdings> holdings, std::uint64_t new
     return newest_of(holdings, {.training = *training, .run = UINT64_MAX});
 }
 
-// Returns whether the job has progress to lose. It has none if it started over and has not saved or kept a step since.
+// Returns whether the job has progress to lose. It has none if it started over and has not saved a step since.
 bool has_progress(const CheckpointMark& job) {
-    return job.durability == Durability::kDisk || job.step > 0;
+    return job.durability == Durability::kDisk;
 }
 
 void explain_loss(LoadChoice& choice, const CheckpointMark& job, const LoadRules& rules) {
@@ -80,7 +76,7 @@ void explain_loss(LoadChoice& choice, const CheckpointMark& job, const LoadRules
     if (choice.newest.run > 0) {
         add_warning(choice, concat({lost, "the newest state on its present nodes is step ",
                                     std::to_string(choice.newest.step), ": going back to it"}));
-    } else if (job.durability == Durability::kDisk && !rules.may_start_over) {
+    } else if (has_progress(job) && !rules.may_start_over) {
         choice.error = concat({lost,
                                "none of its present nodes has a checkpoint: bring back the node that has them, use a "
                                "shared directory, or call allow_starting_over()"});
@@ -136,11 +132,11 @@ LoadChoice choose_state(std::span<const Holdings> holdings, const LoadRules& rul
     choice.mark.sequence = rules.sequence;
     choice.mark.step = choice.newest.step;
     if (choice.newest.run > 0) {
-        choice.mark.durability = std::max(job.durability, choice.from_disk ? Durability::kDisk : Durability::kMemory);
+        choice.mark.durability = Durability::kDisk;
     } else {
         // A job that starts over keeps its training id. It no longer claims to have a checkpoint on disk, so that the
         // next load does not fail for lack of one.
-        choice.mark.durability = std::min(job.durability, Durability::kMemory);
+        choice.mark.durability = std::min(job.durability, Durability::kStartedOver);
     }
     return choice;
 }

@@ -15,9 +15,8 @@
 
 namespace ddl::state {
 
-// The checkpoints that one node has in memory and on disk. Only the first rank of each node fills this in.
+// The checkpoints that one node has. Only the first rank of each node fills this in.
 struct Holdings {
-    Stamp in_memory;
     Stamp on_disk;               // the newest checkpoint file that is not known to be damaged
     std::uint64_t training = 0;  // the training id in the directory's label, or 0 if there is no label
     wire::CheckpointMark mark{};
@@ -35,7 +34,6 @@ struct LoadRules {
 struct LoadChoice {
     // The chosen checkpoint. `newest.run` is 0 if there is none.
     Stamp newest;
-    bool from_disk = false;
     // The lowest rank that has the chosen checkpoint.
     std::size_t reader = 0;
     // The job's new progress record. It has the training id and the run number for all later saves.

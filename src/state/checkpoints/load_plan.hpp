@@ -1,8 +1,8 @@
 // Plans how the chosen checkpoint is distributed: which rank receives it from which other rank.
 //
-// This code does no I/O. Each rank sends an Offer, and rank 0 turns the offers into one LoadTask for each rank. At most
-// one rank reads the disk, and each node receives the checkpoint over the network at most once. A node that has
-// received it sends it on, so the number of senders doubles with each wave of transfers.
+// This code does no I/O. Each rank sends an Offer, and rank 0 turns the offers into one LoadTask for each rank. One
+// rank reads the disk, and each node receives the checkpoint over the network at most once. A node that has received it
+// sends it on, so the number of senders doubles with each wave of transfers.
 #pragma once
 
 #include <cstdint>
@@ -20,16 +20,15 @@ struct Offer {
     std::uint64_t node = 0;
     Holdings holdings;
     Contact contact;
-    bool is_current = true;  // false if the rank runs the library of release 0.2.0
+    // If this is true, the rank's library is of another release than rank 0's, and the other members are unknown.
+    bool is_of_other_release = false;
 };
 
 struct LoadTask {
     // The secret from the Offer that this task answers.
     std::uint64_t secret = 0;
     Stamp newest;
-    bool from_disk = false;
-    // The rank from which to fetch the checkpoint. If it is this rank, it has the checkpoint in memory or reads the
-    // file.
+    // The rank from which to fetch the checkpoint. If it is this rank, it reads the file.
     std::uint64_t source = 0;
     // The number of other ranks that fetch the checkpoint from this rank.
     std::uint64_t receivers = 0;
@@ -38,7 +37,6 @@ struct LoadTask {
     wire::CheckpointMark mark;
     std::string error;    // if not empty, the load fails with this message
     std::string warning;  // a warning to print; only rank 0's task has one
-    bool are_all_current = true;
 };
 
 // Chooses the checkpoint, and returns each rank's task. `offers` and the result are both indexed by rank.

@@ -9,8 +9,6 @@
 namespace ddl::state {
 namespace {
 
-constexpr worker::CollectiveCall kFromAll{worker::CollectiveKind::kAllGatherAnySize, 1};
-constexpr worker::CollectiveCall kFromRankZero{worker::CollectiveKind::kBroadcastAnySize, 1};
 // The limit on one rank's result. It is small because rank 0 reads the results of all ranks in a single reply.
 constexpr std::size_t kMaxRecordBytes = 1024;
 
@@ -63,10 +61,6 @@ std::string first_text(const std::vector<std::string>& texts) {
     return found == texts.end() ? "" : *found;
 }
 
-[[noreturn]] void throw_from_exchange(const ddlaunch::StoreError& error) {
-    throw ddlaunch::StoreError(error.code(), concat({"checkpoint: exchanging shards: ", error.what()}));
-}
-
 }  // namespace
 
 ShardExchange::ShardExchange(ddlaunch::World world, std::int64_t attempt, const LoadTask& task,
@@ -74,7 +68,6 @@ ShardExchange::ShardExchange(ddlaunch::World world, std::int64_t attempt, const 
     : world_(std::move(world)),
       attempt_(attempt),
       election_{task.mark.run, task.mark.generation, task.mark.sequence},
-      are_all_current_(task.are_all_current),
       timeout_(timeout),
       is_cleaner_(is_first_on_node(world_)) {
 }
@@ -99,22 +92,16 @@ void ShardExchange::make_room(CheckpointDirectory& directory, const Stamp& stamp
 // Completes the checkpoint: rank 0 collects each rank's result (`own`) and writes the list of shards. Returns the stamp
 // of the oldest checkpoint that is kept.
 Stamp ShardExchange::commit(CheckpointDirectory& directory, const Stamp& stamp, const std::string& own) {
-    Stamp oldest;
-    const auto write = [&](std::string_view list) {
-        return world_.rank == 0 ? failure_of([&] {
-            oldest = directory.write(stamp, {&list, 1}, kShardListFormat);
-        })
-                                : "";
-    };
-    if (!are_all_current_) {
-        const std::string failure = write(list_of_shards(exchange(kFromAll, own), stamp.step));
-        const std::string outcome = exchange(kFromRankZero, encode_stamp(oldest) + failure).front();
-        throw_if_failed(outcome, kStampWords, 0, stamp.step);
-        return stamp_at(outcome, 0);
-    }
     const std::string outcome = decide(own, [&](const std::vector<std::string>& outcomes) {
-        const std::string failure =
-            failure_of([&] { throw_if_failed(write(list_of_shards(outcomes, stamp.step)), 0, 0, stamp.step); });
+        Stamp oldest;
+        const std::string failure = failure_of([&] {
+            const std::string list = list_of_shards(outcomes, stamp.step);
+            const std::string_view part = list;
+            const std::string error = failure_of([&] {
+                oldest = directory.write(stamp, {&part, 1}, kShardListFormat);
+            });
+            throw_if_failed(error, 0, 0, stamp.step);
+        });
         return encode_stamp(oldest) + failure;
     });
     if (const std::size_t size = kStampWords * wire::kWordBytes; outcome.size() != size) {
@@ -124,7 +111,7 @@ Stamp ShardExchange::commit(CheckpointDirectory& directory, const Stamp& stamp, 
 }
 
 void ShardExchange::save(CheckpointDirectory& directory, const Stamp& stamp, Parts parts) {
-    if (are_all_current_ && !std::exchange(has_made_room_, true)) {
+    if (!std::exchange(has_made_room_, true)) {
         make_room(directory, stamp);
     }
     const Shard own{world_.rank, random_word()};
@@ -166,22 +153,10 @@ Result<std::optional<Image>> ShardExchange::check(const CheckpointDirectory& dir
     return own;
 }
 
-std::string ShardExchange::decide(const std::string& own, const worker::CollectiveChannel::Decider& decider) {
-    if (!are_all_current_) {
-        return decider(exchange(kFromAll, own));
-    }
-    try {
-        return channel().decide(own.substr(0, kMaxRecordBytes), decider, worker::Deadline(timeout_));
-    } catch (const ddlaunch::StoreError& error) {
-        throw_from_exchange(error);
-    }
-}
-
-std::vector<std::string> ShardExchange::exchange(const worker::CollectiveCall& call, std::string_view data) try {
-    return channel().run(call, worker::request_or_throw(call, data, world_.rank, world_.world_size),
-                         worker::Deadline(timeout_));
+std::string ShardExchange::decide(const std::string& own, const worker::CollectiveChannel::Decider& decider) try {
+    return channel().decide(own.substr(0, kMaxRecordBytes), decider, worker::Deadline(timeout_));
 } catch (const ddlaunch::StoreError& error) {
-    throw_from_exchange(error);
+    throw ddlaunch::StoreError(error.code(), concat({"checkpoint: exchanging shards: ", error.what()}));
 }
 
 worker::CollectiveChannel& ShardExchange::channel() {
@@ -190,7 +165,7 @@ worker::CollectiveChannel& ShardExchange::channel() {
         if (world_.world_size > 1) {
             store = world_.connect_store({timeout_}).prefixed("ddlaunch/shards1/" + std::to_string(attempt_));
         }
-        channel_.emplace(store, world_.rank, world_.world_size, are_all_current_);
+        channel_.emplace(store, world_.rank, world_.world_size, /*is_private=*/true);
     }
     return *channel_;
 }

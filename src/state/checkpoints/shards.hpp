@@ -4,8 +4,7 @@
 // file. The checkpoint therefore exists only once all shards are durable, and it is found, ordered and removed like any
 // other.
 //
-// Only rank 0 collects the ranks' results, and the nodes that share a directory elect one of them to clean it. If any
-// rank runs release 0.2.0, all use that release's protocol: every rank gets all results, and every node cleans.
+// Only rank 0 collects the ranks' results, and the nodes that share a directory elect one of them to clean it.
 //
 // Checkpoints owns this object, and replaces it at each load. All ranks make each call, and all get the same outcome.
 #pragma once
@@ -36,14 +35,12 @@ private:
     void make_room(CheckpointDirectory& directory, const Stamp& stamp);
     [[nodiscard]] Stamp commit(CheckpointDirectory& directory, const Stamp& stamp, const std::string& own);
     [[nodiscard]] std::string decide(const std::string& own, const worker::CollectiveChannel::Decider& decider);
-    [[nodiscard]] std::vector<std::string> exchange(const worker::CollectiveCall& call, std::string_view data);
     [[nodiscard]] worker::CollectiveChannel& channel();
 
     ddlaunch::World world_;
     std::int64_t attempt_;
     // Names the lock file with which the nodes elect a cleaner. It is unique to this load among all jobs.
     Stamp election_;
-    bool are_all_current_;
     std::chrono::milliseconds timeout_;
     // The channel for collectives. It is created on first use, with its own connection to the store.
     std::optional<worker::CollectiveChannel> channel_;

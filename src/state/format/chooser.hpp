@@ -1,5 +1,5 @@
-// Chooses which training a job continues, and from which of that training's saved states it resumes. Checkpoints on
-// disk, checkpoints in memory and snapshots all use these rules.
+// Chooses which training a job continues, and from which of that training's saved states it resumes. Checkpoints and
+// snapshots both use these rules.
 //
 // This code does no I/O. Its callers, ../checkpoints/load_choice.cpp and ../engine/resume_plan.cpp, collect the
 // candidates from the nodes and explain the result to the user.

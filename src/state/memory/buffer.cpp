@@ -263,10 +263,6 @@ bool StateBuffer::extend(std::uint64_t size) {
     return true;
 }
 
-void StateBuffer::truncate(std::uint64_t size) {
-    size_ = std::min(size_, size);
-}
-
 std::string_view StateBuffer::data() {
     if (size_ == 0) {
         return {};

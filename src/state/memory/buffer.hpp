@@ -1,5 +1,5 @@
-// StateBuffer is a reusable in-memory file into which a program's state is written. It is used for keep(), for
-// snapshots, and for states that arrive from other ranks.
+// StateBuffer is a reusable in-memory file into which a program's state is written. It is used for snapshots,
+// and for states that arrive from other ranks.
 //
 // Allocating new pages takes five times as long as copying into them, so the file stays allocated and mapped. Between
 // two uses, the node's agent holds the file. Once an Image has been made from the file, it is never written again, and
@@ -69,7 +69,6 @@ public:
     // Returns the mapping of the whole file, including the header. It is valid until the buffer changes. Returns null
     // if the file is on disk or cannot be mapped.
     [[nodiscard]] PinnableMapping* mapping();
-    void truncate(std::uint64_t size);
     // Returns the data without the header. The view is valid until the buffer changes.
     [[nodiscard]] std::string_view data();
     void seal(const Stamp& stamp, std::uint64_t checksum, std::uint64_t format = kCheckpointFormat);

@@ -35,23 +35,12 @@ Image::Image(os::Fd file) : fd_(std::move(file)) {
     mapping_ = {static_cast<char*>(start), Unmap{size}};
     const auto header = decode_header(bytes());
     if (!header || !has_known_format(*header)) {
-        throw_checkpoint_error("the copy in memory was made by another release of ddlaunch: start the job again");
+        throw_checkpoint_error("the copy in memory is damaged, or has an unknown format");
     }
     stamp_ = header->stamp;
 }
 
 Image::Image(const StateBuffer& sealed) : Image(os::Fd(::fcntl(sealed.fd(), F_DUPFD_CLOEXEC, 0))) {
-}
-
-Image Image::of(const Stamp& stamp, Parts parts) {
-    StateBuffer buffer;
-    Checksum checksum;
-    for (const std::string_view part : parts) {
-        checksum.add(part);
-        buffer.append(part);
-    }
-    buffer.seal(stamp, checksum.value());
-    return Image(buffer);
 }
 
 Result<Image> Image::read(ByteStream& from, const Stamp& stamp, const WaitLimit& limit, StateBuffer::Space space) {

@@ -21,7 +21,6 @@ class Image {
 public:
     explicit Image(os::Fd file);
     explicit Image(const StateBuffer& sealed);
-    [[nodiscard]] static Image of(const Stamp& stamp, Parts parts);
     // Reads a whole image from the stream into a new file. An error says how the received bytes are damaged.
     [[nodiscard]] static Result<Image> read(ByteStream& from, const Stamp& stamp, const WaitLimit& limit,
                                             StateBuffer::Space space = {});

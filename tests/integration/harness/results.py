@@ -11,14 +11,14 @@ from typing import NamedTuple
 SAVE_EVERY = 4
 STEPS_PER_FAULT = 8
 
-# The ways to recover, by what the program uses. own: each rank also has state of its own. tag: the bytes that a rank
-# writes contain its pid. shards_keep begins to keep after its first shards; until then it would be own_keep.
-WAYS = {"restart": "", "source": "source", "source_save": "source save", "keep": "keep", "save": "save",
-        "keep_save": "keep save", "shards": "own save_shard", "shards_keep": "own save_shard keep",
-        "own_keep": "own keep", "tagged_keep": "tag keep"}
+# The ways to recover, by what the program uses. snapshot: it takes a snapshot in each step in which it does not save.
+# own: each rank also has state of its own. tag: the bytes that a rank writes contain its pid.
+WAYS = {"restart": "", "source": "source", "source_save": "source save", "snapshot": "snapshot", "save": "save",
+        "snapshot_save": "snapshot save", "shards": "own save_shard", "shards_snapshot": "own save_shard snapshot",
+        "own_snapshot": "own snapshot", "tagged_save": "tag save"}
 
 # The longest delay after each moment, as a power of ten of microseconds.
-MOMENTS = {"connecting": 5, "loading": 3.5, "reducing": 3.7, "saving": 3.5, "keeping": 2.7}
+MOMENTS = {"connecting": 5, "loading": 3.5, "reducing": 3.7, "saving": 3.5, "taking": 3.5}
 IN_RECOVERY = ("connecting", "loading")
 
 
@@ -81,11 +81,11 @@ class Plan(NamedTuple):
 
 
 def draw_fault(chance, variant, ranks, index, may_recover):
-    moments = ["reducing", *["saving"] * variant.uses("save", "save_shard"), *["keeping"] * variant.uses("keep")]
+    moments = ["reducing", *["saving"] * variant.uses("save", "save_shard"), *["taking"] * variant.uses("snapshot")]
     moment = chance.choice(IN_RECOVERY if may_recover and chance.random() < 0.4 else moments)
     kind = chance.choice(["timer", "kill", "kill", "exception"] if moment == "reducing" else
                          ["timer"] * 4 + ["exception"])
-    only_rank_0_writes = moment in ("saving", "keeping") and not variant.uses("save_shard")
+    only_rank_0_writes = moment in ("saving", "taking") and not variant.uses("own")
     victim = 0 if only_rank_0_writes and chance.random() < 0.6 else chance.randrange(ranks)
     step = 0 if moment in IN_RECOVERY else STEPS_PER_FAULT * index + chance.randint(1, SAVE_EVERY)
     return Fault(kind, victim, moment, step, int(10 ** chance.uniform(1, MOMENTS[moment])))
@@ -126,7 +126,6 @@ def right_results(plan):
 def earliest_resumption(plan, step):
     """After a fault at `step`, when all ranks have stored the step before. Starting over would give right bits too."""
     variant, complete = plan.variant, max(step - 1, 0)
-    keeps = variant.uses("keep") and not variant.uses("save_shard")
-    if keeps or (variant.uses("source") and plan.survivors_stay):
+    if variant.uses("snapshot") or (variant.uses("source") and plan.survivors_stay):
         return complete
     return complete - complete % SAVE_EVERY if variant.uses("save", "save_shard") else 0

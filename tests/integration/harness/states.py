@@ -4,7 +4,7 @@ from collections import namedtuple
 from .waiting import wait_until
 
 Line = namedtuple("Line", "event generation rank pid step start end")
-SOURCES = ("nothing", "memory", "disk", "garbage")
+SOURCES = ("nothing", "disk", "garbage")
 
 
 def lines(processes, *events):

@@ -62,9 +62,7 @@ bool resume(const Training& training, const ddlaunch::World& world, ddlaunch::Ch
 }
 
 void store_state(const Training& training, ddlaunch::Checkpoints& checkpoints, std::uint64_t step) {
-    if (training.store == "keep") {
-        checkpoints.keep(step, training.total);
-    } else if (training.store == "save") {
+    if (training.store == "save") {
         checkpoints.save(step, training.total);
     } else if (training.store == "shards") {
         checkpoints.save_shard(step, training.total);

@@ -116,10 +116,8 @@ void train(Round& round) {
             counts[i] = static_cast<char>(counts[i] + seen[i]);
         }
         reach("saving " + std::to_string(step++), world);
-        if (sampler.advance()) {
-            checkpoints.save(sampler.position(), counts, step);
-        }
-        checkpoints.keep(sampler.position(), counts, step);
+        sampler.advance();
+        checkpoints.save(sampler.position(), counts, step);
     }
     round.store().barrier("end", world.rank, world.world_size);
     std::printf("restart %d ends with %d ranks: %s\n", world.restart_count, world.world_size, counts.c_str());

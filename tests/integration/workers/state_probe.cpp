@@ -1,8 +1,8 @@
 // state_probe plain|elastic DIRECTORY BYTES ACTION...: loads a state of that size, checks it, and then acts.
 //
-//   save, keep    makes the state of the next step, and saves or keeps it
-//   once          skips the following saves and keeps if a state was loaded
-//   churn         keeps one step after the other until the round ends
+//   save          makes the state of the next step, and saves it
+//   once          skips the following saves if a state was loaded
+//   churn         saves one step after the other until the round ends
 //   wait          until the round ends
 //
 // Each line of output is: event, generation, rank, pid, step, CLOCK_MONOTONIC at its start and its end in ns.
@@ -35,7 +35,7 @@ std::uint64_t restore(ddlaunch::Checkpoints& checkpoints, const ddlaunch::World&
     if (const auto newest = checkpoints.load()) {
         newest->copy_to(state);
         step = newest->step();
-        source = newest->from_memory() ? "memory" : "disk";
+        source = "disk";
     }
     const long long end = now();
     for (std::size_t i = 0; step > 0 && i < state.size(); ++i) {
@@ -48,14 +48,14 @@ std::uint64_t restore(ddlaunch::Checkpoints& checkpoints, const ddlaunch::World&
 void act(ddlaunch::Checkpoints checkpoints, const ddlaunch::World& world, const ddlaunch::Round* round, Words& state,
          char** actions) {
     std::uint64_t step = restore(checkpoints, world, state);
-    const auto write = [&](const std::string& action) {
+    const auto save = [&] {
         ++step;
         for (std::size_t i = 0; i < state.size(); ++i) {
             state[i] = step * (i + 1);
         }
         const long long start = now();
-        action == "save" ? checkpoints.save(step, state) : checkpoints.keep(step, state);
-        say(action.c_str(), world, step, start, now());
+        checkpoints.save(step, state);
+        say("save", world, step, start, now());
     };
     for (bool skip = false; *actions != nullptr; ++actions) {
         const std::string action = *actions;
@@ -64,10 +64,10 @@ void act(ddlaunch::Checkpoints checkpoints, const ddlaunch::World& world, const 
         } else if (action == "wait" || action == "churn") {
             say("ready", world, step, now(), now());
             while (round == nullptr || !round->broken()) {
-                action == "churn" ? write("keep") : std::this_thread::sleep_for(std::chrono::milliseconds(5));
+                action == "churn" ? save() : std::this_thread::sleep_for(std::chrono::milliseconds(5));
             }
         } else if (!skip) {
-            write(action);
+            save();
         }
     }
 }

@@ -89,31 +89,37 @@ class Rank:
             self.device = torch.device("cpu")
             dist.init_process_group("gloo")
 
-    def restore(self, checkpoints):
+    def restore(self, checkpoints, snapshots):
         stored = (0, 0, self.world.rank + 1 if "own" in FEATURES else 0)
-        if FEATURES & {"keep", "save", "save_shard"} and (newest := checkpoints.load()):
+        if FEATURES & {"save", "save_shard"} and (newest := checkpoints.load()):
             stored = LAYOUT.unpack(newest.data)[:3]
+        if "snapshot" in FEATURES:
+            if snapshot := snapshots.resume(stored[0]):
+                stored = LAYOUT.unpack((snapshot.own if "own" in FEATURES else snapshot.replicated).data)[:3]
+            snapshots.mark_loaded()
         if "source" in FEATURES and (source := self.world.state_source) >= 0:
             self.step, self.shared = self.communicate(lambda one: dist.broadcast(one, source), self.step, self.shared)
         else:
             self.step, self.shared, self.own = stored
 
-    def store(self, checkpoints):
+    def store(self, checkpoints, snapshots):
         data = LAYOUT.pack(self.step, self.shared, self.own, os.getpid() if "tag" in FEATURES else 0)
         if FEATURES & {"save", "save_shard"} and self.step % SAVE_EVERY == 0:
             self.reach("saving", self.step)
             (checkpoints.save if "save" in FEATURES else checkpoints.save_shard)(self.step, data)
-        elif "keep" in FEATURES and ("save_shard" not in FEATURES or self.step > SAVE_EVERY):
-            self.reach("keeping", self.step)
-            checkpoints.keep(self.step, data)
+        elif "snapshot" in FEATURES:
+            self.reach("taking", self.step)
+            (snapshots.take if "own" in FEATURES else snapshots.take_replicated)(self.step, data)
+            snapshots.wait()
 
     def train(self, place, world):
         self.place, self.world = place, world
         self.reach("connecting", 0)
         self.connect()
         checkpoints = ddlaunch.Checkpoints(place, FOLDER / "checkpoints")
+        snapshots = ddlaunch.Snapshots(FOLDER / "snapshots", place)
         self.reach("loading", 0)
-        self.restore(checkpoints)
+        self.restore(checkpoints, snapshots)
         say("resumes", world.generation, os.getpid(), self.step)
         while self.step < STEPS:
             self.check_in_style("top")
@@ -125,7 +131,7 @@ class Rank:
             self.own = mix(self.own, total) if "own" in FEATURES else 0
             self.step += 1
             self.check_in_style("late")
-            self.store(checkpoints)
+            self.store(checkpoints, snapshots)
         ddlaunch.barrier()
         dist.destroy_process_group()
 

@@ -1,21 +1,20 @@
 // Checkpoints in a world of one. Several ranks are in tests/integration/test_state.py.
 #include <ddlaunch/state.h>
 #include <gmock/gmock.h>
-#include <poll.h>
 #include <sys/mman.h>
-#include <sys/prctl.h>
 #include <sys/ptrace.h>
 #include <sys/resource.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
+#include <unistd.h>
 
 #include <csignal>
 #include <ddlaunch/state.hpp>
 #include <filesystem>
 #include <fstream>
+#include <functional>
 #include <set>
 
-#include "run/workers/held_states.hpp"
 #include "state/format/checkpoint_format.hpp"
 #include "state/format/checksum.hpp"
 
@@ -68,32 +67,7 @@ std::vector<long> kill_after(std::size_t stops, const std::function<void()>& act
 class State : public testing::Test {
 protected:
     ~State() override {
-        if (agent > 0) {
-            ::kill(agent, SIGKILL);
-            ::waitpid(agent, nullptr, 0);
-        }
-        ::unsetenv("DDLAUNCH_AGENT_SOCKET");
         fs::remove_all(top);
-    }
-
-    // Of generation 1. An old one hangs up.
-    void start_agent(bool old = false) {
-        const auto listener = os::listen_at(top + "/agent");
-        ::setenv("DDLAUNCH_AGENT_SOCKET", (top + "/agent").c_str(), 1);
-        agent = ::fork();
-        for (run::HeldStates held; agent == 0;) {
-            ::prctl(PR_SET_PDEATHSIG, SIGKILL);
-            pollfd entry{listener->get(), POLLIN, 0};
-            ::poll(&entry, 1, -1);
-            const auto peer = os::accept_peer(entry.fd);
-            entry.fd = peer->fd.get();
-            ::poll(&entry, 1, -1);
-            std::string bytes(24, ' ');
-            if (os::Fd passed; os::receive(entry.fd, bytes.data(), bytes.size(), passed) > 0 && !old &&
-                               bytes.starts_with(wire::kStateMagic)) {
-                held.answer(entry.fd, *wire::decode_state_request(bytes), std::move(passed), 1);
-            }
-        }
     }
 
     Checkpoints loaded(std::uint64_t generation = 1, int files = 2) {
@@ -123,7 +97,6 @@ protected:
     const std::string before = "before";
     const std::string after = std::string(300'000, 'a');  // several writes
     std::optional<ddlaunch::Checkpoint> found;
-    pid_t agent = -1;
 };
 
 TEST(Checksum, IsXxh64HoweverTheBytesAreCut) {
@@ -350,11 +323,11 @@ TEST_F(State, ShardsWithoutTheirListAreKeptOnlyIfTheyHaveCounted) {
 TEST_F(State, MisuseIsNamed) {
     EXPECT_THAT(error_of([&] { Checkpoints(ddlaunch::World(), directory).save(1); }), HasSubstr("call load()"));
     EXPECT_THAT(error_of([&] { loaded(1, 0); }), HasSubstr("at least 1"));
-    directory.clear();
     Checkpoints checkpoints = loaded();
-    checkpoints.keep(2);
-    EXPECT_THAT(error_of([&] { checkpoints.keep(1); }), HasSubstr("must not decrease"));
-    EXPECT_THAT(error_of([&] { checkpoints.save(2); }), HasSubstr("needs a directory"));
+    checkpoints.save(2);
+    EXPECT_THAT(error_of([&] { checkpoints.save(1); }), HasSubstr("must not decrease"));
+    directory.clear();
+    EXPECT_THAT(error_of([&] { loaded().save(2); }), HasSubstr("needs a directory"));
 
     char message[100];
     const ddl_world world{};
@@ -363,54 +336,10 @@ TEST_F(State, MisuseIsNamed) {
     EXPECT_STREQ(message, "round is NULL");
     ddl_checkpoints* const opened = ddl_world_open_checkpoints(&world, "", 2, nullptr, 0);
     EXPECT_EQ(ddl_checkpoints_load(opened, nullptr, DDL_DEFAULT, nullptr, 0), DDL_INVALID);
-    EXPECT_EQ(ddl_checkpoints_keep(opened, 1, nullptr, 0, nullptr, 0), DDL_INVALID);
+    EXPECT_EQ(ddl_checkpoints_save(opened, 1, nullptr, 0, nullptr, 0), DDL_INVALID);
     EXPECT_EQ(ddl_checkpoints_save(opened, 1, &part, 1, message, sizeof message), DDL_INVALID);
     EXPECT_STREQ(message, "the data of a part is NULL");
     ddl_checkpoints_close(opened);
-}
-
-TEST_F(State, AKeeperThatIsKilledAtAnySystemCallLeavesAWholeCopy) {
-    start_agent();
-    Names outcomes;
-    for (std::size_t stops = 1, made = 0; made + 1 == stops; ++stops) {
-        Checkpoints checkpoints = loaded();
-        checkpoints.keep(1, before);
-        made = kill_after(stops, [&] { checkpoints.keep(2, after); }).size();
-        outcomes.insert(newest());
-    }
-    EXPECT_TRUE(outcomes == (Names{before, after}));
-}
-
-TEST_F(State, TheDiskIsReadOnlyWhenItIsNewer) {
-    start_agent();
-    Checkpoints checkpoints = loaded();
-    checkpoints.keep(1, before);
-    checkpoints.save(1, before);
-    EXPECT_TRUE(newest() == before && found->from_memory());
-    checkpoints.save(2, after);
-    EXPECT_TRUE(newest() == after && !found->from_memory());
-    fs::resize_file(directory + "/run1-gen1-step2.ckpt", 99);
-    EXPECT_TRUE(newest() == before && found->from_memory());
-}
-
-TEST_F(State, AnAgentHoldsSixteenStatesForItsCurrentRound) {
-    start_agent();
-    EXPECT_THAT(error_of([&] { loaded(0); }), HasSubstr("generation 0 is over"));
-    for (int i = 0; i < 16; ++i) {
-        directory += "x";
-        loaded().keep(1, after);
-    }
-    loaded().keep(2, before);
-    EXPECT_EQ(newest(), before);
-    directory += "x";
-    EXPECT_THAT(error_of([&] { loaded().keep(1, before); }), HasSubstr("at most 16"));
-}
-
-TEST_F(State, AnOlderAgentLeavesTheDisk) {
-    start_agent(true);
-    loaded().save(1, before);
-    loaded().keep(2, after);
-    EXPECT_EQ(newest(), before);
 }
 
 }  // namespace

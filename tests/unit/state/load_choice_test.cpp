@@ -9,7 +9,6 @@
 #include <random>
 #include <set>
 
-#include "core/live/checkpoint_marks.hpp"
 #include "state/checkpoints/directory.hpp"
 
 namespace ddl::state {
@@ -20,14 +19,14 @@ using testing::HasSubstr;
 using wire::CheckpointMark;
 using wire::Durability;
 
-constexpr CheckpointMark kAtStep83{0, 2, 1, 7, 3, 83, Durability::kDisk};
+constexpr CheckpointMark kAtStep83{2, 1, 7, 3, 83, Durability::kDisk};
 
 LoadChoice choose(const std::vector<Holdings>& holdings, bool may_start_over = false) {
     return choose_state(holdings, {.generation = 3, .new_training = 9, .may_start_over = may_start_over});
 }
 
 TEST(LoadChoice, AJobThatHasSavedAndFindsNothingStopsUnlessItMayStartOver) {
-    const std::vector<Holdings> survivor = {{{}, {}, 0, kAtStep83}};
+    const std::vector<Holdings> survivor = {{{}, 0, kAtStep83}};
     EXPECT_THAT(choose(survivor).error, HasSubstr("has reached step 83, but none of its present nodes"));
     const LoadChoice allowed = choose(survivor, true);
     EXPECT_THAT(allowed.warning, HasSubstr("starting over"));
@@ -35,68 +34,44 @@ TEST(LoadChoice, AJobThatHasSavedAndFindsNothingStopsUnlessItMayStartOver) {
 }
 
 TEST(LoadChoice, ASecondLoadAfterStartingOverKeepsRunAndTraining) {
-    const CheckpointMark started_over = choose({{{}, {}, 0, kAtStep83}}, true).mark;
-    const LoadChoice again = choose({{{}, {}, 0, started_over}, {{}, {5, 1, 2}, 8}});
+    const CheckpointMark started_over = choose({{{}, 0, kAtStep83}}, true).mark;
+    const LoadChoice again = choose({{{}, 0, started_over}, {{5, 1, 2}, 8}});
     EXPECT_TRUE(again.newest.run == 0 && again.mark.run == 3 && again.mark.training == 7);
 }
 
 TEST(LoadChoice, AJobWithoutAStateSaysThatItTakesUpALateNodesTraining) {
-    const LoadChoice choice = choose({{{}, {}, 0, {0, 2, 1, 7, 1}}, {{}, {5, 1, 2}, 8}});
+    const LoadChoice choice = choose({{{}, 0, {2, 1, 7, 1}}, {{5, 1, 2}, 8}});
     EXPECT_THAT(choice.warning, HasSubstr("resumes from run5-gen1-step2.ckpt at rank 1"));
 }
 
 TEST(LoadChoice, AProgramMayEmptyItsDirectoryWithinARound) {
     CheckpointMark mark = kAtStep83;
     mark.generation = 3;
-    const LoadChoice choice = choose({{{}, {}, 0, mark}});
+    const LoadChoice choice = choose({{{}, 0, mark}});
     EXPECT_EQ(choice.error + choice.warning, "");
 }
 
 TEST(LoadChoice, GoingBackIsSaidAndWhatFollowsOutranksTheLostFiles) {
-    const LoadChoice choice = choose({{{}, {1, 1, 14}, 7, kAtStep83}});
+    const LoadChoice choice = choose({{{1, 1, 14}, 7, kAtStep83}});
     EXPECT_THAT(choice.warning, HasSubstr("is step 14: going back"));
     EXPECT_EQ(choice.mark.run, 3U);
 }
 
 TEST(LoadChoice, TwoTrainingsAtALaunchAreAnError) {
-    EXPECT_THAT(choose({{{}, {1, 1, 14}, 7}, {{}, {5, 1, 2}, 8}}).error,
+    EXPECT_THAT(choose({{{1, 1, 14}, 7}, {{5, 1, 2}, 8}}).error,
                 HasSubstr("run1-gen1-step14.ckpt at rank 0 and run5-gen1-step2.ckpt at rank 1 belong to different"));
 }
 
 TEST(LoadChoice, FilesWithoutALabelCountAtALaunchButDoNotOvertakeAJob) {
-    EXPECT_EQ(choose({{{}, {1, 1, 14}, 7}, {{}, {5, 1, 20}, 0}}).newest.step, 20U);
-    const LoadChoice later = choose({{{}, {3, 2, 83}, 7, kAtStep83}, {{}, {5, 1, 99}, 0}});
+    EXPECT_EQ(choose({{{1, 1, 14}, 7}, {{5, 1, 20}, 0}}).newest.step, 20U);
+    const LoadChoice later = choose({{{3, 2, 83}, 7, kAtStep83}, {{5, 1, 99}, 0}});
     EXPECT_EQ(later.newest.step, 83U);
     EXPECT_THAT(later.warning, HasSubstr("step99.ckpt at rank 1 belongs to another training"));
-}
-
-TEST(CheckpointMarks, TheLatestStaysInWhateverOrderTheyCome) {
-    core::CheckpointMarks first;
-    core::CheckpointMarks second;
-    CheckpointMark later = kAtStep83;
-    later.generation = 3;
-    later.sequence = later.step = 0;
-    EXPECT_TRUE(first.merge(kAtStep83) && second.merge(later));
-    EXPECT_FALSE(second.merge(first.encode()) || first.merge(CheckpointMark()));
-    EXPECT_TRUE(first.merge(second.encode()));
-    EXPECT_EQ(first.find(0), later);
-    EXPECT_EQ(first.take_news(), wire::encode_mark(later));
-    const CheckpointMark launch{.name = UINT64_MAX, .training = 1};
-    first.merge(launch);
-    EXPECT_EQ(first.take_news(), wire::encode_mark(launch));
-    for (later.name = 1; later.name <= core::CheckpointMarks::kMaxMarks; ++later.name) {
-        later.sequence = later.name;
-        EXPECT_TRUE(first.merge(later));
-    }
-    EXPECT_EQ(first.find(0), CheckpointMark());
-    EXPECT_EQ(first.find(launch.name), launch);
 }
 
 // Jobs come and go on a few nodes. A file's data is the number of the training that really made it.
 class History {
 public:
-    static constexpr std::size_t kNodes = 5;
-
     History(unsigned seed, std::string top) : random_(seed), top_(std::move(top)), shared_disks_(random_() % 4) {
         launch();
     }
@@ -105,16 +80,12 @@ public:
         if (!is_running_ || random_() % 6 == 0) {
             launch();
         }
-        std::vector<std::size_t> members = some_nodes();
-        for (std::size_t node = 0; node < kNodes; ++node) {
-            const bool stays = std::ranges::count(members, node) > 0;
-            memories_[node] = stays ? memories_[node] : Stamp();
-        }
+        const std::vector<std::size_t> members = some_nodes();
         ++generation_;
         is_running_ = load(members);
         for (auto steps = random_() % 4; is_running_ && steps > 0; --steps) {
             stamp_.step += 1 + random_() % 9;
-            is_running_ = random_() % 3 == 0 ? keep(members) : save(members.front());
+            is_running_ = save(members.front());
         }
     }
 
@@ -123,7 +94,6 @@ public:
 private:
     void launch() {
         mark_ = {};
-        memories_ = {};
         generation_ = truth_ = 0;
         stamp_ = {};
         has_saved_ = false;
@@ -151,10 +121,9 @@ private:
         std::vector<Holdings> holdings;
         bool sees_last_state = false;
         for (const std::size_t node : members) {
-            holdings.push_back({memories_[node], disk(node).newest(), disk(node).training(), mark_});
+            holdings.push_back({disk(node).newest(), disk(node).training(), mark_});
             const bool is_own = truth_ != 0 && truth_on(disk(node)) == truth_;
-            sees_last_state |=
-                (is_own && holdings.back().on_disk == last_) || (truth_ != 0 && memories_[node] == last_);
+            sees_last_state |= is_own && holdings.back().on_disk == last_;
         }
         const LoadChoice choice = choose_state(holdings, {generation_, ++sequence_, ++sequence_, may_start_over_});
         const bool has_found = choice.newest.run > 0;
@@ -163,38 +132,30 @@ private:
             EXPECT_TRUE(truth_ == 0 || (has_saved_ && !may_start_over_ && !sees_last_state)) << choice.error;
             return false;
         }
-        const std::uint64_t loaded = choice.from_disk ? truth_on(disk(members[choice.reader])) : truth_;
+        const std::uint64_t loaded = has_found ? truth_on(disk(members[choice.reader])) : truth_;
         EXPECT_TRUE(truth_ == 0 || loaded == truth_) << "it has loaded another training";
         EXPECT_TRUE(has_found || !has_saved_ || may_start_over_) << "it has started over";
         EXPECT_TRUE(choice.newest.step >= stamp_.step || (!sees_last_state && !choice.warning.empty())) << "gone back";
         ++seen[choice.newest.step < stamp_.step ? "went back" : "went on"];
         truth_ = loaded;
-        has_saved_ = has_found && (has_saved_ || choice.from_disk);
+        has_saved_ = has_found;
         mark_ = choice.mark;
         last_ = has_found ? choice.newest : Stamp{UINT64_MAX};
         stamp_ = {mark_.run, generation_, choice.newest.step};
         return true;
     }
 
-    void note(Durability durability) {
+    void note_save() {
         truth_ = truth_ != 0 ? truth_ : ++sequence_;
         last_ = stamp_;
         mark_.step = stamp_.step;
-        mark_.durability = std::max(mark_.durability, durability);
-    }
-
-    bool keep(const std::vector<std::size_t>& members) {
-        for (const std::size_t node : members) {
-            memories_[node] = node == members.front() || random_() % 4 > 0 ? stamp_ : memories_[node];
-        }
-        note(Durability::kMemory);
-        return true;
+        mark_.durability = Durability::kDisk;
     }
 
     bool save(std::size_t node) {
         CheckpointDirectory directory = disk(node);
         directory.write_for(mark_.training, true);
-        note(Durability::kDisk);
+        note_save();
         const Stamp before = directory.newest();
         const bool is_foreign = truth_on(directory) != 0 && truth_on(directory) != truth_;
         const std::string data = wire::encode_words({truth_});
@@ -222,9 +183,8 @@ private:
     std::uint64_t generation_ = 0;
     std::uint64_t truth_ = 0;  // 0: it has no state yet
     Stamp stamp_;              // of its next save
-    Stamp last_;               // what it has last loaded, saved or kept
+    Stamp last_;               // what it has last loaded or saved
     CheckpointMark mark_;
-    std::array<Stamp, kNodes> memories_{};
 };
 
 TEST(LoadChoice, CheckpointsOnlyGoForwardInRandomHistories) {

@@ -213,7 +213,9 @@ TEST_F(PlannedDraft, ABorrowerKeepsItsPinUntilTheBufferShrinks) {
         pack_draft(draft_);
         EXPECT_TRUE(still_borrows());
     }
-    part_.buffer->truncate(3 * kBlock);
+    part_.buffer->reset();
+    ASSERT_TRUE(part_.buffer->extend(3 * kBlock));
+    EXPECT_TRUE(still_borrows());
     part_.buffer->seal({1, 1, 1}, 0);
     EXPECT_FALSE(still_borrows());
 }

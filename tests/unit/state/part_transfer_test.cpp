@@ -8,11 +8,19 @@
 #include <map>
 
 #include "os/unix_socket.hpp"
+#include "state/format/checksum.hpp"
 #include "state/format/part_format.hpp"
 #include "worker/agent_link.hpp"
 
 namespace ddl::state {
 namespace {
+
+Image image_of(const Stamp& stamp, std::string_view data) {
+    StateBuffer buffer;
+    buffer.append(data);
+    buffer.seal(stamp, checksum_of(data));
+    return Image(buffer);
+}
 
 using Outcome = CopyOutcome;
 
@@ -87,7 +95,7 @@ struct PartTransfer : testing::Test {
     Peer peer{1, server->contact()};
     wire::PartName name{{1, 1, 5, 1, 2, wire::SnapshotId::kHasOwnParts, receiver.agent.key(), wire::LineageId{7}}, 0};
     std::string data = std::string(8 * kChunkBytes, 'x');
-    Image image = Image::of(stamp_of(name.snapshot), std::vector<std::string_view>{data});
+    Image image = image_of(stamp_of(name.snapshot), data);
 };
 
 TEST_F(PartTransfer, ALeavingPeerDeniesEvenWhatItHolds) {

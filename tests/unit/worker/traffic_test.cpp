@@ -146,7 +146,7 @@ TEST_P(Ranks, ACollectiveTakesTwoWritesAndBringsLittleButItsResult) {
     auto all = channels();
     on_all([&](int rank) { gather(all, rank); });
     const auto counted = on_all([&](int rank) { gather(all, rank); });
-    expect_at_most({counted.data(), 1}, {14, 5, SIZE_MAX, SIZE_MAX});
+    expect_at_most({counted.data(), 1}, {12, 5, SIZE_MAX, SIZE_MAX});
     expect_at_most(std::span(counted).subspan(1), {8, 3, 300, 8 * static_cast<std::size_t>(size) + 60});
     EXPECT_GE(std::ranges::count(counted, 2, &Traffic::writes), size - 2) << "all but the last to come and to go";
 }
@@ -257,7 +257,7 @@ TEST_P(Ranks, ComparisonsShareOneKeyAndOneRankIsFirstToFindADifference) {
                 const std::string_view state = step == 8 && rank % 2 == 0 ? "other" : "equal";
                 const auto difference = comparison.compare(world(rank), step, {&state, 1});
                 EXPECT_TRUE(!difference || step == 8);
-                firsts += difference && difference->is_first ? 1 : 0;
+                firsts += difference ? 1 : 0;
             }
         });
         EXPECT_EQ(firsts, 1);

@@ -1,4 +1,4 @@
-"""examples/digits/train_elastic.py with Checkpoints.keep in place of Training. It also runs on PyTorch 1.13.
+"""examples/digits/train_elastic.py with Snapshots in place of Training. It also runs on PyTorch 1.13.
 
 It needs examples/digits in PYTHONPATH.
 """
@@ -23,16 +23,17 @@ arguments = parse_arguments()
 data, held_out = load_dataset(arguments.data)
 
 
-def resume(checkpoints, network, optimizer):
-    """Loads the state from the agents' memory, or else from rank 0's file. Returns the number of completed epochs."""
-    if newest := checkpoints.load():
-        state = [newest.step, *torch.load(newest.open())]
+def resume(snapshots, network, optimizer):
+    """Loads the state from a snapshot, or else from rank 0's file. Returns the number of completed epochs."""
+    if newest := snapshots.resume():
+        state = [newest.step, *torch.load(newest.replicated.open())]
     else:
         epoch = load_checkpoint(arguments.checkpoint, network, optimizer)
         state = [epoch, network.state_dict(), optimizer.state_dict()]
         dist.broadcast_object_list(state, src=0)
     network.load_state_dict(state[1])
     optimizer.load_state_dict(state[2])
+    snapshots.mark_loaded()
     return state[0]
 
 
@@ -41,16 +42,16 @@ def train(current):
     dist.init_process_group("gloo", timeout=timedelta(seconds=arguments.timeout))
     network = make_network()
     optimizer = torch.optim.SGD(network.parameters(), lr=arguments.rate, momentum=arguments.momentum)
-    checkpoints = ddlaunch.Checkpoints(current, "")
-    done = resume(checkpoints, network, optimizer)
+    snapshots = ddlaunch.Snapshots("snapshots", current)
+    done = resume(snapshots, network, optimizer)
     model, total = DistributedDataParallel(network), torch.zeros(())
     for epoch in range(done + 1, arguments.epochs + 1):
         loss = train_epoch(arguments, model, optimizer, *data, epoch, rank, size, total)
         if rank == 0:
             report_epoch(arguments, epoch, loss, network, optimizer)
-        dist.barrier()  # no node keeps an epoch that rank 0 has not reported
-        if current.world.local_rank == 0:  # all ranks have the same state
-            checkpoints.keep(epoch, partial(torch.save, (network.state_dict(), optimizer.state_dict())))
+        # The snapshot counts only when all ranks have taken it, so rank 0 has reported its epoch.
+        snapshots.take_replicated(epoch, partial(torch.save, (network.state_dict(), optimizer.state_dict())))
+        snapshots.wait()
     if rank == 0:
         report_result(network, *held_out, size)
     dist.barrier()
