@@ -8,16 +8,23 @@
 #include <algorithm>
 #include <array>
 #include <cerrno>
+#include <cstdint>
 #include <cstring>
-#include <string_view>
 
-#include "base/unicode.hpp"
+#include "base/concat.hpp"
+
+// These are the C library's functions. <iconv.h> is not included, because GNU libiconv's header of that name renames
+// them to its own, and precedes the system's header in conda's environments, such as that of the portable packages.
+extern "C" {
+void* iconv_open(const char* to, const char* from);
+std::size_t iconv(void* converter, char** in, std::size_t* in_left, char** out, std::size_t* out_left);
+int iconv_close(void* converter);
+}
 
 namespace ddl {
 namespace {
 
 constexpr std::size_t kLongest = 1U << 20U;
-constexpr std::string_view kByteOrderMark = "\xEF\xBB\xBF";
 constexpr std::chrono::milliseconds kPatience(2'000);
 
 class File {
@@ -76,17 +83,50 @@ unexpected<Error> unreadable(const std::string& path, int error) {
     return fail("cannot read " + path + ": " + std::strerror(error));
 }
 
-Result<std::string> as_text(std::string bytes, const std::string& path) {
-    if (std::optional<std::string> text = text_of_utf16(bytes)) {
-        return std::move(*text);
+struct WideEncoding {
+    std::string_view mark;
+    const char* name;
+};
+
+// The mark of UTF-32LE begins with that of UTF-16LE, so it has to come first.
+constexpr std::array<WideEncoding, 4> kWideEncodings = {{{{"\xFF\xFE\0\0", 4}, "UTF-32LE"},
+                                                         {{"\0\0\xFE\xFF", 4}, "UTF-32BE"},
+                                                         {"\xFF\xFE", "UTF-16LE"},
+                                                         {"\xFE\xFF", "UTF-16BE"}}};
+
+// Returns "FILE:LINE" for the place that follows the text `before`.
+std::string place_after(std::string_view before, const std::string& path) {
+    return path + ":" + std::to_string(1 + std::ranges::count(before, '\n'));
+}
+
+Result<std::string> convert_to_utf8(std::string bytes, const char* encoding, const std::string& path) {
+    void* const converter = ::iconv_open("UTF-8", encoding);
+    if (reinterpret_cast<std::intptr_t>(converter) == -1) {
+        return fail(concat({path, " is in ", encoding,
+                            ", for which this system has no converter (glibc's gconv modules); save it as UTF-8"}));
     }
-    bytes.erase(0, bytes.starts_with(kByteOrderMark) ? kByteOrderMark.size() : 0);
-    const std::size_t zero = bytes.find('\0');
-    if (zero != std::string::npos) {
-        const auto line = 1 + std::count(bytes.begin(), bytes.begin() + static_cast<std::ptrdiff_t>(zero), '\n');
-        return fail(path + ":" + std::to_string(line) + ": found a zero byte; expected text in UTF-8");
+    std::string text(2 * bytes.size(), '\0');  // Two bytes of UTF-16 become at most three.
+    char* in = bytes.data();
+    char* out = text.data();
+    std::size_t in_left = bytes.size();
+    std::size_t out_left = text.size();
+    ::iconv(converter, &in, &in_left, &out, &out_left);
+    ::iconv_close(converter);
+    text.resize(text.size() - out_left);
+    if (in_left > 0) {
+        return fail(concat({place_after(text, path), ": found a broken character of ", encoding,
+                            ", which the file's byte order mark announces; save the file as UTF-8"}));
     }
-    return bytes;
+    return text;
+}
+
+Result<std::string> decode_by_mark(std::string_view bytes, const std::string& path) {
+    for (const WideEncoding& encoding : kWideEncodings) {
+        if (bytes.starts_with(encoding.mark)) {
+            return convert_to_utf8(std::string(bytes.substr(encoding.mark.size())), encoding.name, path);
+        }
+    }
+    return std::string(without_utf8_mark(bytes));
 }
 
 Result<std::string> read_bytes_within(const std::string& path, std::chrono::milliseconds patience) {
@@ -110,9 +150,23 @@ Result<std::string> read_bytes_within(const std::string& path, std::chrono::mill
 
 }  // namespace
 
+std::string_view without_utf8_mark(std::string_view text) {
+    constexpr std::string_view kMark = "\xEF\xBB\xBF";
+    return text.substr(text.starts_with(kMark) ? kMark.size() : 0);
+}
+
+Result<std::string> text_of_file(std::string_view bytes, const std::string& path) {
+    Result<std::string> text = decode_by_mark(bytes, path);
+    if (const std::size_t zero = text ? text->find('\0') : std::string::npos; zero != std::string::npos) {
+        return fail(place_after(text->substr(0, zero), path) +
+                    ": found a zero byte; expected text in UTF-8, or in UTF-16 with a byte order mark");
+    }
+    return text;
+}
+
 Result<std::string> read_small_file_within(const std::string& path, std::chrono::milliseconds patience) {
     Result<std::string> bytes = read_bytes_within(path, patience);
-    return bytes ? as_text(std::move(*bytes), path) : bytes;
+    return bytes ? text_of_file(*bytes, path) : bytes;
 }
 
 Result<std::string> read_small_bytes(const std::string& path) {

@@ -2,31 +2,10 @@
 
 #include <array>
 
+#include "base/hex_digits.hpp"
+
 namespace ddl {
 namespace {
-
-constexpr char32_t kReplacement = 0xFFFD;
-
-void append(std::string& text, char32_t c) {
-    const auto put = [&text](char32_t byte) {
-        text += static_cast<char>(static_cast<unsigned char>(byte));
-    };
-    if (c < 0x80) {
-        put(c);
-        return;
-    }
-    if (c < 0x800) {
-        put(0xC0U | (c >> 6U));
-    } else if (c < 0x10000) {
-        put(0xE0U | (c >> 12U));
-        put(0x80U | ((c >> 6U) & 0x3FU));
-    } else {
-        put(0xF0U | (c >> 18U));
-        put(0x80U | ((c >> 12U) & 0x3FU));
-        put(0x80U | ((c >> 6U) & 0x3FU));
-    }
-    put(0x80U | (c & 0x3FU));
-}
 
 bool is_surrogate(char32_t unit) {
     return unit >= 0xD800 && unit < 0xE000;
@@ -61,45 +40,50 @@ Character first_character(std::string_view text) {
     return {byte(0), 1, false};
 }
 
+bool is_utf8(std::string_view text) {
+    while (!text.empty()) {
+        const Character first = first_character(text);
+        if (!first.valid) {
+            return false;
+        }
+        text.remove_prefix(first.size);
+    }
+    return true;
+}
+
 std::string escape_invalid_bytes(std::string_view text) {
-    constexpr std::string_view kHex = "0123456789abcdef";
     std::string escaped;
     while (!text.empty()) {
         const Character first = first_character(text);
-        const auto byte = static_cast<unsigned char>(text.front());
         if (first.valid) {
             escaped += text.substr(0, first.size);
         } else {
-            escaped.append({'\\', 'x', kHex[byte / 16], kHex[byte % 16]});
+            escaped += "\\x" + hex_digits(text.substr(0, 1));
         }
         text.remove_prefix(first.size);
     }
     return escaped;
 }
 
-std::optional<std::string> text_of_utf16(std::string_view bytes) {
-    const bool marked = bytes.starts_with("\xFF\xFE") || bytes.starts_with("\xFE\xFF");
-    const bool by_zeros = !marked && bytes.size() > 1 && (bytes[0] == '\0') != (bytes[1] == '\0');
-    const bool little = marked ? bytes.front() == '\xFF' : by_zeros && bytes[1] == '\0';
-    if (!marked && !by_zeros) {
-        return std::nullopt;
-    }
-    const auto unit = [&](std::size_t at) -> char32_t {
-        const auto one = static_cast<unsigned char>(bytes[at]);
-        const auto two = at + 1 < bytes.size() ? static_cast<unsigned char>(bytes[at + 1]) : 0U;
-        return little ? one | (two << 8U) : (static_cast<char32_t>(one) << 8U) | two;
-    };
-    std::string text;
-    for (std::size_t at = marked ? 2 : 0; at < bytes.size(); at += 2) {
-        char32_t value = unit(at);
-        const char32_t next = at + 2 < bytes.size() ? unit(at + 2) : 0;
-        if (value >= 0xD800 && value < 0xDC00 && next >= 0xDC00 && next < 0xE000) {
-            value = 0x10000 + ((value - 0xD800) << 10U) + (next - 0xDC00);
-            at += 2;
+std::string escape_for_json(std::string_view text, std::size_t limit) {
+    constexpr std::string_view kCut = "...";
+    std::string json;
+    while (!text.empty()) {
+        const Character c = first_character(text);
+        const std::size_t size_before = json.size();
+        if (!c.valid) {
+            json += "\\ufffd";
+        } else if (c.value < ' ' || c.value == '<' || (c.value >= 0x7F && c.value < 0xA0)) {
+            json += "\\u00" + hex_digits(std::string(1, static_cast<char>(c.value)));
+        } else {
+            json.append(c.value == '"' || c.value == '\\' ? "\\" : "").append(text.substr(0, c.size));
         }
-        append(text, is_surrogate(value) ? kReplacement : value);
+        if (json.size() + kCut.size() > limit) {
+            return json.erase(size_before).append(kCut);
+        }
+        text.remove_prefix(c.size);
     }
-    return text;
+    return json;
 }
 
 }  // namespace ddl

@@ -1,8 +1,8 @@
-// Characters beyond ASCII, as far as texts that people save need it: UTF-16, and what a character is called. Pure.
+// Decodes and validates UTF-8, and escapes text for JSON. The worker library uses these functions too, so they need no
+// package.
 #pragma once
 
 #include <cstddef>
-#include <optional>
 #include <string>
 #include <string_view>
 
@@ -15,12 +15,14 @@ struct Character {
 };
 
 [[nodiscard]] Character first_character(std::string_view text);  // of UTF-8 that is not empty
+[[nodiscard]] bool is_utf8(std::string_view text);
 
 // For what JSON must carry unchanged: a byte that is no UTF-8 becomes "\xe9".
 [[nodiscard]] std::string escape_invalid_bytes(std::string_view text);
 
-// UTF-8 of UTF-16, which is told by its byte order mark (left out), else by a zero in its first character, as every
-// text for programs begins with ASCII; nullopt: these bytes are none.
-[[nodiscard]] std::optional<std::string> text_of_utf16(std::string_view bytes);
+// Returns what stands between the quotes of a JSON string. A byte that is not UTF-8 becomes U+FFFD. Beyond what JSON
+// requires, this escapes the control characters that a terminal would act on, and "<", which could end a <script>
+// element in the status page. A result that does not fit into `limit` bytes is cut, and ends with "...".
+[[nodiscard]] std::string escape_for_json(std::string_view text, std::size_t limit = std::string::npos);
 
 }  // namespace ddl

@@ -5,6 +5,7 @@
 
 #include "base/concat.hpp"
 #include "base/unicode.hpp"
+#include "wire/json_text.hpp"
 #include "wire/words.hpp"
 
 namespace ddl::commands {
@@ -25,17 +26,7 @@ bool has_safetensors_type(const state::Piece& piece) {
 }
 
 std::string json_string_of(std::string_view text) {
-    std::string json = "\"";
-    for (const char character : escape_invalid_bytes(text)) {
-        const auto byte = static_cast<unsigned char>(character);
-        if (byte < ' ' || byte == '"' || byte == '\\') {
-            constexpr std::string_view kDigits = "0123456789abcdef";
-            json += concat({"\\u00", kDigits.substr(byte / 16, 1), kDigits.substr(byte % 16, 1)});
-        } else {
-            json += character;
-        }
-    }
-    return json + '"';
+    return wire::json_string(escape_invalid_bytes(text));
 }
 
 std::string header_entry_of(const state::Piece& tensor) {

@@ -1,4 +1,4 @@
-// Asks the kernel which user owns the client end of a TCP connection. It uses sock_diag(7), which needs no privilege.
+// Asks the kernel which user owns the client end of a TCP connection.
 //
 // Only the sockets of this network namespace are visible. A query takes microseconds if the socket is found directly.
 // Otherwise it scans the kernel's whole table of TCP sockets.

@@ -9,7 +9,6 @@
 #include "net/address.hpp"
 #include "net/port_owner.hpp"
 #include "net/stream.hpp"
-#include "wire/http_store.hpp"
 
 namespace ddl::net {
 namespace {
@@ -29,7 +28,8 @@ struct WebServer::Client {
 
     std::uint64_t number = 0;
     std::string head;
-    std::optional<wire::HttpGet> request;
+    std::optional<std::string> path;  // The requested path, without the query string.
+    bool wants_head_only = false;
     bool is_answered = false;
     Timer limit;
     std::unique_ptr<Stream> stream;
@@ -75,9 +75,8 @@ void WebServer::accept(os::Fd fd) {
 }
 
 void WebServer::on_bytes(Client& client, std::string_view bytes) {
-    constexpr std::string_view kEnd = "\r\n\r\n";
-    const std::size_t searched = client.head.size() - std::min(client.head.size(), kEnd.size());
-    const std::size_t end = client.head.append(bytes).find(kEnd, searched);
+    const std::size_t searched = client.head.size() - std::min(client.head.size(), wire::kHttpHeadEnd.size());
+    const std::size_t end = client.head.append(bytes).find(wire::kHttpHeadEnd, searched);
     if (std::min(end, client.head.size()) > wire::kMaxHttpHeadBytes) {
         drop(client.number);
         return;
@@ -86,24 +85,25 @@ void WebServer::on_bytes(Client& client, std::string_view bytes) {
         return;
     }
     client.stream->stop_reading();
-    const std::optional<wire::HttpGet> request = wire::parse_http_get(std::string_view(client.head).substr(0, end));
-    Answer found;
-    if (!request) {
-        found = http_refusal("400 Bad Request", "only GET and HEAD are answered\n");
+    const std::optional<wire::HttpHead> request = wire::parse_http_head(std::string_view(client.head).substr(0, end));
+    client.wants_head_only = request && request->method == "HEAD";
+    if (!request || (request->method != "GET" && !client.wants_head_only)) {
+        answer(client, http_refusal("400 Bad Request", "only GET and HEAD are answered\n"));
     } else if (const std::string& host = request->host;
                loopback_ && !host.empty() && host != "localhost" && !socket_address(host, 0)) {
-        found = http_refusal("403 Forbidden", "this port answers only requests for localhost or 127.0.0.1\n");
+        answer(client, http_refusal("403 Forbidden", "this port answers only requests for localhost or 127.0.0.1\n"));
     } else {
-        found = handler_(request->path);
+        const std::string path = request->target.substr(0, request->target.find('?'));
+        const Answer found = handler_(path);
+        client.path = path;
+        answer(client, found);
     }
-    client.request = request;
-    answer(client, found);
 }
 
 void WebServer::answer_waiting() {
     for (const auto& [number, client] : clients_) {
-        if (client->request && !client->is_answered) {
-            answer(*client, handler_(client->request->path));
+        if (client->path && !client->is_answered) {
+            answer(*client, handler_(*client->path));
         }
     }
 }
@@ -113,7 +113,7 @@ void WebServer::answer(Client& client, const Answer& answer) {
         return;
     }
     client.stream->send(wire::http_head(*answer));
-    if (!client.request || !client.request->head_only) {
+    if (!client.wants_head_only) {
         client.stream->send(answer->body);
     }
     client.stream->close_when_sent(kHttpClientTime);

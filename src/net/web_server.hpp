@@ -14,7 +14,7 @@
 
 #include "base/result.hpp"
 #include "net/listener.hpp"
-#include "wire/http_get.hpp"
+#include "wire/http_head.hpp"
 
 namespace ddl::net {
 

@@ -27,6 +27,7 @@ struct FileFacts {
 struct SecretFile {
     std::string text;          // at most 64 KiB of it
     bool others_read = false;  // its group, or everybody, by its mode
+    bool has_mark = false;     // The file begins with a byte order mark, so `text` differs from its bytes.
 };
 
 struct HostFacts {

@@ -8,7 +8,6 @@
 #include <nlohmann/json.hpp>
 
 #include "base/text.hpp"
-#include "wire/json_depth.hpp"
 #include "wire/json_text.hpp"
 
 namespace ddl::wire {
@@ -159,12 +158,9 @@ Result<json> parse_body(std::string_view body) {
     if (body.size() > kMaxEtcdReply) {
         return fail("etcd's reply is too long: " + std::to_string(body.size()) + " bytes");
     }
-    if (nested_too_deep(body)) {
-        return fail("etcd's reply is nested deeper than " + std::to_string(kMaxJsonDepth) + " levels");
-    }
-    json value = parse_json(body);
-    if (!value.is_object()) {
-        return fail("etcd's reply is not a JSON object; check that the endpoint is etcd 3.4 or later");
+    Result<json> value = parse_json_object(body, "etcd's reply");
+    if (!value) {
+        return fail(value.error().message + "; check that the endpoint is etcd 3.4 or later");
     }
     return value;
 }

@@ -5,17 +5,12 @@
 
 #include <nlohmann/json.hpp>
 
-#include "wire/json_depth.hpp"
 #include "wire/json_text.hpp"
 
 namespace ddl::wire {
 namespace {
 
 using nlohmann::json;
-
-json parse_record(std::string_view text) {
-    return nested_too_deep(text) ? json() : parse_json(text);
-}
 
 // Takes fields out of an object; remembers whether all were there and of the right kind.
 class Taker {
@@ -85,7 +80,7 @@ std::string encode(const StoredRound& record) {
 }
 
 Result<LeaderRecord> decode_leader(std::string_view text) {
-    const json value = parse_record(text);
+    const json value = parse_json(text);
     Taker taker(value);
     LeaderRecord record;
     taker.take("node", record.node);
@@ -97,7 +92,7 @@ Result<LeaderRecord> decode_leader(std::string_view text) {
 }
 
 Result<StoredRound> decode_round(std::string_view text) {
-    const json value = parse_record(text);
+    const json value = parse_json(text);
     Taker taker(value);
     StoredRound record;
     taker.take("term", record.generation.term);

@@ -15,8 +15,6 @@
 
 namespace ddl::wire {
 
-inline constexpr std::size_t kMaxHttpHeadBytes = std::size_t{16} << 10U;
-
 struct HttpStoreRequest {
     enum class Method : std::uint8_t { kGet, kPut, kDelete };
 
@@ -37,7 +35,7 @@ public:
     [[nodiscard]] Result<std::optional<HttpStoreRequest>> next();
 
 private:
-    [[nodiscard]] Result<void> read_head(std::string_view head);
+    [[nodiscard]] Result<void> read_head();
 
     std::string input_;  // behind the head, once that is read
     std::optional<HttpStoreRequest> request_;

@@ -72,23 +72,8 @@ struct StatusJson {
         const auto ms = std::max<std::int64_t>(value / std::chrono::milliseconds(1), 0);
         out += std::to_string(ms / 1000) + "." + std::to_string(1000 + ms % 1000).substr(1);
     }
-    // Writes a JSON string. Beyond what JSON requires, it escapes the control characters that a terminal would act on,
-    // and "<", which could end a <script> element in the status page.
     void put(std::string& value) {
-        constexpr std::string_view kHex = "0123456789abcdef";
-        out += '"';
-        for (std::string_view rest = value; !rest.empty();) {
-            const Character c = first_character(rest);
-            if (!c.valid) {
-                out += "\\ufffd";
-            } else if (c.value < ' ' || c.value == '<' || (c.value >= 0x7F && c.value < 0xA0)) {
-                out.append("\\u00").append(1, kHex[c.value / 16]).append(1, kHex[c.value % 16]);
-            } else {
-                out.append(c.value == '"' || c.value == '\\' ? "\\" : "").append(rest.substr(0, c.size));
-            }
-            rest.remove_prefix(c.size);
-        }
-        out += '"';
+        out.append(1, '"').append(escape_for_json(value)).append(1, '"');
     }
 };
 

@@ -1,6 +1,7 @@
 # Fuzz targets. With DDLAUNCH_FUZZERS (clang) each is a libFuzzer program, and a test that runs it briefly.
 # In every other build each is a test that replays the seeds and some thousand mutations.
 find_program(Python3_EXECUTABLE python3 REQUIRED) # FindPython3 prefers the versions that it knows, even broken ones
+find_package(nlohmann_json REQUIRED)
 
 set(vectors ${PROJECT_SOURCE_DIR}/tests/data/tcpstore_vectors.json)
 set(corpus ${CMAKE_CURRENT_BINARY_DIR}/corpus)
@@ -74,8 +75,8 @@ ddl_fuzz_target(cpu_list 20000 ddl_base)
 ddl_fuzz_target(devices 20000 ddl_plan)
 ddl_fuzz_target(launch_line 2000 ddl_cli)
 ddl_fuzz_target(typed_value 5000 ddl_plan)
-ddl_fuzz_target(program_output 2000 ddl_commands)
+ddl_fuzz_target(program_output 2000 ddl_commands nlohmann_json::nlohmann_json)
 ddl_fuzz_target(system_files 10000 ddl_run)
 ddl_fuzz_target(python_frames 2000 ddl_stacks)
-ddl_fuzz_target(record 5000 ddl_core)
+ddl_fuzz_target(record 5000 ddl_core nlohmann_json::nlohmann_json)
 ddl_fuzz_target(world 5000 ddlaunch::worker_static ddl_base)

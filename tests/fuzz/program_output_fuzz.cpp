@@ -6,24 +6,26 @@
 #include <string>
 #include <string_view>
 
+#include <nlohmann/json.hpp>
+
 #include "base/text.hpp"
+#include "base/unicode.hpp"
 #include "commands/hosts/job_end.hpp"
 #include "core/agent/last_words.hpp"
 #include "core/hangs/collective_counts.hpp"
 #include "core/stacks/ras_report.hpp"
 #include "fuzz_target.hpp"
 #include "os/fd.hpp"
-#include "plan/config/readable_text.hpp"
 #include "run/output/console_lines.hpp"
 #include "run/output/file_message.hpp"
 #include "run/output/stderr_tail.hpp"
 #include "run/views/view_text.hpp"
-#include "run/workers/cut_json.hpp"
 #include "run/workers/error_file.hpp"
 #include "stacks/frame_names.hpp"
 #include "stacks/stack_request.hpp"
 #include "wire/error_report.hpp"
 #include "wire/first_bytes.hpp"
+#include "wire/json_text.hpp"
 
 namespace {
 
@@ -59,12 +61,12 @@ void as_stderr(std::string_view text) {
 
 void as_error_file(std::string_view text) {
     const std::string message = read_as_error_file(text);
-    fuzz::promise(is_plain(message) && plan::is_utf8(message), "a message is plain UTF-8");
+    fuzz::promise(is_plain(message) && is_utf8(message), "a message is plain UTF-8");
     const std::string report = wire::error_report("first" + std::string(text), "", 1);
     fuzz::promise(read_as_error_file(report).starts_with("first"), "the library's report is understood");
-    static_cast<void>(run::close_cut_json(text));
-    const std::string cut = run::close_cut_json(report.substr(0, report.find("first") + 5 + text.size() / 2));
-    fuzz::promise(read_as_error_file(cut).starts_with("first"), "and also when its end is missing");
+    static_cast<void>(wire::parse_cut_json(text));
+    const nlohmann::json cut = wire::parse_cut_json(report.substr(0, report.find("first") + 5 + text.size() / 2));
+    fuzz::promise(read_as_error_file(wire::json_text(cut)).starts_with("first"), "and also when its end is missing");
 }
 
 }  // namespace
@@ -87,7 +89,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     fuzz::promise(join(core::lines_of_ras_answer(text), "\n").size() <= size, "nothing is added to NCCL's status");
     fuzz::promise(is_plain(wire::describe_stranger(text) + wire::describe_no_store(text)), "a stranger is quoted");
     const std::string cell = cut_to_columns(run::plain_text(text), 20);
-    fuzz::promise(plan::is_utf8(cell) && columns_of(cell) <= 20, "a cell fits its column");
+    fuzz::promise(is_utf8(cell) && columns_of(cell) <= 20, "a cell fits its column");
     const auto message = run::decode_file_message(text);
     fuzz::promise(!message || run::decode_file_message(run::encode(*message)) == message, "a message comes back");
     return 0;

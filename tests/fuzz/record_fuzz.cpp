@@ -2,19 +2,18 @@
 #include <string>
 #include <string_view>
 
-#include "core/replay/record.hpp"
+#include "../scenario/recorded.hpp"
 #include "fuzz_target.hpp"
 
 namespace {
 
 using namespace ddl;
 
-template <class T>
-void there_and_back(Result<T> (*read)(std::string_view), std::string_view text) {
-    if (const Result<T> value = read(text)) {
-        const std::string written = core::record(*value);
-        const Result<T> again = read(written);
-        fuzz::promise(again && core::record(*again) == written, "a record is read back exactly");
+void there_and_back(std::string_view text) {
+    if (const auto record = scenario::recorded<core::EventRecord>(text)) {
+        const std::string written = core::record_line(*record);
+        const auto again = scenario::recorded<core::EventRecord>(written);
+        fuzz::promise(again && core::record_line(*again) == written, "a record is read back exactly");
     }
 }
 
@@ -22,8 +21,9 @@ void there_and_back(Result<T> (*read)(std::string_view), std::string_view text) 
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
     const std::string_view text(reinterpret_cast<const char*>(data), size);
-    there_and_back(core::recorded_settings, text);
-    there_and_back(core::recorded_event, text);
-    there_and_back(core::recorded_time, text);
+    there_and_back(text);
+    const auto back = scenario::recorded<core::EventRecord>(
+        core::record_line(core::EventRecord{{}, core::LinkDown{std::string(text)}}));
+    fuzz::promise(back && std::get<core::LinkDown>(back->event).why == text, "any bytes survive");
     return 0;
 }

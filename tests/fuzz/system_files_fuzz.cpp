@@ -2,11 +2,9 @@
 //
 // Behind a '|' is the text of a second file, for the readers that take two.
 #include <algorithm>
-#include <sstream>
 #include <string_view>
 
 #include "fuzz_target.hpp"
-#include "net/port_owner.hpp"
 #include "os/amd_gpus.hpp"
 #include "os/cgroup.hpp"
 #include "os/cpu_quota.hpp"
@@ -14,6 +12,7 @@
 #include "os/oom.hpp"
 #include "os/procfs.hpp"
 #include "os/system_facts.hpp"
+#include "os/tcp_sockets.hpp"
 #include "run/own_address.hpp"
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
@@ -38,9 +37,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     static_cast<void>(os::parse_kfd_node(text));
     static_cast<void>(os::field_of_meminfo(text, "MemTotal"));
     fuzz::promise(os::distribution_in(text).find('\n') == std::string::npos, "a distribution's name is one line");
-    std::istringstream sockets{std::string(text)};
-    const auto holder = net::holder_in(sockets, 29400);
-    fuzz::promise(!holder || !holder->inode.empty(), "a port's holder has an inode");
+    fuzz::promise(std::ssize(os::listeners_in(text)) <= 1 + std::ranges::count(text, '\n'), "a listener takes a line");
     const std::string own_name = run::with_quick_name({}, text).master_addr;
     fuzz::promise(own_name.empty() || text.find("::1") != std::string_view::npos, "localhost only where it is ::1");
     return 0;

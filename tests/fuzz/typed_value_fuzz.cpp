@@ -10,6 +10,7 @@
 #include "base/node_list.hpp"
 #include "base/path_component.hpp"
 #include "base/slurm_step.hpp"
+#include "base/small_file.hpp"
 #include "base/text.hpp"
 #include "base/unicode.hpp"
 #include "fuzz_target.hpp"
@@ -84,8 +85,9 @@ void as_hosts(const std::string& text) {
 }
 
 void as_characters(const std::string& text) {
-    const auto decoded = text_of_utf16(text);
-    fuzz::promise(!decoded || plan::is_utf8(*decoded), "UTF-16 becomes UTF-8");
+    const Result<std::string> decoded = text_of_file(text, "f");
+    fuzz::promise(!decoded || decoded->find('\0') == std::string::npos, "a text has no zero byte");
+    fuzz::promise(!decoded || text.ends_with(*decoded) || is_utf8(*decoded), "what is converted becomes UTF-8");
     const std::string shown = printable(text);
     fuzz::promise(printable(shown) == shown && shown.find_first_of("\a\b\r\n") == std::string::npos, "printable");
     fuzz::promise(plan::trim_typed(plan::trim_typed(text)) == plan::trim_typed(text), "trimmed once for all");

@@ -1,4 +1,5 @@
 """What the launcher says of itself: on the console, in launcher.log, and in a record that can be replayed."""
+import json
 import os
 import re
 import signal
@@ -32,18 +33,27 @@ def test_a_recorded_job_replays_without_a_difference(run, tmp_path, ddlaunch, ma
     for rank in (0, 1):
         record = tmp_path / f"record.{rank}"
         lines = record.read_text(encoding="utf-8").splitlines()
-        assert any("WorkerEnded{signalled=yes, status=9" in line for line in lines) == (rank == 1)
-        assert sum("  -> StartWorkers{" in line for line in lines) == 2
+        assert any('"WorkerEnded":{"local_rank":0,"signalled":true,"status":9' in line for line in lines) == (rank == 1)
+        assert sum("StartWorkers" in json.loads(line).get("effect", {}) for line in lines) == 2
         result = replay(record)
         assert result.returncode == 0, result.stderr
 
-        number = next(i for i, line in enumerate(lines) if "  -> StartWorkers{" in line)
-        lines[number] = lines[number].replace("world_size=2", "world_size=3")
+        number = next(i for i, line in enumerate(lines) if "StartWorkers" in line)
+        lines[number] = lines[number].replace('"world_size":2', '"world_size":3')
         changed = tmp_path / "changed"
         changed.write_text("\n".join(lines) + "\n", encoding="utf-8")
         result = replay(changed)
         assert result.returncode == 1
-        assert result.stderr.startswith(f"{changed}:{number + 1}: ") and "now: StartWorkers{" in result.stderr
+        assert result.stderr.startswith(f"{changed}:{number + 1}: ")
+        assert 'now: {"effect":{"StartWorkers"' in result.stderr
+
+
+def test_output_that_is_not_utf8_is_replayed(run, tmp_path, ddlaunch):
+    worker = ["--no-python", "/bin/sh", "-c", r"printf 'caf\351\n' >&2; exit 3"]
+    run(agent(ddlaunch, worker, "--debug-log=record", "--redirects=2", "--log-dir=" + os.fsdecode(b"\xe9"))).expect(3)
+    assert '"log_file":[' in (tmp_path / "record").read_text(encoding="utf-8")
+    result = replay(tmp_path / "record")
+    assert result.returncode == 0, result.stderr
 
 
 def test_a_record_holds_no_token(run, tmp_path, ddlaunch, environment):
@@ -52,7 +62,7 @@ def test_a_record_holds_no_token(run, tmp_path, ddlaunch, environment):
                  env={**environment, "DDLAUNCH_TOKEN": secret})]
     assert nodes[0].wait(30) == 0, nodes[0].describe()
     record = (tmp_path / "record").read_text(encoding="utf-8")
-    assert "StartWorkers{" in record
+    assert "StartWorkers" in record
     assert secret not in record + nodes[0].err
 
 

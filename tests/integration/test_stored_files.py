@@ -14,7 +14,8 @@ def test_stored_files_name_their_format_and_release(run, ddlaunch, tmp_path):
     run(agent(ddlaunch, ["--no-python", "true"], *files)).expect(0)
     for text in ((tmp_path / "events").read_text().splitlines()[0], (tmp_path / "result").read_text()):
         assert (json.loads(text)["format"], json.loads(text)["release"]) == (1, release)
-    assert (tmp_path / "debug").read_text().splitlines()[1] == f"# format 1, release {release}"
+    start = json.loads((tmp_path / "debug").read_text().splitlines()[0])
+    assert (start["format"], start["release"]) == (2, release)
     run([ddlaunch, "config", "--default", "--output=job.conf"]).expect(0)
     assert (tmp_path / "job.conf").read_text().endswith(f"# Written by ddlaunch {release}\n")
 

@@ -1,8 +1,8 @@
 """Jobs whose agents must know a token: who gets in, who does not, and that nobody is shown it."""
+import os
 import signal
 
 import pytest
-
 from harness import messages
 from harness.elastic import now
 from harness.launching import agent, no_trace
@@ -52,6 +52,40 @@ def test_by_variable_and_by_file(cluster, ddlaunch, token_file, tmp_path):
         assert process.out == "token=.\n0\n", process.describe()
         assert TOKEN not in process.err
     assert all(TOKEN not in path.read_text() for path in events)
+
+
+@pytest.mark.parametrize("saved, token, has_mark", [
+    (f"{TOKEN}\r\n".encode("utf-8-sig"), TOKEN, True),
+    (f"{TOKEN}\r\n".encode("utf-16"), TOKEN, True),
+    (bytes(range(128, 160)), os.fsdecode(bytes(range(128, 160))), False),
+], ids=["UTF-8 with a mark", "UTF-16", "bytes that are not UTF-8"])
+def test_a_token_file_is_read_as_other_files_are(cluster, ddlaunch, token_file, saved, token, has_mark):
+    token_file.write_bytes(saved)
+    hosts = cluster(2)
+    by_variable = hosts[0].run(node(ddlaunch), env={"DDLAUNCH_TOKEN": token})
+    by_file = hosts[1].run(node(ddlaunch, f"--token-file={token_file}"))
+    assert ("byte order mark" in by_file.expect(0, 30).err) == has_mark
+    by_variable.expect(0, 30)
+
+
+@pytest.mark.parametrize("saved, cause", [
+    (TOKEN.encode("utf-16-le"), "zero byte"),
+    (TOKEN.encode() + b"\0\xff", "zero byte"),
+    (TOKEN.encode("utf-16")[:-1], "broken character"),
+], ids=["UTF-16 without a mark", "binary", "cut"])
+def test_a_token_file_that_is_no_text_is_refused(run, ddlaunch, token_file, saved, cause):
+    token_file.write_bytes(saved)
+    refused = run(agent(ddlaunch, SHOW, f"--token-file={token_file}")).expect(2)
+    assert f"{token_file}:1: " in refused.err and cause in refused.err and TOKEN[:8] not in refused.err
+
+
+def test_a_missing_converter_is_named(run, ddlaunch, token_file, tmp_path, environment):
+    token_file.write_bytes(TOKEN.encode("utf-16"))
+    # glibc prefers this list of modules to its own, and the module that the list names does not exist.
+    (tmp_path / "gconv-modules").write_text("module UTF-16LE// INTERNAL missing 1\n")
+    refused = run(agent(ddlaunch, SHOW, f"--token-file={token_file}"),
+                  env={**environment, "GCONV_PATH": str(tmp_path)}).expect(2)
+    assert f"{token_file} is in UTF-16LE" in refused.err and "no converter" in refused.err
 
 
 @pytest.mark.parametrize("ours, theirs, said, heard", [

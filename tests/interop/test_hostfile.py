@@ -245,7 +245,7 @@ def test_what_is_missing_there(hosts, tmp_path, flag, text):
     ("h0 slots=2\n", ["--export=NOT_SET"], "NOT_SET"),
     ("h0 slots=2\n", ["--max-restarts=x"], "--max-restarts"),
     ("-oProxyCommand=x slots=2\n", [], "not a valid host"),
-    ("\ufeff# with a byte order mark\nme@ slots=2\n", [], "hosts:2"),
+    ("\ufeff# behind a mark\nme@ slots=2\n", [], "hosts:2"),
     ("localhost:0 slots=2\n", [], "without a port"),
     ("h0\r\nh1 slots=2\r\n", [], f'hosts:1: "h0" {messages.NO_SLOTS}'),
 ])

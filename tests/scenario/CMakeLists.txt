@@ -1,7 +1,8 @@
 # Transcripts of core: one test per file.
+find_package(nlohmann_json REQUIRED)
 add_library(ddl_scenario STATIC cluster.cpp replay.cpp transcript.cpp)
 target_include_directories(ddl_scenario PUBLIC ${PROJECT_SOURCE_DIR}/tests)
-target_link_libraries(ddl_scenario PUBLIC ddl_core)
+target_link_libraries(ddl_scenario PUBLIC ddl_core nlohmann_json::nlohmann_json)
 ddl_test_code(ddl_scenario)
 
 add_executable(scenario_test scenario_test.cpp)

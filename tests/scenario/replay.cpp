@@ -2,14 +2,13 @@
 
 #include <deque>
 
-#include "base/text.hpp"
-#include "core/replay/record.hpp"
+#include "scenario/recorded.hpp"
 
 namespace ddl::scenario {
 namespace {
 
-constexpr std::string_view kEffect = "  -> ";
-constexpr std::string_view kBegin = "begin ";
+constexpr std::string_view kEffect = R"({"effect":)";
+constexpr std::string_view kStart = R"({"format":)";
 
 class Replay {
 public:
@@ -20,14 +19,12 @@ public:
             if (!effects_.empty()) {
                 effects_.pop_front();
             }
-            return now == text.substr(kEffect.size()) ? "" : "now: " + now;
+            return now == text ? "" : "now: " + now;
         }
         if (std::string left = end(); !left.empty()) {
             return left;
         }
-        const std::size_t space = std::min(text.find(' '), text.size() - 1);
-        const Result<Instant> time = core::recorded_time(text.substr(0, space));
-        return time ? step(text.substr(space + 1), *time) : time.error().message;
+        return node_ ? step(text) : start(text);
     }
 
     std::string end() const {
@@ -35,20 +32,23 @@ public:
     }
 
 private:
-    std::string step(std::string_view what, Instant time) {
-        if (what.starts_with(kBegin)) {
-            const Result<core::NodeSettings> settings = core::recorded_settings(what.substr(kBegin.size()));
-            if (settings) {
-                node_.emplace(*settings, time);
-            }
-            return settings ? "" : settings.error().message;
+    std::string start(std::string_view text) {
+        const auto record = recorded<core::StartRecord>(text);
+        if (!record) {
+            return record.error().message;
         }
-        const Result<core::NodeEvent> event = core::recorded_event(what);
-        if (!event || !node_) {
-            return event ? "an event before \"begin\"" : event.error().message;
+        node_.emplace(record->settings, record->time);
+        return "";
+    }
+
+    std::string step(std::string_view text) {
+        const auto record = recorded<core::EventRecord>(text);
+        if (!record) {
+            return record.error().message;
         }
-        for (const core::NodeEffect& effect : node_->step(*event, time)) {
-            effects_.push_back(core::record(effect));
+        for (const core::NodeEffect& effect : node_->step(record->event, record->time)) {
+            effects_.push_back(core::record_line(core::EffectRecord{effect}));
+            effects_.back().pop_back();
         }
         return "";
     }
@@ -60,9 +60,7 @@ private:
 }  // namespace
 
 bool is_record(std::string_view text) {
-    const std::size_t space = text.find(' ');
-    return space != std::string_view::npos && core::recorded_time(text.substr(0, space)) &&
-           text.substr(space + 1).starts_with(kBegin);
+    return text.starts_with(kStart);
 }
 
 std::optional<std::string> replay(std::string_view text) {
@@ -71,7 +69,7 @@ std::optional<std::string> replay(std::string_view text) {
     for (std::size_t end = text.find('\n'); end != std::string_view::npos; end = text.find('\n')) {
         ++number;
         const std::string_view line = text.substr(0, end);
-        if (const std::string wrong = line.starts_with('#') ? "" : job.line(line); !wrong.empty()) {
+        if (const std::string wrong = job.line(line); !wrong.empty()) {
             return std::to_string(number) + ": " + std::string(line) + "\n" + wrong;
         }
         text.remove_prefix(end + 1);

@@ -3,12 +3,16 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "core/replay/record.hpp"
+#include "base/unicode.hpp"
+#include "scenario/recorded.hpp"
 
 namespace ddl::scenario {
 namespace {
 
 using namespace std::chrono_literals;
+using core::EventRecord;
+using core::record_line;
+using core::StartRecord;
 using ::testing::HasSubstr;
 using ::testing::StartsWith;
 
@@ -29,15 +33,16 @@ core::NodeSettings settings_with_everything() {
 
 TEST(Record, SettingsComeBackAsTheyWere) {
     for (const core::NodeSettings& settings : {core::NodeSettings{}, settings_with_everything()}) {
-        const std::string text = core::record(settings);
-        const auto back = core::recorded_settings(text);
+        const std::string text = record_line(StartRecord{2, "r", Instant(1s), settings});
+        const auto back = recorded<StartRecord>(text);
         ASSERT_TRUE(back) << back.error().message << "\n" << text;
-        EXPECT_EQ(core::record(*back), text);
-        EXPECT_EQ(back->agent.terms, settings.agent.terms);
-        EXPECT_EQ(back->agent.node, settings.agent.node) << "0 is not the default of all members";
-        EXPECT_EQ(back->endpoints, settings.endpoints);
-        EXPECT_EQ(back->coordinator.node_names, settings.coordinator.node_names);
-        EXPECT_EQ(back->coordinator.terms.restart_backoff, settings.coordinator.terms.restart_backoff);
+        EXPECT_EQ(record_line(*back), text);
+        EXPECT_EQ(back->settings.agent.terms, settings.agent.terms);
+        EXPECT_EQ(back->settings.agent.node, settings.agent.node);
+        EXPECT_EQ(back->settings.agent.ends_at, settings.agent.ends_at);
+        EXPECT_EQ(back->settings.endpoints, settings.endpoints);
+        EXPECT_EQ(back->settings.coordinator.node_names, settings.coordinator.node_names);
+        EXPECT_EQ(back->settings.coordinator.terms, settings.coordinator.terms);
     }
 }
 
@@ -62,38 +67,48 @@ TEST(Record, EveryKindOfEventComesBack) {
     events.emplace_back(core::PortSaid{PeerId{3}, wire::Failed{{0, 1}, death}});
     events.emplace_back(core::AgentEvent(core::WorkerEnded{1, true, 9, false, true, "m", {"a", "b"}, "f", "l", 1ns}));
     for (const core::NodeEvent& event : events) {
-        const std::string text = core::record(event);
-        const auto back = core::recorded_event(text);
+        const std::string text = record_line(EventRecord{{}, event});
+        const auto back = recorded<EventRecord>(text);
         ASSERT_TRUE(back) << text << ": " << back.error().message;
-        EXPECT_EQ(back->index(), event.index()) << text;
-        EXPECT_EQ(core::record(*back), text);
+        EXPECT_EQ(back->event.index(), event.index()) << text;
+        EXPECT_EQ(record_line(*back), text);
     }
 }
 
-TEST(Record, IsForPeople) {
-    core::WorkerEnded ended;
-    ended.local_rank = 1;
-    ended.status = 7;
-    ended.stderr_tail = {"no \x1b[1mdata"};
-    EXPECT_EQ(core::record(core::NodeEvent(core::AgentEvent(ended))),
-              R"(WorkerEnded{local_rank=1, status=7, stderr_tail=["no \x1b[1mdata"]})");
-    EXPECT_EQ(core::record(Instant(61'000'500'000ns)), "61.0005s");
+TEST(Record, IsALineOfJsonThatNamesTheEvent) {
+    EXPECT_EQ(record_line(EventRecord{Instant(61s), core::PortGone{PeerId{3}, "gr\u00FCn\n"}}),
+              "{\"time_ns\":61000000000,\"event\":{\"PortGone\":{\"peer\":3,\"why\":\"gr\u00FCn\\n\"}}}\n");
 }
 
-TEST(Record, TimesAreExactOrRefused) {
+TEST(Record, BytesThatAreNotUtf8Survive) {
+    for (const std::string& bytes : {std::string("caf\xE9"), std::string("\0\xFF\n", 3), std::string("caf\\xe9")}) {
+        const std::string text = record_line(EventRecord{{}, core::LinkDown{bytes}});
+        EXPECT_TRUE(is_utf8(text)) << text;
+        const auto back = recorded<EventRecord>(text);
+        ASSERT_TRUE(back) << back.error().message;
+        EXPECT_EQ(std::get<core::LinkDown>(back->event).why, bytes);
+    }
+}
+
+TEST(Record, NumbersAreExact) {
     for (const Instant time : {Instant::min(), Instant(-1ns), Instant::max()}) {
-        EXPECT_EQ(core::recorded_time(core::record(time)), time);
-    }
-    for (const char* text : {"123333333333333s", "9223372036.854775808s", "1.0000000001s", "--1s", "1.-5s", "1.s"}) {
-        EXPECT_FALSE(core::recorded_time(text)) << text;
+        const auto back =
+            recorded<EventRecord>(record_line(EventRecord{time, core::AgentEvent(core::WorkerWroteCheckpoint{~0ULL})}));
+        ASSERT_TRUE(back) << back.error().message;
+        EXPECT_EQ(back->time, time);
+        EXPECT_EQ(std::get<core::WorkerWroteCheckpoint>(std::get<core::AgentEvent>(back->event)).generation, ~0ULL);
     }
 }
 
 TEST(Record, WhatIsNoRecordIsNamed) {
-    for (const char* text : {"", "Nothing{}", "WorkerStarted", "WorkerStarted{", "WorkerStarted{pid=x}",
-                             "WorkerStarted{pid=1, age=2}", "WorkerStarted{pid=1} ", "PortSaid{message=Hello{}",
-                             "SystemFailed{what=\"\\x1\"}", "SystemFailed{what=\"", "WorkersHung{workers=[", "\x7f"}) {
-        EXPECT_FALSE(core::recorded_event(text)) << text;
+    for (const auto& [rest, error] : std::vector<std::pair<std::string, std::string>>{
+             {R"(1,"event":{"NodeTime":)", "the line is not"},
+             {R"(9223372036854775808,"event":{"NodeTime":{}}})", "field time_ns"},
+             {R"(1,"event":{"Nothing":{}}})", "field event"},
+             {R"(1,"event":{"LinkDown":{}}})", "field why"},
+             {R"(1,"event":{"LinkDown":{"why":[256]}}})", "field why"}}) {
+        const auto record = recorded<EventRecord>(R"({"time_ns":)" + rest);
+        EXPECT_THAT(record ? "" : record.error().message, StartsWith(error)) << rest;
     }
 }
 
@@ -107,14 +122,14 @@ std::string record_of_a_job() {
     settings.coordinator.terms = settings.agent.terms;
     Instant now(5s);
     core::Node node(settings, now);
-    std::string text = core::record(now) + " begin " + core::record(settings) + "\n";
+    std::string text = record_line(StartRecord{2, "r", now, settings});
     const std::vector<core::AgentEvent> events = {core::StorePrepared{4711}, core::WorkerStarted{0, 17},
                                                   core::WorkerEnded{}, core::Swept{0, true, ""}};
     const auto step = [&](const core::NodeEvent& event) {
         now += 1ms;
-        text += core::record(now) + " " + core::record(event) + "\n";
+        text += record_line(EventRecord{now, event});
         for (const core::NodeEffect& effect : node.step(event, now)) {
-            text += "  -> " + core::record(effect) + "\n";
+            text += record_line(core::EffectRecord{effect});
         }
     };
     step(core::OwnsEndpoint{});
@@ -125,24 +140,26 @@ std::string record_of_a_job() {
 }
 
 TEST(Replay, TheFirstDifferenceIsNamed) {
+    const std::string start_workers = R"({"effect":{"StartWorkers":)";
     const std::string text = record_of_a_job();
-    ASSERT_THAT(text, HasSubstr("  -> StartWorkers{"));
-    ASSERT_THAT(text, HasSubstr("  -> Finish{}"));
+    ASSERT_THAT(text, HasSubstr(start_workers));
+    ASSERT_THAT(text, HasSubstr(R"({"effect":{"Finish":{"exit_code":0}}})"));
     EXPECT_TRUE(is_record(text));
     EXPECT_EQ(replay(text), std::nullopt);
-    EXPECT_EQ(replay(text + "5.1s Worker"), std::nullopt) << "the agent was killed";
+    EXPECT_EQ(replay(text + R"({"time_ns":51)"), std::nullopt) << "the agent was killed";
 
     std::string changed = text;
-    changed.replace(changed.find("world_size=1"), 12, "world_size=2");
+    changed.replace(changed.find("\"world_size\":1"), 14, "\"world_size\":2");
     const auto difference = replay(changed);
     ASSERT_TRUE(difference);
-    EXPECT_THAT(*difference, HasSubstr("\nnow: StartWorkers{"));
+    EXPECT_THAT(*difference, HasSubstr("\nnow: " + start_workers));
 
     std::string shorter = text;
-    const std::size_t effect = shorter.find("  -> StartWorkers{");
+    const std::size_t effect = shorter.find(start_workers);
     shorter.erase(effect, shorter.find('\n', effect) + 1 - effect);
-    EXPECT_THAT(replay(shorter).value_or(""), HasSubstr("now also: StartWorkers{"));
-    EXPECT_THAT(replay(text + "  -> MayLeave{}\n").value_or(""), HasSubstr("MayLeave{}\nnow: nothing"));
+    EXPECT_THAT(replay(shorter).value_or(""), HasSubstr("now also: " + start_workers));
+    const std::string extra = record_line(core::EffectRecord{core::MayLeave{}});
+    EXPECT_THAT(replay(text + extra).value_or(""), HasSubstr(extra + "now: nothing"));
     EXPECT_THAT(replay(text.substr(text.find('\n') + 1)).value_or(""), StartsWith("1: "));
 }
 

@@ -1,26 +1,38 @@
-// Settings, events and effects of core::Node as one line of text each: what --debug-log writes and a scenario replays.
+// Defines the lines of --debug-log. Each is one JSON object, written by wire::JsonWriter so that every value survives:
 //
-// "WorkerEnded{local_rank=1, status=7, stderr_tail=["no data"]}". What is 0, no, empty or none is left out. Times are
-// seconds since the machine's boot. Settings and events can be read back exactly, by the program that wrote them; one
-// of another release may name an unknown member. Pure.
+//   {"format":2,"release":"1.0.0","time_ns":16141068763305,"settings":{"agent":{...},...}}
+//   {"time_ns":16141070001200,"event":{"AgentEvent":{"WorkerStarted":{"local_rank":0,"pid":4711}}}}
+//   {"effect":{"Say":{"severity":1,"message":{...}}}}
+//
+// An event is followed by its effects. Times are nanoseconds, and time_ns counts from the machine's boot.
+// run::DebugLog writes the lines, and tests/scenario/replay.hpp of the same release reads them.
 #pragma once
 
 #include <string>
-#include <string_view>
 
-#include "base/result.hpp"
 #include "core/node.hpp"
 
 namespace ddl::core {
 
-[[nodiscard]] std::string record(const NodeSettings& settings);
-[[nodiscard]] std::string record(const NodeEvent& event);
-[[nodiscard]] std::string record(const NodeEffect& effect);
-[[nodiscard]] std::string record(Instant time);
+struct StartRecord {
+    int format = 0;
+    std::string release;
+    Instant time;
+    NodeSettings settings;
+};
 
-// Errors name the place that was not understood.
-[[nodiscard]] Result<NodeSettings> recorded_settings(std::string_view text);
-[[nodiscard]] Result<NodeEvent> recorded_event(std::string_view text);
-[[nodiscard]] Result<Instant> recorded_time(std::string_view text);
+struct EventRecord {
+    Instant time;
+    NodeEvent event;
+};
+
+struct EffectRecord {
+    NodeEffect effect;
+};
+
+// Each of these returns one line, with its newline.
+[[nodiscard]] std::string record_line(StartRecord record);
+[[nodiscard]] std::string record_line(EventRecord record);
+[[nodiscard]] std::string record_line(EffectRecord record);
 
 }  // namespace ddl::core

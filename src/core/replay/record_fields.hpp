@@ -1,19 +1,13 @@
 // The members of what core is told and answers, named once for both directions.
 //
 // Messages have a list of their own (wire/agent_message_fields.hpp).
-// Included by core/replay/record_*.cpp only.
+// Only record.cpp and the tests that read a debug log include this file.
 #pragma once
 
 #include <type_traits>
 
-#include "core/node.hpp"
+#include "core/replay/record.hpp"
 #include "wire/agent_message_fields.hpp"
-
-namespace ddl {
-
-DDL_FIELDS(UserMessage, what, why, outcome, remedy)
-
-}  // namespace ddl
 
 namespace ddl::wire {
 
@@ -24,6 +18,10 @@ DDL_FIELDS(Verdict, kind, why)
 namespace ddl::core {
 
 using wire::fields;  // of numbers that are nobody's, as Generation
+
+DDL_FIELDS(StartRecord, format, release, time_ns, settings)
+DDL_FIELDS(EventRecord, time_ns, event)
+DDL_FIELDS(EffectRecord, effect)
 
 // ---- settings -------------------------------------------------------------------------------------------------------
 DDL_FIELDS(AgentSettings, terms, node, endpoint_text, line_for_seekers, hosts, one_console, forward_signals,

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "plan/config/readable_text.hpp"
+#include "base/unicode.hpp"
 #include "plan/quoted.hpp"
 
 namespace ddl::plan {

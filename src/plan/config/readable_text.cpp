@@ -21,17 +21,6 @@ std::string with_plain_line_ends(std::string_view text) {
     return lines;
 }
 
-bool is_utf8(std::string_view text) {
-    while (!text.empty()) {
-        const Character first = first_character(text);
-        if (!first.valid) {
-            return false;
-        }
-        text.remove_prefix(first.size);
-    }
-    return true;
-}
-
 std::string odd_line(std::string_view text) {
     int line = 1;
     int column = 1;

@@ -11,8 +11,6 @@ namespace ddl::plan {
 
 [[nodiscard]] std::string with_plain_line_ends(std::string_view text);  // \r\n, and \r alone, become \n
 
-[[nodiscard]] bool is_utf8(std::string_view text);
-
 // For a message about a whole text: "; line 2 has a no-break space in column 15" for the first character that looks
 // like one of YAML's or JSON's own but is another, or a tab at the beginning of a line; else empty. Columns count
 // characters. Comments (#) are passed over.

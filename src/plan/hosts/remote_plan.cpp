@@ -247,9 +247,7 @@ private:
         if (!given) {
             return unexpected(given.error());
         }
-        if (given->others_read) {
-            plan_.notes.push_back(note_of_readers(*given));
-        }
+        plan_.notes.insert(plan_.notes.end(), given->notes.begin(), given->notes.end());
         if (hosts_.size() == 1) {
             return {};  // nobody to prove it to
         }

@@ -60,9 +60,11 @@ private:
         }
         const std::string path = named ? words_.text("config_file") : default_accelerate_config(facts_.environment);
         const Result<std::string> text = facts_.read_file(path);
+        if (!text && !named && text.error().is_missing) {
+            return {};
+        }
         if (!text) {
-            return named ? fail("--config_file: " + text.error().message + "; expected what `accelerate config` writes")
-                         : Result<void>();
+            return fail("--config_file: " + text.error().message + "; expected what `accelerate config` writes");
         }
         Result<AccelerateConfig> config = read_accelerate_config(*text, path, facts_.yaml);
         if (!config) {

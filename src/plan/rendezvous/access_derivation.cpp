@@ -37,9 +37,7 @@ void plan_token(Asked& asked, const HostFacts& host, LaunchPlan& plan) {
     if (!token) {
         return asked.refuse(token.error().message);
     }
-    if (token->others_read) {
-        plan.notes.push_back(note_of_readers(*token));
-    }
+    plan.notes.insert(plan.notes.end(), token->notes.begin(), token->notes.end());
     // A single-node job needs no token. The token was still validated above, so that the user learns of a problem
     // before running a job on more nodes.
     if (is_alone) {

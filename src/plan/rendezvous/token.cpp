@@ -1,5 +1,6 @@
 #include "plan/rendezvous/token.hpp"
 
+#include "base/small_file.hpp"
 #include "base/text.hpp"
 #include "plan/flags/grammar.hpp"
 
@@ -31,7 +32,15 @@ Result<Token> read_token(const std::string& path, const std::string& source, boo
     if (!secret) {
         return fail((is_standard ? "token file: " : "--token-file: ") + secret.error().message);
     }
-    return checked_token({std::string(trim(secret->text)), source, secret->others_read, is_standard});
+    Token token{std::string(trim(secret->text)), source, is_standard};
+    if (secret->others_read) {
+        token.notes.push_back(source + ": other users can read this file; try: chmod 600");
+    }
+    if (secret->has_mark) {
+        token.notes.push_back(source + ": the file has a byte order mark, so the token is its text in UTF-8, not its " +
+                              "bytes; save it as UTF-8 without a mark");
+    }
+    return checked_token(std::move(token));
 }
 
 }  // namespace
@@ -42,7 +51,9 @@ Result<Token> find_token(const std::optional<std::string>& file, const HostFacts
         return read_token(*file, "--token-file " + *file, false, host);
     }
     const Lookup variable = lookup(host.environment, kTokenVariable);
-    return variable.found ? checked_token({std::string(trim(variable.value)), kTokenVariable}) : Token();
+    // A variable that was filled from a token file must give the same token as that file.
+    const std::string text(trim(without_utf8_mark(variable.value)));
+    return variable.found ? checked_token({text, kTokenVariable}) : Token();
 }
 
 Result<Token> find_token_or_standard(const std::optional<std::string>& file, const HostFacts& host) {
@@ -72,10 +83,6 @@ std::string token_demand(const HostFacts& host) {
         return kDemandVariable;
     }
     return host.probe(kDemandFile).exists ? kDemandFile : "";
-}
-
-std::string note_of_readers(const Token& token) {
-    return token.source + ": other users can read this file; try: chmod 600";
 }
 
 }  // namespace ddl::plan

@@ -7,6 +7,7 @@
 
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "base/result.hpp"
 #include "plan/host_facts.hpp"
@@ -18,8 +19,9 @@ inline constexpr char kTokenVariable[] = "DDLAUNCH_TOKEN";
 struct Token {
     std::string text;          // without blanks and newlines around it; empty: there is none
     std::string source;        // "--token-file PATH", "DDLAUNCH_TOKEN" or the standard file's path
-    bool others_read = false;  // others than the file's owner
     bool is_standard = false;  // nobody has named it
+    // These warnings tell the user what is unusual about the token's file.
+    std::vector<std::string> notes{};
 };
 
 // `file`: of --token-file, which goes before the variable. An empty token is an error: whoever gave one wanted a
@@ -34,8 +36,5 @@ struct Token {
 
 // What demands a token of every job that has a port for other nodes: a variable or a file. Empty: nothing does.
 [[nodiscard]] std::string token_demand(const HostFacts& host);
-
-// For a token of which `others_read`.
-[[nodiscard]] std::string note_of_readers(const Token& token);
 
 }  // namespace ddl::plan

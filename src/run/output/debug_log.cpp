@@ -25,14 +25,14 @@ void DebugLog::write_through(FileProcess& files) {
 }
 
 void DebugLog::begin(const core::NodeSettings& settings, Instant now) {
-    sink_->write(core::record(now) + " begin " + core::record(settings) +
-                 "\n# format 1, release " DDLAUNCH_VERSION "\n");
+    constexpr int kFormat = 2;
+    sink_->write(core::record_line(core::StartRecord{kFormat, DDLAUNCH_VERSION, now, settings}));
 }
 
 void DebugLog::step(const core::NodeEvent& event, Instant now, const std::vector<core::NodeEffect>& effects) {
-    std::string lines = core::record(now) + " " + core::record(event) + "\n";
+    std::string lines = core::record_line(core::EventRecord{now, event});
     for (const core::NodeEffect& effect : effects) {
-        lines += "  -> " + core::record(effect) + "\n";
+        lines += core::record_line(core::EffectRecord{effect});
     }
     sink_->write(lines);
 }

@@ -1,10 +1,6 @@
 // --debug-log FILE: what core was told, when, and what it answered, so that a job can be replayed without it.
 //
-//   16141.068763305s begin {agent={...}, ...}      settings of core::Node
-//   16141.070001200s WorkerStarted{pid=4711}       an event, and then its effects
-//     -> Say{severity=1, text="..."}
-//
-// Owned by run::Driver; core/replay/record.hpp has the texts, tests/scenario/replay.hpp replays the file. It holds no
+// Owned by run::Driver; core/replay/record.hpp has the lines, tests/scenario/replay.hpp replays the file. It holds no
 // secrets of the launcher's: core knows none. What workers wrote to stderr before they failed is in it.
 #pragma once
 

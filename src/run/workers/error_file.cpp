@@ -6,7 +6,6 @@
 
 #include "base/text.hpp"
 #include "os/fd.hpp"
-#include "run/workers/cut_json.hpp"
 #include "wire/json_text.hpp"
 
 namespace ddl::run {
@@ -53,7 +52,7 @@ std::string message_in(const json& root) {
     const std::string stack = extra != message.end() && extra->is_object() ? text_of(*extra, "py_callstack") : "";
     const std::string error = text_of(message, "message");
     // A call stack says the error last: without its end it says nothing.
-    return stack.empty() || (stack.ends_with(kCutMark) && !error.empty()) ? error : stack;
+    return stack.empty() || (stack.ends_with(wire::kCutMark) && !error.empty()) ? error : stack;
 }
 
 // What any terminal and any JSON writer can take: control characters and bytes that are no UTF-8 are replaced.
@@ -70,7 +69,7 @@ std::string read_error_file(const std::string& path) {
         return "";
     }
     const bool is_cut = text.size() == kMaxBytes;
-    const json root = wire::parse_json(is_cut ? close_cut_json(text) : text);
+    const json root = is_cut ? wire::parse_cut_json(text) : wire::parse_json(text);
     const std::string message = root.is_discarded() ? "" : presentable(message_in(root));
     if (!message.empty()) {
         return message;

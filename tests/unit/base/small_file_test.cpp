@@ -46,9 +46,10 @@ TEST(SmallFile, IsUtf8HoweverItWasSaved) {
                                                           {kLittle, "h\u00FC\U0001F600\n"},
                                                           {kBig, "h\u00FC\U0001F600\n"},
                                                           {"\xFF\xFE", ""},
-                                                          {kLittle.substr(2), "h\u00FC\U0001F600\n"},
-                                                          {kBig.substr(2), "h\u00FC\U0001F600\n"},
-                                                          {std::string("\xFF\xFE=\xD8", 4), "\uFFFD"}}) {
+                                                          {std::string("\xFF\xFE\0\0\xFC\0\0\0", 8), "\u00FC"},
+                                                          {std::string("\0\0\xFE\xFF\0\0\0\xFC", 8), "\u00FC"},
+                                                          {"\xFF\xFE\xAC\x20", "\u20AC"},
+                                                          {"caf\xE9", "caf\xE9"}}) {
         EXPECT_EQ(read_small_file(Saved(written).path()), Result<std::string>(read));
     }
 }
@@ -61,9 +62,23 @@ TEST(SmallFile, SaysWhyNot) {
     EXPECT_EQ(read_small_file("/proc").error().message, "cannot read /proc: Is a directory");
     EXPECT_FALSE(read_small_file("/proc").error().is_missing);
     EXPECT_EQ(read_small_file("/dev/zero").error().message, "/dev/zero is longer than 1 MiB");
-    const Saved binary(std::string("ab\nc\0d", 6));
-    EXPECT_EQ(read_small_file(binary.path()).error().message,
-              binary.path() + ":2: found a zero byte; expected text in UTF-8");
+}
+
+TEST(SmallFile, NamesWhatIsNoTextAndGuessesNothing) {
+    const std::string zero = ": found a zero byte; expected text in UTF-8, or in UTF-16 with a byte order mark";
+    const std::string broken =
+        ": found a broken character of UTF-16LE, which the file's byte order mark announces; save the file as UTF-8";
+    for (const auto& [written, error] :
+         std::vector<std::pair<std::string, std::string>>{{std::string("ab\nc\0d", 6), ":2" + zero},
+                                                          {std::string("h\0i\0", 4), ":1" + zero},
+                                                          {std::string("\0h\0i", 4), ":1" + zero},
+                                                          {std::string("\xFF\xFE\n\0\0\0", 6), ":2" + zero},
+                                                          {std::string("\xFF\xFE\n\0h", 5), ":2" + broken},
+                                                          {std::string("\xFF\xFE=\xD8h\0", 6), ":1" + broken}}) {
+        const Saved file(written);
+        const Result<std::string> text = read_small_file(file.path());
+        EXPECT_EQ(text ? *text : text.error().message, file.path() + error);
+    }
 }
 
 TEST(SmallFile, APipeNeedsAWriter) {

@@ -132,6 +132,15 @@ TEST(AccelerateLine, TheDefaultFileIsForGpus) {
     EXPECT_EQ(planned({"--cpu", "train.py"}, {}, file)->workers, 1);
 }
 
+TEST(AccelerateLine, ADefaultFileThatCannotBeReadIsNotSkipped) {
+    ForeignFacts unreadable = facts({"HOME=/me"}, "");
+    unreadable.read_file = [](const std::string& path) -> Result<std::string> {
+        return fail(path + " is no text");
+    };
+    const Result<Requested> requested = through_accelerate({"train.py"}, unreadable);
+    EXPECT_THAT(requested ? "" : requested.error().message, HasSubstr(std::string(kDefault) + " is no text"));
+}
+
 TEST(AccelerateLine, Deepspeed) {
     EXPECT_THAT(told({"--config_file=ds", "train.py"}, {"PYTHONPATH=/lib"}),
                 IsSupersetOf({"ACCELERATE_USE_DEEPSPEED=true", "ACCELERATE_DEEPSPEED_ZERO_STAGE=3",

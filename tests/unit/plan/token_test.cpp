@@ -116,6 +116,16 @@ TEST(Token, AFileThatOthersReadIsWorthANote) {
     EXPECT_THAT(plan->notes, ::testing::Contains(HasSubstr("--token-file /secret: other users can read this file")));
 }
 
+TEST(Token, AByteOrderMarkIsNoPartOfItAndIsWorthANote) {
+    HostFacts host = machine();
+    host.read_secret = [](const std::string& /*path*/) {
+        return SecretFile{.text = kSecret, .has_mark = true};
+    };
+    EXPECT_THAT(find_token("/secret", host)->notes,
+                ::testing::ElementsAre(HasSubstr("--token-file /secret: the file has a byte order mark")));
+    EXPECT_EQ(token_of(two_nodes(), machine({}, {std::string("DDLAUNCH_TOKEN=\xEF\xBB\xBF") + kSecret})), kSecret);
+}
+
 // A script is tried on one node first: what is wrong there would be wrong on two.
 TEST(Token, OneNodeNeedsNoneButJudgesIt) {
     Requested alone = request({{Flag::kTokenFile, "/secret"}});

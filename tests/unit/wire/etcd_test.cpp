@@ -197,7 +197,7 @@ TEST(EtcdReply, DeepNestingIsRefusedUnread) {
     const std::string deep = R"({"a":)" + std::string(100'000, '[') + std::string(100'000, ']') + "}";
     const auto reply = decode_etcd_range(deep);
     ASSERT_FALSE(reply.has_value());
-    EXPECT_EQ(reply.error().message, "etcd's reply is nested deeper than 32 levels");
+    EXPECT_TRUE(reply.error().message.starts_with("etcd's reply is nested deeper than 32 levels;"));
 }
 
 TEST(EtcdReply, AnErrorInAStreamIsOne) {

@@ -1,25 +1,27 @@
-#include "wire/http_get.hpp"
+#include "wire/http_head.hpp"
 
 #include "base/text.hpp"
 
 namespace ddl::wire {
 
-std::optional<HttpGet> parse_http_get(std::string_view head) {
+std::optional<HttpHead> parse_http_head(std::string_view head) {
     const std::vector<std::string_view> lines = split(head, '\n');
     const std::vector<std::string_view> words = split(lines.front(), ' ');
-    if (words.size() != 3 || (words[0] != "GET" && words[0] != "HEAD") || !words[1].starts_with('/') ||
-        !words[2].starts_with("HTTP/1.")) {
+    if (words.size() != 3 || !words[1].starts_with('/') || !words[2].starts_with("HTTP/1.")) {
         return std::nullopt;
     }
-    HttpGet request{std::string(words[1].substr(0, words[1].find('?'))), "", words[0] == "HEAD"};
+    HttpHead request{std::string(words[0]), std::string(words[1])};
     for (const std::string_view line : lines) {
-        std::string field(line.substr(0, line.find('\r')));
+        std::string field(line);
         for (char& c : field) {
             c = c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
         }
-        if (constexpr std::string_view kName = "host:"; field.starts_with(kName)) {
-            const std::string_view host = trim(std::string_view(field).substr(kName.size()));
-            request.host = host.starts_with('[') ? host.substr(1, host.find(']') - 1) : host.substr(0, host.find(':'));
+        const std::string_view value = trim(std::string_view(field).substr(field.find(':') + 1));
+        if (field.starts_with("host:")) {
+            request.host =
+                value.starts_with('[') ? value.substr(1, value.find(']') - 1) : value.substr(0, value.find(':'));
+        } else if (field.starts_with("content-length:")) {
+            request.content_length = value;
         }
     }
     return request;
