@@ -16,9 +16,6 @@ struct User {
     std::string name{};  // The login name, or empty if it is not known.
     std::optional<std::int64_t> uid{};
 
-    [[nodiscard]] bool is_known() const {
-        return !name.empty() || uid.has_value();
-    }
     friend bool operator==(const User&, const User&) = default;
 };
 
@@ -30,8 +27,7 @@ inline constexpr std::string_view kAnyUser = "*";
 // Compares two users by name if both have one, since hosts may number their users differently. Otherwise it compares
 // their uids.
 [[nodiscard]] bool is_same_user(const User& one, const User& other);
-// Whether `user` is one of the allowed `users`. An empty list allows everybody. An unknown user is allowed too, because
-// older releases do not report their user.
+// Whether `user` is one of the allowed `users`. An empty list allows everybody.
 [[nodiscard]] bool is_admitted(const User& user, const Users& users);
 
 // Returns the user's name for messages, such as "ann", or "user 1000" if only the uid is known.

@@ -124,19 +124,10 @@ std::string status_text(const wire::JobStatus& status, const plan::AskJob& wish)
     return table;
 }
 
-bool any_rank(const wire::JobStatus& status, bool (*holds)(const wire::RankStatus&)) {
-    return std::ranges::any_of(status.nodes,
-                               [holds](const auto& node) { return std::ranges::any_of(node.ranks, holds); });
-}
-
 bool is_measuring(const wire::JobStatus& status) {
-    return any_rank(status, [](const wire::RankStatus& rank) { return rank.usage && rank.usage->measuring; });
-}
-
-// Whether the job seems to run ddlaunch 0.1.0, which reports neither a time account nor resource usage. That release
-// would answer a request for sampled stacks by attaching a debugger, which pauses the workers.
-bool cannot_sample(const wire::JobStatus& status) {
-    return !status.account && !any_rank(status, [](const wire::RankStatus& rank) { return rank.usage.has_value(); });
+    return std::ranges::any_of(status.nodes, [](const wire::NodeStatus& node) {
+        return std::ranges::any_of(node.ranks, [](const auto& rank) { return rank.usage && rank.usage->measuring; });
+    });
 }
 
 // Sends `request` to the job and returns the answer. A status may need a measurement (resource usage or stack samples),
@@ -151,10 +142,6 @@ JobAnswer ask_and_measure(const JobAddress& job, const control::Request& request
     const Instant until = os::now() + std::chrono::seconds(2);
     JobAnswer answer = ask_job(job, start);
     if (answer && wish.sample) {
-        if (cannot_sample(std::get<wire::JobStatus>(*answer))) {
-            return unexpected<NoAnswer>(
-                NoAnswer{"the job runs a version of ddlaunch without --sample; try --stacks", false});
-        }
         std::this_thread::sleep_for(*wish.sample);
     }
     while (answer && !wish.sample && is_measuring(std::get<wire::JobStatus>(*answer)) && os::now() < until) {

@@ -38,7 +38,7 @@ struct JobAddress {
 struct FoundAgent {
     JobAddress address{};
     std::string job_id{};
-    // The agent's Slurm step, such as "8.0". It is empty outside Slurm, and for an agent of an older release.
+    // The agent's Slurm step, such as "8.0". It is empty outside Slurm.
     std::string slurm_step{};
     std::string endpoint{};
     bool answers = true;  // If this is false, the agent is frozen or busy, and only `address` is known.

@@ -207,7 +207,10 @@ void Node::on_link_interrupted(const std::string& why) {
 void Node::on_coordinator_said(const wire::Message& message) {
     wire::JobConfig& terms = settings_.coordinator.terms;
     const auto* refused = std::get_if<wire::Refused>(&message);
-    const bool is_by_own_job = refused != nullptr && terms.job_id_typed && refused->job_id == terms.job_id && !probe_;
+    // If the probe has found this job at the port, the other release explains a refusal better than the taken port.
+    const bool is_for_release = refused != nullptr && refused->release != wire::own_release() && terms.max_nodes > 1;
+    const bool has_own_id = refused != nullptr && terms.job_id_typed && refused->job_id == terms.job_id;
+    const bool is_by_own_job = (has_own_id || is_for_release) && !probe_;
     if (!port_taken_.empty() && !is_by_own_job && is_any_of<wire::Refused, wire::JobOver>(message)) {
         give_up_port(refused == nullptr && terms.job_id_typed);
     } else if (refused != nullptr && link_.up && settings_.shares_ports && terms.job_id_typed &&

@@ -221,10 +221,6 @@ void AgentHub::Impl::begin_proof(std::uint64_t id) {
 void AgentHub::Impl::prove(std::uint64_t id, std::string_view bytes) {
     Newcomer& newcomer = newcomers.at(id);
     wire::HandshakeStep step = newcomer.handshake->receive(bytes);
-    if (step.end == wire::HandshakeEnd::kUnencrypted) {
-        step.reply += wire::encode(wire::Refused{
-            "the job encrypts its traffic, but this node's release does not; run the same ddlaunch release on both"});
-    }
     if (step.end && *step.end != wire::HandshakeEnd::kProven) {
         refuse(id, std::move(step.reply), newcomer.handshake->explain(*step.end));
         return;

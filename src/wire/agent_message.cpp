@@ -1,16 +1,14 @@
 #include "wire/agent_message.hpp"
 
 #include <algorithm>
-#include <limits>
-#include <type_traits>
 #include <utility>
 
 #include <nlohmann/json.hpp>
 
 #include "wire/agent_message_fields.hpp"
-#include "wire/job_states.hpp"
-#include "wire/json_depth.hpp"
+#include "wire/json_reader.hpp"
 #include "wire/json_text.hpp"
+#include "wire/json_writer.hpp"
 
 namespace ddl::wire {
 
@@ -26,214 +24,18 @@ using nlohmann::json;
 // ---- names on the wire ------------------------------------------------------------------------------------------
 
 constexpr std::array<const char*, std::variant_size_v<Message::Variant>> kTypeNames = {
-    "hello",   "ready",    "failed",          "first_exit",      "finished",      "leaving",
-    "beat",    "accepted", "checkpoint_done", "checkpoint_wish", "step_report",   "in_vain",
-    "welcome", "refused",  "notice",          "assignment",      "stop",          "job_over",
-    "lease",   "propose",  "step_order",      "retire",          "seek",          "vote_request",
-    "vote",    "redirect", "silent",          "unable",          "still_running", "store_clients",
-    "quiet",   "who_runs", "aside",           "resume",          "round_progress"};
-
-constexpr std::array kStepActions = {"ask", "propose", "agree", "withdraw", "done"};
-constexpr std::array kStopReasons = {"failure", "membership"};
-constexpr std::array kExitOrigins = {"success", "worker", "launcher"};
-
-const auto& names_of(DeathKind /*tag*/) {
-    return kCauseNames;
-}
-const auto& names_of(ScaleUp /*tag*/) {
-    return kScaleUpNames;
-}
-const auto& names_of(StepAction /*tag*/) {
-    return kStepActions;
-}
-const auto& names_of(StopReason /*tag*/) {
-    return kStopReasons;
-}
-const auto& names_of(ExitOrigin /*tag*/) {
-    return kExitOrigins;
-}
-
-template <class T>
-inline constexpr bool is_text = std::is_same_v<T, std::string>;
-
-// ---- values to JSON ---------------------------------------------------------------------------------------------
-
-void append_text(std::string& out, std::string_view text) {
-    const auto is_plain = [](char c) {
-        return c >= ' ' && c <= '~' && c != '"' && c != '\\';
-    };
-    if (std::all_of(text.begin(), text.end(), is_plain)) {
-        out.append(1, '"').append(text).append(1, '"');
-    } else {
-        out += json_text(text);
-    }
-}
-
-// Writes the text at once, without a tree of values: a coordinator sends thousands of messages in one step.
-class Writer {
-public:
-    explicit Writer(std::string& out) : out_(out) {
-    }
-
-    template <class T>
-    void operator()(std::string_view name, T& value) {
-        out_.append(out_.back() == '{' ? "\"" : ",\"").append(name).append("\":");
-        write(value);
-    }
-    template <class T>
-    void since(std::string_view name, T& value) {
-        (*this)(name, value);
-    }
-
-private:
-    template <class T>
-    void write(T& value) {
-        if constexpr (std::is_enum_v<T>) {
-            append_text(out_, names_of(value)[static_cast<std::size_t>(value)]);
-        } else if constexpr (std::is_same_v<T, bool>) {
-            out_ += value ? "true" : "false";
-        } else if constexpr (std::is_integral_v<T>) {
-            out_ += std::to_string(value);
-        } else if constexpr (is_text<T>) {
-            append_text(out_, value);
-        } else {
-            out_ += '{';
-            fields(*this, value);
-            out_ += '}';
-        }
-    }
-    void write(Duration& value) {
-        out_ += std::to_string(value.count());
-    }
-    template <class T>
-    void write(std::optional<T>& value) {
-        if (value) {
-            write(*value);
-        } else {
-            out_ += "null";
-        }
-    }
-    template <class T>
-    void write(std::vector<T>& values) {
-        out_ += '[';
-        for (T& value : values) {
-            out_ += out_.back() == '[' ? "" : ",";
-            write(value);
-        }
-        out_ += ']';
-    }
-
-    std::string& out_;
-};
-
-// ---- JSON to values ---------------------------------------------------------------------------------------------
-
-class Reader {
-public:
-    explicit Reader(const json& object) : object_(object) {
-    }
-
-    template <class T>
-    void operator()(std::string_view name, T& value) {
-        if (!error_.empty()) {
-            return;
-        }
-        const auto found = object_.find(name);
-        if (found == object_.end()) {
-            error_ = "field " + std::string(name) + " is missing";
-        } else if (!from_json(*found, value) && error_.empty()) {
-            error_ = "field " + std::string(name) + " has a bad value";
-        }
-    }
-
-    template <class T>
-    void since(std::string_view name, T& value) {
-        if (object_.contains(name)) {
-            (*this)(name, value);
-        }
-    }
-
-    [[nodiscard]] const std::string& error() const {
-        return error_;
-    }
-
-private:
-    template <class T>
-    bool from_json(const json& in, T& value) {
-        if constexpr (std::is_enum_v<T>) {
-            const auto& names = names_of(value);
-            const auto* text = in.get_ptr<const std::string*>();
-            const auto found = std::find_if(names.begin(), names.end(),
-                                            [&](std::string_view name) { return text != nullptr && *text == name; });
-            value = static_cast<T>(found - names.begin());
-            return found != names.end();
-        } else if constexpr (std::is_same_v<T, bool>) {
-            value = in.is_boolean() && in.get<bool>();
-            return in.is_boolean();
-        } else if constexpr (std::is_integral_v<T>) {
-            return read_integer(in, value);
-        } else if constexpr (is_text<T>) {
-            const auto* text = in.get_ptr<const std::string*>();
-            value = text != nullptr ? *text : "";
-            return text != nullptr;
-        } else {
-            return read_object(in, value);
-        }
-    }
-    template <class T>
-    bool read_object(const json& in, T& value) {
-        if (!in.is_object()) {
-            return false;
-        }
-        Reader inner(in);
-        fields(inner, value);
-        error_ = inner.error();
-        return error_.empty();
-    }
-    template <class T>
-    static bool read_integer(const json& in, T& value) {
-        if (!in.is_number_integer() || (in.is_number_unsigned() && in.get<std::uint64_t>() > kMaxInteger)) {
-            return false;
-        }
-        const auto number = in.get<std::int64_t>();
-        if (!std::in_range<T>(number)) {
-            return false;
-        }
-        value = static_cast<T>(number);
-        return true;
-    }
-    bool from_json(const json& in, Duration& value) {
-        Duration::rep count = 0;
-        const bool good = read_integer(in, count);
-        value = Duration(count);
-        return good;
-    }
-    template <class T>
-    bool from_json(const json& in, std::optional<T>& value) {
-        return in.is_null() || from_json(in, value.emplace());
-    }
-    template <class T>
-    bool from_json(const json& in, std::vector<T>& values) {
-        if (!in.is_array()) {
-            return false;
-        }
-        values.resize(in.size());
-        std::size_t index = 0;
-        return std::all_of(in.begin(), in.end(),
-                           [&](const json& element) { return from_json(element, values[index++]); });
-    }
-
-    static constexpr std::uint64_t kMaxInteger = std::numeric_limits<std::int64_t>::max();
-    const json& object_;
-    std::string error_;
-};
+    "hello",    "ready",    "failed",          "first_exit",      "finished",      "leaving",
+    "beat",     "accepted", "checkpoint_done", "checkpoint_wish", "step_report",   "in_vain",
+    "welcome",  "refused",  "notice",          "assignment",      "stop",          "job_over",
+    "lease",    "propose",  "step_order",      "retire",          "seek",          "vote_request",
+    "vote",     "redirect", "silent",          "unable",          "still_running", "store_clients",
+    "who_runs", "aside",    "resume",          "round_progress"};
 
 // ---- messages ---------------------------------------------------------------------------------------------------
 
 std::string to_text(Message& message) {
-    std::string text = R"({"type":)";
-    append_text(text, kTypeNames[message.index()]);
-    Writer writer(text);
+    std::string text = R"({"type":")" + std::string(kTypeNames[message.index()]) + '"';
+    JsonWriter writer(text, JsonMode::kStrict);
     std::visit([&](auto& value) { fields(writer, value); }, message);
     return std::move(text) + '}';
 }
@@ -307,7 +109,10 @@ void shorten(Message& message, const Cut& cut) {
     } else if (auto* unable = std::get_if<Unable>(&message)) {
         shorten(unable->why, cut.bytes);
     } else if (auto* notice = std::get_if<Notice>(&message)) {
-        shorten(notice->text, 4 * cut.bytes);
+        auto& [what, why, outcome, remedy] = notice->message;
+        for (std::string* const part : {&what, &why, &outcome, &remedy}) {
+            shorten(*part, 4 * cut.bytes);
+        }
     } else if (auto* refused = std::get_if<Refused>(&message)) {
         shorten(refused->reason, 4 * cut.bytes);
     } else if (auto* stop = std::get_if<Stop>(&message)) {
@@ -328,14 +133,26 @@ Message message_of_type(std::size_t index, std::index_sequence<I...> /*all*/) {
     return message;
 }
 
+// Reads the fields of one kind of message from `object`. Returns what is wrong with them, or an empty string.
+template <class Kind>
+std::string read_fields(const json& object, Kind& message) {
+    bool is_of_other_release = false;
+    if constexpr (requires { message.release; }) {
+        message.release.clear();
+        JsonReader(object, JsonMode::kLenient)("release", message.release);
+        is_of_other_release = message.release != own_release();
+    }
+    JsonReader reader(object, is_of_other_release ? JsonMode::kLenient : JsonMode::kStrict);
+    fields(reader, message);
+    return reader.error();
+}
+
 Result<Message> parse(std::string_view text) {
-    if (nested_too_deep(text)) {
-        return fail("agent message is nested deeper than " + std::to_string(kMaxJsonDepth) + " levels");
+    const Result<json> parsed = parse_json_object(text, "agent message");
+    if (!parsed) {
+        return unexpected(parsed.error());
     }
-    const json object = parse_json(text);
-    if (!object.is_object()) {
-        return fail("agent message is not a JSON object");
-    }
+    const json& object = *parsed;
     const auto type = object.find("type");
     const auto* name = type == object.end() ? nullptr : type->get_ptr<const std::string*>();
     const auto known = std::find_if(kTypeNames.begin(), kTypeNames.end(),
@@ -345,10 +162,9 @@ Result<Message> parse(std::string_view text) {
     }
     Message message = message_of_type(static_cast<std::size_t>(known - kTypeNames.begin()),
                                       std::make_index_sequence<std::variant_size_v<Message::Variant>>{});
-    Reader reader(object);
-    std::visit([&](auto& value) { fields(reader, value); }, message);
-    if (!reader.error().empty()) {
-        return fail("agent message " + *name + ": " + reader.error());
+    const std::string error = std::visit([&](auto& value) { return read_fields(object, value); }, message);
+    if (!error.empty()) {
+        return fail("agent message " + *name + ": " + error);
     }
     return message;
 }

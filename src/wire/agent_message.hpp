@@ -3,6 +3,9 @@
 // A session opens with kSessionMagic; then each message is a u32 little-endian length and that many bytes of JSON
 // {"type": …, …}. Unknown fields are ignored, unknown types are an error. Pure: bytes in, values out. Produced and
 // consumed by core; net moves the bytes. Limits below hold for both directions.
+//
+// A message with a member `release` may come from another release (wire/release.hpp). The reader looks at that member
+// first. If it differs, a field that is missing or unreadable keeps its default, so that core can name the sender.
 #pragma once
 
 #include <array>
@@ -17,17 +20,18 @@
 
 #include "base/ids.hpp"
 #include "base/job_settings.hpp"
+#include "base/message.hpp"
 #include "base/one_of.hpp"
 #include "base/result.hpp"
 #include "base/time.hpp"
 #include "base/user.hpp"
 #include "wire/death.hpp"
 #include "wire/job_record.hpp"
+#include "wire/release.hpp"
 
 namespace ddl::wire {
 
 inline constexpr std::array<std::uint8_t, 4> kSessionMagic = {0xDD, 0x4C, 0x41, 0x01};  // DD 'L' 'A', version 1
-inline constexpr int kProtocolVersion = 6;
 inline constexpr std::size_t kMaxMessageBytes = 256 * 1024;
 inline constexpr std::size_t kMaxStderrTailLines = 20;
 inline constexpr std::size_t kMaxLineBytes = 2048;
@@ -93,10 +97,8 @@ struct NodeFacts {
     bool candidate = false;              // it owns one of several endpoints: it takes over before others
     ProgramFacts program;
     User user{};
-    Users allowed_users{};         // --allow-users
-    bool has_check = false;        // --node-check
-    bool knows_restart = false;    // releases up to 0.4.0 do not have `ddlaunch restart`
-    bool knows_revisions = false;  // nor do they have RoundConfig::revision
+    Users allowed_users{};   // --allow-users
+    bool has_check = false;  // --node-check
 
     [[nodiscard]] Users users() const {  // its own first
         Users all = allowed_users;
@@ -142,7 +144,7 @@ struct RoundConfig {
 // ---- agent -> coordinator -------------------------------------------------------------------------------------
 
 struct Hello {
-    int protocol = kProtocolVersion;
+    std::string release = own_release();
     JobConfig terms;
     NodeFacts node;
     Generation last;                     // the last round this agent took part in; {0,0} for a newcomer
@@ -305,16 +307,6 @@ struct StoreClients {
     friend bool operator==(const StoreClients&, const StoreClients&) = default;
 };
 
-// Agents up to 0.5.0 send this when their workers are silent for longer than usual, or write again. It is ignored.
-struct Quiet {
-    Generation generation;
-    bool over = false;
-    Duration lasted{};
-    Duration usual{};  // the longest silence before
-
-    friend bool operator==(const Quiet&, const Quiet&) = default;
-};
-
 // How a node's workers get on with the steps that they report. Sent when one of its first two members changes.
 struct StepPace {
     bool is_reporting = false;  // a living worker reports steps, or is expected to
@@ -345,7 +337,7 @@ struct RoundProgress {
 // A worker says that another try would fail in the same way.
 struct DoNotRetry {
     Generation generation;
-    int rank = 0;
+    int rank = 0;  // It is -1 if the agent itself has refused a worker.
     std::string why;
 
     friend bool operator==(const DoNotRetry&, const DoNotRetry&) = default;
@@ -357,10 +349,8 @@ struct Welcome {
     std::string job_id;
     Term term = 0;
     Contact coordinator;
-    bool opened = false;     // it has opened a round
-    bool interim = false;    // it is not elected yet: the term is the one that it would ask for
-    int node_multiple = 1;   // that it observes; releases up to 0.3.0 know none
-    bool snapshots = false;  // its --snapshots, which those releases do not know either
+    bool opened = false;   // it has opened a round
+    bool interim = false;  // it is not elected yet: the term is the one that it would ask for
 
     friend bool operator==(const Welcome&, const Welcome&) = default;
 };
@@ -371,13 +361,14 @@ struct Refused {
     std::string job_id{};         // of the job that refuses it; empty: not said
     std::string endpoint_name{};  // likewise
     int remedy_bytes = 0;         // of the remedy at the end of `reason`
+    std::string release = own_release();
 
     friend bool operator==(const Refused&, const Refused&) = default;
 };
 
 // One line for people on every node: who is missing from a forming round (about every 10 s), why a round was restarted.
 struct Notice {
-    std::string text;                   // a line for the console, such as which nodes are missing
+    UserMessage message;
     bool warning = false;               // it is about something that is wrong
     bool common = false;                // all nodes are told the same: on a console that they share one line is enough
     std::optional<Death> cause{};       // of the restart that it announces, without its texts
@@ -386,15 +377,11 @@ struct Notice {
     bool is_recipient = false;          // that node
     std::optional<JobSettings> settings{};  // of the job, for a node that has others
     bool wants_snapshots = false;           // to a spare: the round may need the parts that it holds
-    // These are the lengths of the parts of `text`; see core/notice.hpp.
-    int why_bytes = 0;
-    int outcome_bytes = 0;
-    int remedy_bytes = 0;
 
     friend bool operator==(const Notice&, const Notice&) = default;
 };
 
-// No client has this address, so an agent that doesn't know the mark isn't misled by it.
+// This entry of Assignment::store_clients is a mark. No client has this address.
 inline constexpr std::string_view kSeenTranslated = "0.0.0.0";
 
 struct Assignment {
@@ -530,6 +517,7 @@ struct JobOver {
 struct Seek {
     std::string job_id;
     std::string incarnation;
+    std::string release = own_release();
 
     friend bool operator==(const Seek&, const Seek&) = default;
 };
@@ -546,6 +534,7 @@ struct VoteRequest {
     std::string origin{};  // of that configuration
     // An interim coordinator leaves this unset, because it has read the voter's revision in its hello.
     std::optional<int> revision{};
+    std::string release = own_release();
 
     friend bool operator==(const VoteRequest&, const VoteRequest&) = default;
 };
@@ -567,6 +556,7 @@ struct Redirect {
     bool opened = false;  // a round in that term, so the voters have agreed to it
     Contact leader;
     Generation last;  // it was elected after that round, and waits for its nodes; {0,0}: for nobody
+    std::string release = own_release();
 
     friend bool operator==(const Redirect&, const Redirect&) = default;
 };
@@ -595,7 +585,7 @@ struct Resume {
 struct Message : OneOf<Hello, Ready, Failed, FirstExit, Finished, Leaving, Beat, Accepted, CheckpointDone,
                        CheckpointWish, StepReport, DoNotRetry, Welcome, Refused, Notice, Assignment, Stop, JobOver,
                        Lease, Propose, StepOrder, Retire, Seek, VoteRequest, Vote, Redirect, Silent, Unable,
-                       StillRunning, StoreClients, Quiet, WhoRuns, ControlChunk, Resume, RoundProgress> {
+                       StillRunning, StoreClients, WhoRuns, ControlChunk, Resume, RoundProgress> {
     using OneOf::OneOf;
     Message() = default;
     Message(const Message&);

@@ -109,28 +109,20 @@ std::string Handshake::text(Role prover) const {
 }
 
 HandshakeEnd Handshake::end_of_proven() const {
-    if (credentials_->encrypt && !cipher_) {
-        return HandshakeEnd::kUnencrypted;
-    }
     const bool other_job = !dialler_job_.empty() && !answerer_job_.empty() && dialler_job_ != answerer_job_;
     return other_job ? HandshakeEnd::kOtherJob : HandshakeEnd::kProven;
 }
 
-// A release that does not encrypt is taken through the plain handshake, since only a session can tell it why not.
 HandshakeStep Handshake::receive(std::string_view bytes) {
     const bool is_first = !bytes.empty() && !std::exchange(has_heard_, true);
     if (!is_first || !credentials_->encrypt) {
         return cipher_ ? receive_encrypted(bytes) : receive_text(bytes);
     }
     if (bytes.front() != kEncrypted) {
+        // A token is never proved outside TLS. Any other first byte is judged as the other end's kind of credentials.
         cipher_.reset();
-        if (role_ == Role::kDials && bytes.front() == credentials_->kind) {
-            return {{}, HandshakeEnd::kUnencrypted};
-        }
-        if (role_ == Role::kAnswers) {
-            answerer_job_.clear();
-        }
-        return receive_text(bytes);
+        return bytes.front() == credentials_->kind ? HandshakeStep{{}, HandshakeEnd::kNoHandshake}
+                                                   : receive_text(bytes);
     }
     if (role_ == Role::kDials) {
         return receive_encrypted(bytes.substr(1));
@@ -244,8 +236,6 @@ std::string Handshake::explain(HandshakeEnd end) const {
                        : "has another token; give all nodes the same --token-file or DDLAUNCH_TOKEN";
         case HandshakeEnd::kOtherJob:
             return "belongs to job " + other + ", this one to " + own + "; check --rdzv-id and the endpoint";
-        case HandshakeEnd::kUnencrypted:
-            return "runs a release without encryption; run the same ddlaunch release on all nodes";
         case HandshakeEnd::kNoHandshake:
         case HandshakeEnd::kProven:
             break;

@@ -48,7 +48,6 @@ enum class HandshakeEnd : std::uint8_t {
     kNoSecret,     // the other end has no credentials, or others than these
     kWrongSecret,  // a proof does not hold
     kOtherJob,     // the proofs hold, but the other end belongs to another job
-    kUnencrypted,  // the other end has a token, but is of a release that does not encrypt
     kNoHandshake,  // these bytes are none
 };
 

@@ -66,8 +66,7 @@ struct SnapshotStatus {
 struct WorkAtRisk {
     std::int64_t steps = 0;
     Duration time{};
-    // The time since the last successful write to disk began or, if there was none, since the training began. An agent
-    // of 0.4.0 does not send it.
+    // The time since the last successful write to disk began or, if there was none, since the training began.
     std::optional<Duration> disk_age{};
 };
 
@@ -90,7 +89,7 @@ struct JobStatus {
     std::vector<NodeStatus> nodes{};           // The round's nodes by group rank, followed by the other nodes.
     std::vector<RoundStatus> rounds{};         // The last 200 rounds, oldest first.
     std::vector<JobEvent> history{};           // The last 200 events, oldest first.
-    std::optional<JobAccount> account{};       // Unset if the job runs release 0.1.0.
+    std::optional<JobAccount> account{};       // Unset if the node that answers has no coordinator.
     std::optional<Duration> restart_window{};  // The SPAN of --max-restarts=N/SPAN, if one was given.
     int restarts_in_window = 0;
     Diagnosis diagnosis{};

@@ -2,8 +2,7 @@
 // between processes.
 //
 // members(archive, value) calls archive(name, member) for each member. A new member needs only its line here, because
-// readers skip the members that they do not know. Released members must keep their order, on which
-// wire/control/version_1.cpp relies.
+// readers skip the members that they do not know.
 #pragma once
 
 #include "wire/job_status.hpp"

@@ -35,7 +35,7 @@ struct SectionTime {
     std::int64_t count = 0;  // How many times the section has been completed.
     Duration mean{};         // The mean duration of the section's last kAveraged runs.
     Duration deviation{};
-    // The time since the section last ended. It is unset if the worker uses the library of release 0.1.0.
+    // The time since the section last ended. It is unset if the worker has recorded no end.
     std::optional<Duration> ended_ago{};
 };
 
@@ -139,7 +139,7 @@ struct RankStatus {
     std::optional<Profile> profile{};
     std::optional<std::int64_t> heartbeats{};  // The number of heartbeats that the rank has sent outside sections.
     std::optional<Duration> snapshot_stall{};  // The time that this process has spent on taking snapshots.
-    // It is unset if another rank on the same node is working, or if the node's agent is of release 0.5.0.
+    // It is unset if another rank on the same node is working.
     std::optional<Activity> activity{};
 
     [[nodiscard]] bool is_alive() const {

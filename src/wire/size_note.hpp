@@ -22,17 +22,11 @@ struct SizeNote {
     // The program has loaded a checkpoint of its own, so it can go on at another size without the snapshot.
     bool has_own_checkpoint = false;
     // If this is not 0, nodes that are now absent may hold parts of the snapshot, and a round with at least this many
-    // nodes should try to load it. An agent of 0.4.0 ignores this member, and waits until the job has `nodes` nodes.
+    // nodes should try to load it.
     int least_nodes = 0;
 
     friend bool operator==(const SizeNote&, const SizeNote&) = default;
 };
 DDL_FIELDS(SizeNote, is_finished, world_size, nodes, cause, has_own_checkpoint, least_nodes)
-
-// Decodes a note, or returns nullopt if it is damaged. A note of release 0.4.0 lacks the last two members, so zeros are
-// appended for them.
-[[nodiscard]] inline std::optional<SizeNote> decode_size_note(const std::string& text) {
-    return decode_fields<SizeNote>(text + encode_words({0, 0}));
-}
 
 }  // namespace ddl::wire

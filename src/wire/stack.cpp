@@ -195,18 +195,4 @@ Frame parse_frame(std::string_view text) {
                     open == std::string_view::npos ? "" : text.substr(open + 2, text.size() - open - 3));
 }
 
-Stack parse_stack(std::string_view text) {
-    Stack stack;
-    if (const std::size_t end = text.find("): "); text.starts_with('(') && end != std::string_view::npos) {
-        stack.source = text.substr(1, end - 1);
-        text.remove_prefix(end + 3);
-    }
-    while (!text.empty()) {
-        const std::string_view frame = text.substr(0, text.find(kCalledBy));
-        stack.frames.push_back(parse_frame(frame));
-        text.remove_prefix(std::min(text.size(), frame.size() + kCalledBy.size()));
-    }
-    return stack;
-}
-
 }  // namespace ddl::wire

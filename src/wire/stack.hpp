@@ -66,13 +66,11 @@ inline constexpr std::string_view kCalledBy = " < ";
 // Formats a stack for people as one line, always innermost first: "load at src/data.cpp:5 < main at src/train.cpp:9".
 [[nodiscard]] std::string call_chain(const Frames& frames);
 
-// The following functions parse stacks that py-spy or ddlaunch up to 0.2.0 has printed. They accept any text.
+// The following functions parse the frames that py-spy or Python has printed. They accept any text.
 //
 // Makes a frame from a function's name and a place such as "train.py:5" or "libc.so.6".
 [[nodiscard]] Frame frame_at(std::string function, std::string_view place);
 // Parses the text of one frame, such as "load (train.py:5)".
 [[nodiscard]] Frame parse_frame(std::string_view text);
-// Parses the format that stack_text() produces.
-[[nodiscard]] Stack parse_stack(std::string_view text);
 
 }  // namespace ddl::wire

@@ -1,8 +1,7 @@
 // Encodes a struct that has DDL_FIELDS as 64-bit words and length-prefixed strings. This code does no I/O.
 //
 // The format is meant for short messages between the ranks of a job, and between a rank and its agent. Members may be
-// integers, enums, strings, vectors and other such structs. Decoding ignores what follows the last member, so members
-// may be added at the end without confusing older readers.
+// integers, enums, strings, vectors and other such structs. Decoding ignores what follows the last member.
 #pragma once
 
 #include <optional>

@@ -54,6 +54,7 @@ core::NodeSettings settings_of(int node, const wire::JobConfig& terms) {
     agent.terms = settings.coordinator.terms = terms;
     agent.node.name = "node" + std::to_string(node);
     agent.node.incarnation = std::to_string(os::now().time_since_epoch().count()) + agent.node.name;
+    agent.node.user = {"ann"};
     agent.node.workers = kWorkers;
     agent.node.addresses = {address_of(1, node), address_of(2, node)};
     agent.node.announced_address = "127.0.0.1";  // with those addresses it would be taken for a forwarded port
@@ -183,7 +184,7 @@ private:
         } else if (command == "hang") {
             tally_.to_stop = nodes;
             tell(victim, core::WorkersHung{{{0, "in section 'step' for 12 s"}},
-                                           {{{victim.base_rank}, wire::parse_stack("load (data.py:5)")}}});
+                                           {{{victim.base_rank}, {{wire::parse_frame("load (data.py:5)")}}}}});
         } else {
             require(command == "wait", command);
         }
@@ -362,7 +363,7 @@ private:
         } else if (std::holds_alternative<core::SweepFamilies>(effect)) {
             reply(core::Swept{0, true, ""});
         } else if (std::holds_alternative<core::TakeTraces>(effect)) {
-            wire::Trace waiting{{}, wire::parse_stack("all_reduce (torch/distributed/distributed_c10d.py:2810)")};
+            wire::Trace waiting{{}, {{wire::parse_frame("all_reduce (torch/distributed/distributed_c10d.py:2810)")}}};
             for (int worker = 0; worker < kWorkers; ++worker) {
                 waiting.ranks.push_back(member.base_rank + worker);
             }

@@ -13,7 +13,6 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     if (const auto* status = std::get_if<wire::JobStatus>(&message->body)) {
         fuzz::promise(wire::status_json(*status).find_first_of("\n\x1b") == std::string::npos, "texts stay text");
     }
-    message->is_version_1 = false;
     const std::vector<wire::ControlChunk> chunks = control::chunks_of(*message);
     for (const wire::ControlChunk& chunk : chunks) {
         message = reader.take(chunk).value_or(std::nullopt);

@@ -172,7 +172,8 @@ TEXTS = {
         b"h0,h1,[fd00::1%eth0]:29400", b"::ffff:10.0.0.1", b"10.0.0.0::", b"10.0.0.0/8,fd00::/8", b"any", b"gpu1,gpu",
         b"join_timeout=5, is_host=1",
         b"w0 slots=2\nw1:4\n", b"ssh -o 'A b' \"c\\\"\"", b"\x1b[1mbold\x1b[0m", "\u2013nnodes\u00a02".encode(),
-        b"NodeName=n1 NodeAddr=10.0.0.1 Port=6818\n", b"n1: [fd00::1]:6818\n", "a: \U0001f600\r\n".encode("utf-16")],
+        b"NodeName=n1 NodeAddr=10.0.0.1 Port=6818\n", b"n1: [fd00::1]:6818\n", "a: \U0001f600\r\n".encode("utf-16"),
+        "a: \U0001f600".encode("utf-32")],
     "program_output": [
         b'Traceback (most recent call last):\n  File "x.py", line 1, in <module>\n    f()\nValueError: no\n\n'
         b"[rank1]: RuntimeError: Connection closed by peer\nframe #0: c10::Error + 0x57 (0x7f in libc10.so)\n",
@@ -193,10 +194,10 @@ TEXTS = {
         b"Model: \t\t A100\nGPU UUID: \t GPU-1a\nDevice Minor: \t 3\n|0000:01:00.0",
         b"simd_count 304\nunique_id 77\ndomain 0\nlocation_id 1280\ndrm_render_minor 128\ngfx_target_version 90402\n"],
     "record": [
-        b"12.5s", b"123333333333333s",
-        b'WorkerEnded{local_rank=1, status=7, stderr_tail=["no \\x1b[1mdata"], error_age=0.25s}',
-        b"PortSaid{message=Failed{death={rank=3}}}", b"FromCoordinator{message=JobOver{}}", b"WonElection{until=9s}",
-        b'{agent={join_timeout=600s}, coordinator={node_names=["x"]}, endpoints=[{port=5}], shares_ports=yes}'],
+        b'{"time_ns":125,"event":%s}' % event for event in (
+            b'{"AgentEvent":{"WorkerStarted":{"local_rank":1,"pid":7}}}', b'{"MayLeadUntil":{"until":9000000000}}',
+            b'{"PortGone":{"peer":3,"why":[99,233]}}', b'{"LinkDown":{"why":"no \\u001b[1mdata"}}',
+            b'{"LinkSaid":{"message":{"Finished":{"generation":{"term":1,"counter":2}}}}}')],
     "world": [
         SLURM_STEP, OPEN_MPI, b"PMI_RANK=1\nPMI_SIZE=2\nMPI_LOCALRANKID=1\nMPI_LOCALNRANKS=2\n",
         b"RANK=3\nWORLD_SIZE=4\nLOCAL_RANK=1\nLOCAL_WORLD_SIZE=2\nGROUP_RANK=1\nMASTER_ADDR=h0\nMASTER_PORT=7\n"],
@@ -238,15 +239,13 @@ def main():
           b"fsdp_config:\n  fsdp_version: 2\nfp8_config: {override_linear_precision: [yes, no, no]}\n")
     write(corpus / "accelerate_door", "json",
           b"-q\nx.py\n\n{\"distributed_type\": \"NO\", \"dynamo_config\": {\"dynamo_mode\": \"default\"}, \"tpu_vm\": [1.5]}")
-    write(corpus / "control_message", "drain", b"1,4,1,h%2c1,0,job,ann,,")
-    write(corpus / "control_message", "answer", b"1,6,1,," + 120 * b"1," + b"%;" + 120 * b"1,")
     write(corpus / "control_message", "request", b"%!.id=1,%!.body=request,%!.body.request.command=get_status,"
           b"%!.body.request.command.get_status.window=1,5,")
     write(corpus / "control_message", "report", b"%!.body=report,%!.body.report.ranks=2,%!.body.report.ranks.pid=7,8,"
           b"%!.body.report.ranks.stack.frames=1,0,%!.body.report.ranks.stack.frames.file=a%2c.py,")
     facts = ("h{0},default,,{0}000,9,{0}00,9,9,9,1,,1,NCCL,2.{0},{0}000,{0}001,h{0},a{0},a{0},a0,eth0,e,eth{0},,,eth0,"
              "a{0},80,150{0},10{0},2,{1},a{1},,0,{0}0001,{0}0000,1,,,,900,{0}00,{2},nothing,refused,1,-1,-1,4,x,,,-1,-1,"
-             "0,0,/l,2.{0},1,1,,GPU 0,A,900,{0}00,5,,GPU 0,,900,1,GPU {0} is lost,p,")
+             "0,0,/l,2.{0},1,1,,GPU 0,A,900,{0}00,5,,GPU 0,,900,1,0,GPU {0} is lost,p,")
     write(corpus / "node_facts", "three",
           "|".join(facts.format(i, (i + 1) % 3, (i + 2) % 3) for i in range(3)).replace(",", "\n").encode())
     write(corpus / "preload", "list", b"torch,torch._dynamo")
@@ -283,12 +282,12 @@ def main():
     write(corpus / "progress", "page", progress_page(b"step"))
     write(corpus / "progress", "escaped", progress_page(32 * b"\1"))
     for number, seed in enumerate((b"DDLCKPT\n" + struct.pack("<7Q", 1, 2, 3, 4, 45, 0, 0) + bytes(range(45)),
-                                   b"run2-gen3-step18446744073709551615.ckpt.7.partial", b"DDLHOLD1" + bytes(16),
+                                   b"run2-gen3-step18446744073709551615.ckpt.7.partial",
                                    struct.pack("<12Q", *12 * [1]) + b"h", b"run1-gen1-step2.ckpt.shard3-4",
                                    b"DDLCKPT\n" + struct.pack("<9Q", 2, 2, 3, 4, 16, 0, 0, 7, 8))):
         write(corpus / "checkpoint", str(number), seed)
     for number, seed in enumerate((b"run2-gen5-step10-of8-3-a-b-c.rank7", b"run1-gen1-step0-of1-2-0-1-2.replicated",
-                                   b"DDLPART1" + struct.pack("<4Q", 2, 1, 7, 0) + b"/a\0b", bytes(400),
+                                   b"DDLPART2" + struct.pack("<4Q", 2, 1, 7, 0) + b"/a\0b", bytes(400),
                                    struct.pack("<3Q2s", 1, 5, 2, b"ab"), struct.pack("<2Q9s", 7, 2, b"a/.x./bcd"))):
         write(corpus / "checkpoint", f"snapshot{number}", seed)
     for number, seed in enumerate((struct.pack("<5Q2d", 3, 16, 0, 25, 1, 1, 2), struct.pack("<cQc", b"e", 1, b"?"),

@@ -5,17 +5,20 @@
 #include "commands/timeline/timeline.hpp"
 #include "core/stacks/waits.hpp"
 #include "fuzz_target.hpp"
-#include "wire/http_get.hpp"
+#include "wire/http_head.hpp"
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
     using namespace ddl;
     const std::string_view text(reinterpret_cast<const char*>(data), size);
-    const wire::Frames frames = wire::parse_stack(text).frames;
-    fuzz::promise(stack_lines(frames).size() <= size, "a frame takes a byte");
+    wire::Frames frames;
+    for (const std::string_view frame : split(text, '<')) {
+        frames.push_back(wire::parse_frame(trim(frame)));
+    }
+    fuzz::promise(stack_lines(frames).size() <= frames.size(), "a frame takes at most one line");
     fuzz::promise(core::wait_in(frames) != core::Wait::kInBackward || core::is_python_stack(frames),
                   "backward is Python");
-    const auto request = wire::parse_http_get(text);
-    fuzz::promise(!request || request->path.starts_with('/'), "a path is absolute");
+    const auto request = wire::parse_http_head(text);
+    fuzz::promise(!request || request->target.starts_with('/'), "a path is absolute");
     std::vector<commands::EventLine> events;
     for (const std::string_view line : split(text, '\n')) {
         if (const auto event = commands::read_event_line(line)) {

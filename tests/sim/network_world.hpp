@@ -35,9 +35,8 @@ struct WorldSettings {
     Duration lease = std::chrono::seconds(5);
     Duration interruption{};
     bool takeover = true;
-    bool stays = false;    // workers can stay when their round is broken; some don't answer
-    int old_release = -1;  // this host says that it does not know revisions
-    bool saves = false;    // workers ask before each step whether to save, and do so
+    bool stays = false;  // workers can stay when their round is broken; some don't answer
+    bool saves = false;  // workers ask before each step whether to save, and do so
     int node_failure_limit = 0;
 };
 
@@ -251,6 +250,7 @@ private:
     std::map<Generation, Round> rounds_;
     // The rounds from before the job last began anew. Their workers may still run, so running_round() looks here too.
     std::map<Generation, Round> earlier_rounds_;
+    [[nodiscard]] Round& round_of(Generation generation, const std::string& opener);
     [[nodiscard]] const Round& running_round() const;   // by most nodes
     std::map<std::string, wire::RoundConfig> revised_;  // the last revision of each coordinator
     int life_ = 0;

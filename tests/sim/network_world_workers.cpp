@@ -83,6 +83,15 @@ bool World::stands_in_vain(const std::string& opener, bool all_are_here) const {
     return anew != processes_.end() && (all_are_here || (anew->retired_before && !blocked_.empty()));
 }
 
+// Another job may begin between two assignments of one round, which is then among the earlier rounds.
+World::Round& World::round_of(Generation generation, const std::string& opener) {
+    const auto earlier = earlier_rounds_.find(generation);
+    if (earlier != earlier_rounds_.end() && earlier->second.opener == opener && !rounds_.contains(generation)) {
+        rounds_.insert(earlier_rounds_.extract(earlier));
+    }
+    return rounds_[generation];
+}
+
 void World::check_round(int slot, const wire::Assignment& assignment) {
     const std::string opener = assignment.config.voters.empty() ? processes_.front().incarnation
                                                                 : assignment.config.voters.front().incarnation;
@@ -114,7 +123,7 @@ void World::check_round(int slot, const wire::Assignment& assignment) {
             begun_anew_.insert(life_);
         }
     }
-    Round& round = rounds_[assignment.generation];
+    Round& round = round_of(assignment.generation, opener);
     if (round.ranks.empty()) {
         round.world_size = assignment.world_size;
         round.opener = opener;

@@ -139,18 +139,5 @@ TEST(Spares, ANodeThatDiedWithTheSpareReturnsWithoutIt) {
     });
 }
 
-TEST(Spares, NoSpareVotesWithAnOlderRelease) {
-    for (const int old_release : {1, 2}) {
-        with_a_spare({.old_release = old_release}, [](World& world) {
-            world.kill(0);
-            world.run(seconds(5));
-            EXPECT_EQ(world.coordinators(), 0);
-            world.start(0);
-            world.run(seconds(15));
-            EXPECT_EQ(world.running_nodes(), 2);
-        });
-    }
-}
-
 }  // namespace
 }  // namespace ddl::sim

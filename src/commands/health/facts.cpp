@@ -55,7 +55,8 @@ public:
                n.locked_memory, n.has_gpus, n.gpu_users, n.versions, n.clock_before, n.clock_after, n.host_name,
                n.addresses, n.own_resolved, n.master_resolved, n.route, n.nccl.setting, n.nccl.name, n.gloo.setting,
                n.gloo.name, n.interface, n.address, n.port, n.mtu, n.megabits, n.links, n.shm_read_only);
-        fields(n.has_mig, n.nccl_library, n.nccl_version, n.gpus, n.within, n.hardware_fault, n.ports_down);
+        fields(n.has_mig, n.nccl_library, n.nccl_version, n.gpus, n.within, n.round_trips, n.hardware_fault,
+               n.ports_down);
     }
     template <class T>
     void field(std::vector<T>& list) {

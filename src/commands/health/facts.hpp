@@ -101,8 +101,7 @@ struct NodeFacts {
     std::string nccl_version;
     std::vector<AllReduce> gpus;  // The result of an all-reduce on each GPU by itself.
     AllReduce within;
-    // For each GPU, the result of copying GPU memory to the host and back, as a snapshot does. encode() leaves this
-    // member out, so that older releases can still decode the other facts.
+    // For each GPU, the result of copying GPU memory to the host and back, as a snapshot does.
     std::vector<AllReduce> round_trips;
 
     // This node's wall clock just before and just after a barrier of all nodes, in ms since 1970. The moment at which

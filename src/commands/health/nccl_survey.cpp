@@ -114,13 +114,14 @@ private:
         return rank;
     }
 
-    // Tests the memory copies of a snapshot on this worker's GPU, and leaves the result in the store for
-    // collect_round_trips(). The test also runs after a wrong sum, to show whether faulty copies have caused that sum.
+    // Tests the memory copies of a snapshot on this worker's GPU, and collects the results of the node's GPUs. The test
+    // also runs after a wrong sum, to show whether faulty copies have caused that sum.
     void try_round_trip(std::int64_t rank, std::int64_t count) {
         const Outcome sum = facts_.gpus[static_cast<std::size_t>(rank)].outcome;
         const bool answers = sum == Outcome::kRight || sum == Outcome::kWrong;
         const Group alone{nccl_key("copy", place_.node, rank), 0, 0, kRoundTripTask};
-        share({nccl_key(kRoundTripTask, place_.node), rank, count}, answers ? run_rank(alone) : AllReduce());
+        facts_.round_trips =
+            share({nccl_key(kRoundTripTask, place_.node), rank, count}, answers ? run_rank(alone) : AllReduce());
     }
 
     // Finds out which GPUs made the all-reduce within the node fail. One faulty GPU makes all ranks fail, so the GPUs
@@ -239,13 +240,6 @@ private:
 
 ddlaunch::Store::Timeout patience_behind_nccl(ddlaunch::Store& store) {
     return store.check({kNcclIsTried}) ? kNcclPatience : ddlaunch::Store::kDefault;
-}
-
-void collect_round_trips(ddlaunch::Store& store, int node, NodeFacts& facts) {
-    for (std::size_t gpu = 0; gpu < facts.gpus.size(); ++gpu) {
-        const std::string text = store.try_get(nccl_key(kRoundTripTask, node, gpu)).value_or("");
-        facts.round_trips.push_back(decode_all_reduce(text).value_or(AllReduce()));
-    }
 }
 
 void survey_nccl(ddlaunch::Store& store, const TestPlace& place, const Settings& settings, NodeFacts& facts) {

@@ -21,8 +21,4 @@ inline constexpr char kNcclIsTried[] = "nccl/tried";
 // gathered; if their `nccl_library` is empty, nothing is tested. The node's other workers pass empty facts.
 void survey_nccl(ddlaunch::Store& store, const TestPlace& place, const Settings& settings, NodeFacts& facts);
 
-// Reads the results of the snapshot copy tests on the GPUs of `node` from the store, and adds them to `facts`. A node
-// with an older release of ddlaunch does not run these tests, so its results are Outcome::kNotTried.
-void collect_round_trips(ddlaunch::Store& store, int node, NodeFacts& facts);
-
 }  // namespace ddl::commands::health

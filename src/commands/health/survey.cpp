@@ -161,10 +161,8 @@ private:
         for (int node = 0; place_.node == 0 && node < place_.nodes; ++node) {
             std::optional<NodeFacts> facts = decode(store_.get(key("facts", node)));
             if (!facts) {
-                return fail(concat({"node ", std::to_string(node),
-                                    " sent an unreadable report; install the same version of ddlaunch on all nodes"}));
+                return fail(concat({"node ", std::to_string(node), " sent an unreadable report"}));
             }
-            collect_round_trips(store_, node, *facts);
             nodes.push_back(std::move(*facts));
         }
         normalise(nodes);

@@ -12,14 +12,8 @@
 namespace ddl::commands {
 namespace {
 
-// Returns the agent's Slurm step as JOB.STEP. Agents of older releases report no step, but their job id has that form
-// by default, so the job id is returned for them.
-const std::string& step_of(const FoundAgent& agent) {
-    return agent.slurm_step.empty() ? agent.job_id : agent.slurm_step;
-}
-
 bool runs_in(const FoundAgent& agent, const std::vector<QueuedJob>& allocations, const std::string& step) {
-    const std::optional<SlurmJobId> own = parse_slurm_job_id(step_of(agent));
+    const std::optional<SlurmJobId> own = parse_slurm_job_id(agent.slurm_step);
     return own && (step.empty() || own->step == step) && std::ranges::any_of(allocations, [&own](const QueuedJob& job) {
                return own->job == job.number || own->job == job.srun_job_id();
            });
@@ -68,7 +62,7 @@ Result<JobAddress> choose_agent(const SlurmJobId& id, const std::string& job_id,
     const bool is_named = !id.step.empty() || !job_id.empty();
     if (found.size() == 1 && steers && !is_complete && !is_named) {
         return fail("not all nodes of " + place + " answer, so it may run other ddlaunch jobs too; if you mean " +
-                    found.front()->address.name + ", name its step, " + step_of(*found.front()));
+                    found.front()->address.name + ", name its step, " + found.front()->slurm_step);
     }
     if (found.size() == 1) {
         return found.front()->address;
@@ -79,7 +73,7 @@ Result<JobAddress> choose_agent(const SlurmJobId& id, const std::string& job_id,
     }
     std::vector<std::string> choices;
     for (std::size_t i = 0; i < std::min(found.size(), kMaxNamed); ++i) {
-        const std::string& step = step_of(*found[i]);
+        const std::string& step = found[i]->slurm_step;
         choices.push_back((step == found[i]->job_id ? "" : step + " = ") + found[i]->address.name);
     }
     return fail(place + " runs " + std::to_string(found.size()) +

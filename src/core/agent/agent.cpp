@@ -227,13 +227,7 @@ void Agent::on_join_forbidden(const JoinForbidden& event) {
 }
 
 void Agent::on_welcome(const wire::Welcome& welcome) {
-    const bool ignores_multiple = welcome.node_multiple != context_.settings.terms.node_multiple;
-    const bool ignores_snapshots = welcome.snapshots != context_.settings.terms.snapshots;
-    if (ignores_multiple || ignores_snapshots) {  // a newer one would have refused this node
-        const std::string flag = ignores_multiple ? "--node-multiple" : "--snapshots";
-        finish_with(own_verdict(kExitUsage, "the coordinator at " + context_.settings.endpoint_text +
-                                                " has a release without " + flag + "; upgrade it, or drop the flag"));
-    } else if (state_ == State::kJoining) {
+    if (state_ == State::kJoining) {
         state_ = State::kPreparing;
         job_.id = welcome.job_id;
         search_.end();
@@ -248,7 +242,15 @@ void Agent::on_welcome(const wire::Welcome& welcome) {
 
 void Agent::on_refused(const wire::Refused& refused) {
     const AgentSettings& settings = context_.settings;
-    const UserMessage reason = with_remedy_at_end(refused.reason, static_cast<std::size_t>(refused.remedy_bytes));
+    const bool is_of_other_release = refused.release != wire::own_release();
+    const UserMessage reason = is_of_other_release
+                                   ? wire::release_mismatch("it", refused.release, "this node")
+                                   : with_remedy_at_end(refused.reason, static_cast<std::size_t>(refused.remedy_bytes));
+    // A member's job goes on without the node that has come to its endpoint, so the member keeps looking.
+    if (is_of_other_release && search_.member()) {
+        drop_session(reason.line());
+        return;
+    }
     wire::JobOver over = own_verdict(kExitUsage, "");
     set_reason(over, {.what = "refused by the coordinator at " + settings.endpoint_text,
                       .why = reason.what,
@@ -502,13 +504,13 @@ void Agent::on_notice(const wire::Notice& notice) {
         context_.emit(WriteSnapshots{});
     }
     if (notice.is_recipient) {
-        fault_ = notice.text;
+        fault_ = notice.message.line();
     }
     if (notice.cause) {
         stop_notice_.drop();
     }
     if (!notice.common || !is_said_elsewhere()) {
-        context_.say(notice.warning ? Severity::kWarning : Severity::kInfo, message_in(notice));
+        context_.say(notice.warning ? Severity::kWarning : Severity::kInfo, notice.message);
     }
 }
 
@@ -797,7 +799,7 @@ void Agent::on_worker_judged(const WorkerJudged& event) {
     if (outcome_ || round_.generation().counter == 0) {
         return;
     }
-    const int rank = round_.rank_of(event.local_rank);
+    const int rank = event.local_rank < 0 ? -1 : round_.rank_of(event.local_rank);
     if (event.verdict.kind == wire::VerdictKind::kDoNotRetry) {
         if (session_ == Session::kGreeted) {
             context_.send(wire::DoNotRetry{round_.generation(), rank, event.verdict.why});
@@ -819,8 +821,8 @@ void Agent::leave_as_faulty(const std::string& fault, bool by_hardware) {
 
 void Agent::on_system_failed(const SystemFailed& event) {
     if (session_ == Session::kGreeted && !outcome_) {  // the others need not wait for a node that is not coming
-        context_.send(
-            wire::Unable{context_.settings.terms.job_id, context_.settings.node.name, kExitInternal, event.what});
+        context_.send(wire::Unable{context_.settings.terms.job_id, context_.settings.node.name, kExitInternal,
+                                   event.what, context_.settings.node.user});
     }
     finish_with(own_verdict(kExitInternal, event.what));
 }

@@ -271,6 +271,15 @@ void VoterElection::on_redirect(const wire::Redirect& redirect) {
     if (own || ended || !same_job) {
         return;
     }
+    // A newcomer follows a leader of another release, which then refuses it. A node of a running job must not.
+    if (redirect.release != wire::own_release() && ballot_.latest().counter > 0) {
+        if (std::exchange(ignored_leader_, claim.leader.incarnation) != claim.leader.incarnation) {
+            const UserMessage reason = wire::release_mismatch("it", redirect.release, "this node");
+            emit(Say{Severity::kWarning,
+                     {"node " + claim.leader.name + " cannot coordinate this job", reason.what, "", reason.remedy}});
+        }
+        return;
+    }
     highest_term_seen_ = std::max(highest_term_seen_, claim.term);
     if (leader_ &&
         (!outranks(claim, *leader_) || (is<Following>() && claim.leader.incarnation == leader_->leader.incarnation))) {
@@ -356,7 +365,8 @@ void VoterElection::on_caller(PeerId caller, const wire::Message& message) {
         return;
     }
     seekers_.insert(caller);
-    if (const auto* request = std::get_if<wire::VoteRequest>(&message)) {
+    const auto* request = std::get_if<wire::VoteRequest>(&message);
+    if (request != nullptr && request->release == wire::own_release()) {
         on_vote_request(caller, *request);
     }
     if (!is<Searching>()) {

@@ -136,6 +136,8 @@ private:
     std::optional<Claim> elsewhere_;
     // A leader that has just ended, and until when redirects to it are ignored. Other nodes may not have noticed yet.
     std::optional<std::pair<Claim, Instant>> ended_;
+    // The incarnation of the last leader that was ignored for its release. Each such leader is named only once.
+    std::string ignored_leader_;
     Term highest_term_seen_ = 0;
     // The voters of the leader's last round. This node asks them who leads when the leader is lost.
     std::vector<wire::Contact> leader_round_voters_;

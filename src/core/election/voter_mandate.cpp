@@ -40,7 +40,7 @@ std::vector<wire::Contact> voters_with_spare(const Job& job, const Quorum& quoru
         return round.voters;
     }
     const auto can_vote = [&job](std::optional<PeerId> id) {
-        return id && job.roster.at(*id).is_present() && job.roster.at(*id).node().knows_revisions;
+        return id && job.roster.at(*id).is_present();
     };
     std::vector<wire::Contact> voters = {round.voters[0], round.voters[1]};
     const std::optional<PeerId> second = job.roster.find(voters[1].incarnation);

@@ -69,16 +69,17 @@ void Chronicle::on_message(const wire::Message& message, Instant now) {
             stop->reason == wire::StopReason::kFailure ? wire::RoundOutcome::kFailed : wire::RoundOutcome::kChanged,
             stop->why, now);
     } else if (const auto* notice = std::get_if<wire::Notice>(&message); notice != nullptr && notice->cause) {
+        const std::string text = notice->message.line();
         if (!std::exchange(restart_told_, true) && !rounds_.empty() &&
             rounds_.back().outcome == wire::RoundOutcome::kFailed) {
             // Replace the reason with the true cause. The failure that was noticed first may only have resulted from
             // it.
-            rounds_.back().why = notice->text.substr(0, kMostTextBytes);
+            rounds_.back().why = text.substr(0, kMostTextBytes);
         }
-        note_cause(*notice->cause, notice->text, now);
-        note(happening_of(wire::EventKind::kRestart, *notice->cause, notice->text), now);
+        note_cause(*notice->cause, text, now);
+        note(happening_of(wire::EventKind::kRestart, *notice->cause, text), now);
     } else if (notice != nullptr && !notice->excluded.empty()) {
-        note({wire::EventKind::kNodeExcluded, notice->text, notice->excluded}, now);
+        note({wire::EventKind::kNodeExcluded, notice->message.line(), notice->excluded}, now);
     }
 }
 

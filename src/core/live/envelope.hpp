@@ -21,7 +21,6 @@ struct Party {
 
     Way way = Way::kPort;
     PeerId peer = PeerId::kLocal;
-    bool is_version_1 = false;  // Whether the party speaks version 1 of the protocol (see control::Message).
 
     friend auto operator<=>(const Party&, const Party&) = default;
 };

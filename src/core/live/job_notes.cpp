@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/text.hpp"
+#include "wire/checkpoint_mark.hpp"
 #include "wire/size_note.hpp"
 
 namespace ddl::core {
@@ -16,7 +17,9 @@ std::size_t encoded_size(const wire::JobNote& note) {
 }  // namespace
 
 wire::JobNote JobNotes::put(wire::JobNote note) {
-    note.sequence = last_sequence_ + 1;
+    if (!wire::is_key_of_mark(note.key)) {
+        note.sequence = last_sequence_ + 1;
+    }
     merge(note);
     return note;
 }
@@ -37,12 +40,16 @@ bool JobNotes::merge(const wire::JobNote& note) {
         forget(known->second);
     }
     notes_[note.key] = note;
-    keys_by_time_.emplace(note.generation, note.sequence, note.key);
-    bytes_ += encoded_size(note);
-    last_sequence_ = std::max(last_sequence_, note.sequence);
-    while (bytes_ > kMaxBytes) {
-        forget(notes_.at(std::get<std::string>(*keys_by_time_.begin())));
-        has_forgotten_ = true;
+    newest_generation_ = std::max(newest_generation_, note.generation);
+    if (!wire::is_key_of_mark(note.key)) {
+        last_sequence_ = std::max(last_sequence_, note.sequence);
+    }
+    Quota& quota = quota_of(note.key);
+    quota.keys_by_time.emplace(note.generation, note.sequence, note.key);
+    quota.bytes += encoded_size(note);
+    while (quota.bytes > quota.max_bytes) {
+        forget(notes_.at(std::get<std::string>(*quota.keys_by_time.begin())));
+        quota.has_overflowed = true;
     }
     return notes_.contains(note.key);
 }
@@ -62,7 +69,7 @@ SnapshotNeeds JobNotes::snapshot_needs() const {
     std::ranges::sort(notes, {}, &wire::JobNote::time);
     SnapshotNeeds needs;
     for (const wire::JobNote& note : notes) {
-        const auto size = wire::decode_size_note(note.text);
+        const auto size = wire::decode_fields<wire::SizeNote>(note.text);
         needs.takes_snapshots = needs.takes_snapshots || (size && !size->is_finished);
         if (size && size->least_nodes > 0) {
             needs = {needs.takes_snapshots, 0, size->least_nodes, printable(size->cause)};
@@ -81,9 +88,17 @@ bool JobNotes::is_passed_over(const wire::JobNote& size_note) const {
     return size_note.generation < last_start_ && !returned_.contains(size_note.key);
 }
 
+JobNotes::Quota& JobNotes::quota_of(std::string_view key) {
+    if (key == wire::kLaunchNoteKey) {
+        return launch_id_;
+    }
+    return wire::is_key_of_mark(key) ? marks_ : others_;
+}
+
 void JobNotes::forget(const wire::JobNote& note) {
-    bytes_ -= encoded_size(note);
-    keys_by_time_.erase({note.generation, note.sequence, note.key});
+    Quota& quota = quota_of(note.key);
+    quota.bytes -= encoded_size(note);
+    quota.keys_by_time.erase({note.generation, note.sequence, note.key});
     notes_.erase(notes_.find(note.key));
 }
 

@@ -49,9 +49,6 @@ Result<Steering::Decision> decide_restart(const control::Request& request, const
     if (std::ssize(view.peers) < view.sizes.min) {
         return fail("nodes have finished and left, and too few remain for another round");
     }
-    if (!view.older_node.empty()) {
-        return fail("node " + view.older_node + " runs an older ddlaunch, which does not know this command");
-    }
     return Steering::Decision{{wire::EventKind::kSteered, "the workers restart" + asked_by(request)}, {}};
 }
 

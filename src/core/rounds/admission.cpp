@@ -93,11 +93,6 @@ UserMessage Admission::objection(const Job& job, const wire::Hello& hello) const
     const wire::JobConfig& ours = job.settings.terms;
     const wire::JobConfig& theirs = hello.terms;
     const Disagreement differs{hello.node.name, job.settings.local_name};
-    if (hello.protocol != wire::kProtocolVersion) {
-        return {.what = differs.about("the agent protocol", std::to_string(hello.protocol),
-                                      std::to_string(wire::kProtocolVersion)),
-                .remedy = "run the same ddlaunch release on both"};
-    }
     const wire::ProgramFacts own = local_program(job.roster);
     const bool other_program = are_other_programs(hello.node.program, own);
     if (theirs.job_id_typed && theirs.job_id != ours.job_id) {
@@ -200,7 +195,7 @@ void Admission::remark_on_newcomer(Job& job, PeerId id, bool first_round) {
     const std::string warning = difference + as_hint(job.settings.inference);
     const bool may_be_merged = first_round && !job.settings.inference.empty();
     if (may_be_merged) {
-        job.send(id, wire::Notice{warning, true, true});
+        job.send(id, as_notice({warning}, true));
     }
     if (may_be_merged && !std::exchange(merge_said_, true)) {
         job.say(Severity::kWarning, warning);
@@ -219,7 +214,7 @@ void Admission::correct_settings(Job& job, PeerId id, const JobSettings& held) {
     }
     const std::string text = concat({"node ", job.roster.at(id).node().name,
                                      " was started with other settings; the job keeps its own: ", join(parts, "; ")});
-    job.send(id, wire::Notice{.text = text, .warning = true, .common = true, .settings = job.settings.terms});
+    job.send(id, wire::Notice{.message = {text}, .warning = true, .common = true, .settings = job.settings.terms});
     if (id != PeerId::kLocal && ++corrections_ <= kRefusalsSaid) {
         job.say(Severity::kWarning, text);
     }

@@ -27,15 +27,6 @@ bool is_own_node_leaving(const Job& job) {
     return job.roster.contains(PeerId::kLocal) && job.roster.at(PeerId::kLocal).leaving;
 }
 
-// Releases up to 0.4.0 do not say whether --node-failure-limit was typed. The same number is no difference then.
-JobSettings settings_of(const wire::Hello& hello, const JobSettings& job) {
-    JobSettings settings = static_cast<const JobSettings&>(hello.terms);
-    if (!hello.node.knows_revisions && settings.node_failure_limit == job.node_failure_limit) {
-        settings.auto_failure_limit = job.auto_failure_limit;
-    }
-    return settings;
-}
-
 }  // namespace
 
 Coordinator::Coordinator(CoordinatorSettings settings, std::unique_ptr<Mandate> mandate, Instant now)
@@ -272,8 +263,6 @@ bool Coordinator::on_round_report(PeerId id, const wire::Message& message) {
         round->stragglers.on_answer(job_, id, *running);
     } else if (const auto* clients = std::get_if<wire::StoreClients>(&message); counts(clients)) {
         name_those_not_at_the_store(job_, id, *clients);
-    } else if (std::holds_alternative<wire::Quiet>(message)) {
-        is_report = true;  // Only agents up to 0.5.0 send it.
     } else if (const auto* silent = std::get_if<wire::Silent>(&message); counts(silent)) {
         if (const std::optional<wire::Death> hang = round->standstill.on_silent(job_, id, silent->lasted)) {
             ledger_.note_stall(job_.settings.terms.hang_timeout, job_.now);
@@ -284,6 +273,10 @@ bool Coordinator::on_round_report(PeerId id, const wire::Message& message) {
 }
 
 void Coordinator::on_hello(PeerId id, const wire::Hello& hello) {
+    if (hello.release != wire::own_release()) {
+        turn_away_other_release(id, hello);
+        return;
+    }
     const wire::JobConfig& terms = job_.settings.terms;
     if ((hello.terms.job_id_typed && hello.terms.job_id != terms.job_id) ||
         hello.terms.has_another_endpoint_than(terms)) {
@@ -322,6 +315,32 @@ void Coordinator::on_hello(PeerId id, const wire::Hello& hello) {
     }
 }
 
+// Refuses a node that runs another release. Of the two sides, the one that has not run a round yet gives way.
+void Coordinator::turn_away_other_release(PeerId id, const wire::Hello& hello) {
+    const UserMessage reason = wire::release_mismatch(hello.node.name, hello.release, job_.settings.local_name);
+    const bool is_of_this_job = job_.settings.terms.names_the_job_of(hello.terms);
+    if (!hello.knows_a_round()) {
+        refuse(id, hello.node.name, reason, is_of_this_job && is<Gathering>() && !history_.has_begun());
+        return;
+    }
+    // The node looks for the lost coordinator of its running job. If it does not name its release, it would exit at a
+    // refusal, although that job can go on.
+    if (!hello.release.empty()) {
+        job_.send(id, wire::Refused{reason.line()});
+    }
+    drop(id, reason.what);
+    // If this node has been restarted in that coordinator's place, it ends. Otherwise it might begin a second job, or
+    // keep the others from electing a coordinator.
+    const bool is_greeted = job_.roster.contains(PeerId::kLocal) && job_.roster.at(PeerId::kLocal).hello;
+    if (is_of_this_job && is<Gathering>() && is_greeted && ledger_.account(job_.now).rounds == 0) {
+        wire::JobOver over = launcher_verdict(kExitUsage, "");
+        set_reason(over, {.what = "this job is already running", .why = reason.what, .remedy = reason.remedy});
+        end_job(std::move(over));
+    } else if (!is_over()) {
+        admission_.report_unable(job_, hello.node.name, reason.line());
+    }
+}
+
 // A refusal would end a member of another job, which has only lost its coordinator and looks for it at this port.
 bool Coordinator::turn_away_other_user(PeerId id, const wire::Hello& hello) {
     if (users_.is_of_another_job(job_, hello)) {
@@ -347,7 +366,7 @@ void Coordinator::welcome(PeerId id, const wire::Hello& hello) {
     if (!job_.has_opened() && hello.record && ledger_.adopt_if_later(*hello.record, job_.now)) {
         policy_.adopt(hello.record->streak);
         policy_.adopt(hello.terms);
-        admission_.adopt_settings(job_, id, settings_of(hello, job_.settings.terms));
+        admission_.adopt_settings(job_, id, hello.terms);
     }
     if (!job_.has_opened() || hello.restart_count > policy_.restart_count()) {
         policy_.adopt(hello.restart_count, hello.restart_ages, job_.now);
@@ -363,10 +382,9 @@ void Coordinator::welcome(PeerId id, const wire::Hello& hello) {
         job_.note(wire::EventKind::kNodeJoined, job_.roster.at(id), "joined");
     }
     admission_.remark_on_newcomer(job_, id, !history_.has_begun());
-    job_.send(id,
-              wire::Welcome{job_.settings.terms.job_id, mandate_->term(), job_.settings.self, job_.has_opened(),
-                            mandate_->is_interim(), job_.settings.terms.node_multiple, job_.settings.terms.snapshots});
-    admission_.correct_settings(job_, id, settings_of(hello, job_.settings.terms));
+    job_.send(id, wire::Welcome{job_.settings.terms.job_id, mandate_->term(), job_.settings.self, job_.has_opened(),
+                                mandate_->is_interim()});
+    admission_.correct_settings(job_, id, hello.terms);
     constexpr int kFewNodes = 16;  // with more the count that is said again and again is enough
     if (id != PeerId::kLocal && is<Gathering>() && job_.settings.terms.max_nodes <= kFewNodes) {
         job_.say(Severity::kInfo, "node " + hello.node.name + " (" + job_.address_of(job_.roster.at(id)) +
@@ -507,9 +525,11 @@ void Coordinator::on_do_not_retry(PeerId id, const wire::DoNotRetry& verdict) {
     if (is_over() || verdict.generation != job_.generation || is_round_of_wrong_size()) {
         return;
     }
-    wire::JobOver over = launcher_verdict(
-        kExitDontRetry, "rank " + std::to_string(verdict.rank) + " on " + job_.roster.at(id).node().name +
-                            " reported an error that a restart cannot fix: " + verdict.why);
+    const std::string& node = job_.roster.at(id).node().name;
+    const std::string what = verdict.rank < 0 ? "a worker on " + node + " was refused: "
+                                              : "rank " + std::to_string(verdict.rank) + " on " + node +
+                                                    " reported an error that a restart cannot fix: ";
+    wire::JobOver over = launcher_verdict(kExitDontRetry, what + verdict.why);
     if (job_.size_waiver && job_.size_waiver->has_opened_round) {
         wire::JobOver postponed = std::move(job_.size_waiver->verdict_if_refused);
         job_.size_waiver.reset();

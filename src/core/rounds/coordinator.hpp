@@ -114,6 +114,7 @@ private:
     void on_time();
 
     [[nodiscard]] bool turn_away_other_user(PeerId id, const wire::Hello& hello);
+    void turn_away_other_release(PeerId id, const wire::Hello& hello);
     void welcome(PeerId id, const wire::Hello& hello);
     void refuse(PeerId id, const std::string& name, const UserMessage& reason, bool awaited = false);
     void drop(PeerId id, const std::string& why);

@@ -40,7 +40,7 @@ void Growth::tell_newcomer(Job& job, PeerId id) const {
     const CoordinatorSettings& settings = job.settings;
     const JobSizes sizes = job.sizes();
     const auto tell = [&job, id](const std::string& text) {
-        job.send(id, wire::Notice{.text = text, .wants_snapshots = job.snapshot_needs.takes_snapshots});
+        job.send(id, wire::Notice{.message = {text}, .wants_snapshots = job.snapshot_needs.takes_snapshots});
     };
     if (job.roster.at(id).excluded) {
         tell(

@@ -54,7 +54,7 @@ void Job::say(Severity severity, UserMessage message) {
 }
 
 void Job::notify_all(const std::string& text, bool warning) {
-    notify_all(wire::Notice{text, warning, true});
+    notify_all(wire::Notice{{text}, warning, true});
 }
 
 void Job::note(wire::EventKind event, const Peer& about, const std::string& what) {

@@ -64,8 +64,7 @@ bool JobUsers::add(const User& user) {
     const auto is_listed = [&user](const User& one) {
         return is_same_user(one, user);
     };
-    if (!user.is_known() || users_.size() >= wire::kMaxJobUsers ||
-        std::any_of(users_.begin(), users_.end(), is_listed)) {
+    if (users_.size() >= wire::kMaxJobUsers || std::any_of(users_.begin(), users_.end(), is_listed)) {
         return false;
     }
     users_.push_back(users_.size() + 1 < wire::kMaxJobUsers ? user : User{std::string(kAnyUser)});

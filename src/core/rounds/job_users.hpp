@@ -30,7 +30,7 @@ public:
     void on_round_opened(Job& job);
 
 private:
-    // Returns false if the user was not added, because it is unknown or already listed, or because the list is full.
+    // Returns false if the user was not added, because it is already listed or the list is full.
     [[nodiscard]] bool add(const User& user);
 
     Users users_;

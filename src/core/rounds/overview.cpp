@@ -39,9 +39,6 @@ Overview overview_of(const Job& job, const std::vector<FormerPlace>& places, wir
     for (const auto& [place, id] : order) {
         const Peer& peer = job.roster.at(id);
         view.peers.push_back(id);
-        if (peer.member && !peer.node().knows_restart) {
-            view.older_node = peer.node().name;
-        }
         view.status.nodes.push_back({.name = peer.node().name,
                                      .address = id == PeerId::kLocal ? job.settings.self.address : job.address_of(peer),
                                      .state = state_of_peer(peer, state == wire::JobState::kRunning),

@@ -3,7 +3,6 @@
 // This is a pure function of the roster, and asks no node. core/live adds the facts that only the nodes know.
 #pragma once
 
-#include <string>
 #include <vector>
 
 #include "base/ids.hpp"
@@ -22,8 +21,6 @@ struct Overview {
     bool can_hand_over = false;
     // The sizes to which `ddlaunch resize` and `ddlaunch drain` may change the job.
     JobSizes sizes{};
-    // The name of a member whose release does not support `ddlaunch restart`. It is empty if all members support it.
-    std::string older_node{};
 };
 
 // `places` lists the nodes of the current or last round, in the order of their group ranks.

@@ -108,12 +108,9 @@ std::vector<wire::Assignment> assignments_of(const Job& job, const Proposal& rou
 std::unordered_map<std::string, PeerId> members_by_address(const Job& job, const Proposal& round) {
     std::unordered_map<std::string, PeerId> members;
     for (const Candidate& node : round.order) {
-        // Skip a node that reports no user. It runs an older release, which does not check the store's clients.
-        if (node.facts.user.is_known()) {
-            members[job.roster.at(node.peer).address] = node.peer;
-            for (const std::string& address : node.facts.addresses) {
-                members.try_emplace(address, node.peer);
-            }
+        members[job.roster.at(node.peer).address] = node.peer;
+        for (const std::string& address : node.facts.addresses) {
+            members.try_emplace(address, node.peer);
         }
     }
     members.erase("");

@@ -357,11 +357,12 @@ Program choose_program(Asked& asked, const HostFacts& host) {
     return by_its_looks(asked, host);
 }
 
+// A node recognises its job by this digest even if the job runs another release, so the digest must not change.
 std::string command_digest(const Program& program) {
     std::string bytes;
     for (std::size_t i = program.python_source.empty() ? 0 : 1; i < program.argv.size(); ++i) {
         bytes += program.argv[i];
-        bytes += has_placeholder(program.argv[i]) ? "$" : "";  // to an older agent, the same text is another command
+        bytes += has_placeholder(program.argv[i]) ? "$" : "";
         bytes += '\0';
     }
     return digest(bytes);

@@ -62,7 +62,7 @@ void LiveJob::filter(core::NodeEvent event) {
         on_port_said(std::move(*said));
     } else if (const auto* gone = std::get_if<core::PortGone>(&event)) {
         readers_.erase({Way::kPort, gone->peer});
-        parts_.snapshots.on_node_gone(gone->peer);
+        parts_.snapshots.notes().on_node_gone(gone->peer);
         if (strangers_.erase(gone->peer) == 0) {
             parts_.happened(std::move(event));
         }
@@ -70,7 +70,7 @@ void LiveJob::filter(core::NodeEvent event) {
         if (std::holds_alternative<core::LinkUp>(event)) {
             readers_.erase(core::kRemoteCoordinator);
         } else if (by_link != nullptr && std::holds_alternative<wire::Welcome>(by_link->message)) {
-            parts_.snapshots.on_welcome();
+            parts_.snapshots.notes().on_welcome();
         }
         parts_.happened(std::move(event));
     }
@@ -89,7 +89,7 @@ void LiveJob::on_port_said(core::PortSaid said) {
     }
     if (std::holds_alternative<wire::Ready>(said.message) && parts_.node.coordinates()) {
         deliver(steering_.standing_orders(said.peer, parts_.node.resized_to()));
-        parts_.snapshots.on_node_ready(said.peer);
+        parts_.snapshots.notes().on_node_ready(said.peer);
     }
     parts_.happened(std::move(said));
 }
@@ -97,7 +97,7 @@ void LiveJob::on_port_said(core::PortSaid said) {
 void LiveJob::on_local_call(os::Fd fd, std::string_view bytes) {
     const core::Party caller{Way::kLocal, PeerId{++last_local_}};
     const auto asked = [this, peer = caller.peer](const control::Message& message) {
-        const core::Party from{Way::kLocal, peer, message.is_version_1};
+        const core::Party from{Way::kLocal, peer};
         const auto& request = std::get<control::Request>(message.body);
         const std::string& token = parts_.plan.rendezvous.token;
         if (request.steers() && !token.empty() && !parts_.by_starter && request.token != token) {
@@ -158,7 +158,6 @@ void LiveJob::on_message(core::Party from, control::Message message) {
     const auto stranger = from.way == Way::kPort ? strangers_.find(from.peer) : strangers_.end();
     if (stranger != strangers_.end()) {
         if (request != nullptr) {
-            from.is_version_1 = message.is_version_1;
             on_request_from_outside(stranger->second, from, message.id, std::move(*request));
         }
         return;
@@ -166,7 +165,6 @@ void LiveJob::on_message(core::Party from, control::Message message) {
     const Cases cases{
         [&](const control::Request& body) { on_request(from, message.id, body); },
         [&](const control::EventLine& body) { on_event_line(from, body); },
-        [&](const control::Marks& body) { parts_.snapshots.on_marks(from, body); },
         [&](const control::Notes& body) { parts_.snapshots.on_notes(from, body); },
         [&](const control::CheckClient& body) { client_checks_.on_question(from, message.id, body); },
         [&](const control::ClientChecked& body) { client_checks_.on_answer(from, message.id, body); },
@@ -321,7 +319,6 @@ void LiveJob::deliver(core::Envelopes envelopes) {
 }
 
 void LiveJob::send(core::Party to, control::Message message) {
-    message.is_version_1 = to.is_version_1;
     if (to == core::kThisNode) {
         parts_.loop.post([this, message = std::move(message)] { on_message(core::kThisNode, message); });
     } else if (to.way != Way::kLocal) {

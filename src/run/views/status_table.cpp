@@ -84,12 +84,6 @@ std::string_view colour_of(wire::Pace pace) {
     return pace == wire::Pace::kHung ? kRed : pace == wire::Pace::kEven ? kGreen : kYellow;
 }
 
-// Returns the round number to display. An agent of release 0.1.0 sends no round number, but the last six digits of its
-// generation count the rounds.
-std::int64_t round_shown(int round, std::uint64_t generation) {
-    return round > 0 ? round : static_cast<std::int64_t>(generation % 1'000'000);
-}
-
 template <class Kind>
 std::string words_for(Kind kind) {
     std::string words(name_of(kind));
@@ -430,7 +424,8 @@ void draw_rows(Screen& screen, const std::vector<TableRow>& rows, std::size_t ro
 }
 
 std::string round_summary(const wire::JobStatus& status) {
-    const std::int64_t round = round_shown(status.account ? status.account->rounds : 0, status.generation);
+    const int own_round = status.rounds.empty() ? 0 : status.rounds.back().round;
+    const std::int64_t round = std::max(status.account ? status.account->rounds : 0, own_round);
     if (status.state == wire::JobState::kNoCoordinator) {
         return filled("showing only this node; its last round was {}", {round});
     }
@@ -597,7 +592,7 @@ void draw_history(Screen& screen, const wire::JobStatus& status, std::size_t mos
         screen.add(age >= kDayMs ? filled("{}d ago", {age / kDayMs})
                                  : os::time_of_day(os::WallTime(std::chrono::milliseconds(one.time_ms))));
         screen.move_to(10);
-        screen.add(std::to_string(round_shown(one.round.value_or(0), one.generation)) + " ").move_to(17);
+        screen.add(std::to_string(one.round.value_or(0)) + " ").move_to(17);
         screen.add(words_for(one.event), colour_of(one.event)).add(" ").move_to(32);
         const bool needs_host = one.event == wire::EventKind::kWarning || one.event == wire::EventKind::kWriteFailed;
         const std::string text = needs_host         ? filled("{}: {}", {one.host, one.text})

@@ -25,8 +25,8 @@ template <class Column>
 class ColumnArchive {
 public:
     // When reading, pass the size of the whole input as `text_bytes`. It limits how much memory decoded lists may take.
-    ColumnArchive(FindColumn<Column> find, bool has_stacks_as_text, std::size_t text_bytes = 0)
-        : find_(std::move(find)), has_stacks_as_text_(has_stacks_as_text), room_(64 * text_bytes) {
+    explicit ColumnArchive(FindColumn<Column> find, std::size_t text_bytes = 0)
+        : find_(std::move(find)), room_(64 * text_bytes) {
     }
 
     void operator()(std::string_view name, auto& value) {
@@ -83,15 +83,6 @@ private:
         visit(name);
         auto next = names.begin();
         ((name == *next++ ? (*this)(name, kWrites ? std::get<T>(value) : value.template emplace<T>()) : void()), ...);
-    }
-    void visit(Stack& stack) {
-        if (!has_stacks_as_text_) {
-            fields(*this, stack);
-            return;
-        }
-        std::string text = stack_text(stack);
-        visit(text);
-        stack = parse_stack(text);
     }
     void visit(Duration& value) {
         std::int64_t count = value.count();
@@ -155,14 +146,9 @@ private:
     }
 
     FindColumn<Column> find_;
-    bool has_stacks_as_text_;
     std::size_t room_;
     std::string path_;
     bool is_intact_ = true;
 };
-
-// These functions encode and decode requests and replies in the format of releases 0.1.0 and 0.2.0 (version_1.cpp).
-[[nodiscard]] std::string encode_version_1(Message message);
-[[nodiscard]] std::optional<Message> decode_version_1(std::string_view text);
 
 }  // namespace ddl::wire::control

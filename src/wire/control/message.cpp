@@ -13,7 +13,7 @@ constexpr auto kind_names(const Command& /*tag*/) {
 }
 constexpr auto kind_names(const Body& /*tag*/) {
     return std::to_array<std::string_view>({"", "request", "status", "done", "refusal", "report_ranks", "report",
-                                            "leave", "set_size", "event", "marks", "check_client", "client_checked",
+                                            "leave", "set_size", "event", "check_client", "client_checked",
                                             "import_record_wanted", "import_record", "notes", "resumes", "witness_work",
                                             "work_stopped"});
 }
@@ -33,7 +33,6 @@ DDL_FIELDS(WorkStopped, generation)
 DDL_FIELDS(Leave, reason, job_stops)
 DDL_FIELDS(SetSize, nodes, reason)
 DDL_FIELDS(EventLine, line)
-DDL_FIELDS(Marks, encoded, launch)
 DDL_FIELDS(Notes, encoded, launch)
 DDL_FIELDS(ImportRecordWanted, known)
 DDL_FIELDS(ImportRecord, encoded)
@@ -45,14 +44,12 @@ namespace {
 // This mark begins each column. It cannot occur in a value, because a "%" there is always followed by hex digits.
 constexpr std::string_view kColumnMark = "%!";
 
-// Encodes a message as named columns. A request is preceded by its encoding in version 1 of the format, so that an
-// agent of 0.2.0 or earlier understands it too. Such an agent ignores the columns that follow.
 std::string encode_columns(Message& message) {
     std::unordered_map<std::string, std::string> columns;
-    ColumnArchive<std::string> archive([&columns](const std::string& path) { return &columns[path]; }, false);
+    ColumnArchive<std::string> archive([&columns](const std::string& path) { return &columns[path]; });
     archive("id", message.id);
     archive("body", message.body);
-    std::string text = std::holds_alternative<Request>(message.body) ? encode_version_1(message) : "";
+    std::string text;
     for (const auto& [path, values] : columns) {
         text.append(kColumnMark).append(path).append("=").append(values);
     }
@@ -72,7 +69,7 @@ std::optional<Message> decode_columns(std::string_view text) {
         const auto found = columns.find(path);
         return found == columns.end() ? nullptr : &found->second;
     };
-    ColumnArchive<std::string_view> archive(find, false, text.size());
+    ColumnArchive<std::string_view> archive(find, text.size());
     Message message;
     archive("id", message.id);
     archive("body", message.body);
@@ -83,7 +80,7 @@ std::optional<Message> decode_columns(std::string_view text) {
 
 std::vector<ControlChunk> chunks_of(Message message) {
     constexpr std::size_t kChunkBytes = kMaxMessageBytes / 2;
-    const std::string text = message.is_version_1 ? encode_version_1(std::move(message)) : encode_columns(message);
+    const std::string text = encode_columns(message);
     std::vector<ControlChunk> chunks;
     for (std::size_t at = 0; at < text.size(); at += kChunkBytes) {
         chunks.push_back({text.substr(at, kChunkBytes), at + kChunkBytes < text.size()});
@@ -98,8 +95,7 @@ Result<std::optional<Message>> Reader::take(const ControlChunk& chunk) {
     }
     const std::string text = std::exchange(text_, {});
     const std::size_t columns = text.find(kColumnMark);
-    auto message =
-        columns == std::string::npos ? decode_version_1(text) : decode_columns(std::string_view(text).substr(columns));
+    auto message = columns == std::string::npos ? std::nullopt : decode_columns(std::string_view(text).substr(columns));
     if (chunk.more || !message) {
         return fail("the message is damaged, or comes from another version of ddlaunch");
     }

@@ -114,14 +114,9 @@ struct SetSize {
 struct EventLine {
     std::string line;
 };
-// In Marks and Notes, `launch` is the id of the launch to which the contents belong (core/live/job_memory.hpp). Release
-// 0.5.0 does not send that field.
-struct Marks {
-    std::string encoded;  // all checkpoint marks that the sender has
-    std::uint64_t launch = 0;
-};
 struct Notes {
     std::string encoded;  // An encoded NoteAnswer with the workers' new notes (wire/job_note.hpp).
+    // The id of the launch to which the notes belong (core/live/job_memory.hpp).
     std::uint64_t launch = 0;
 };
 
@@ -151,13 +146,12 @@ struct ClientChecked {
 };
 
 using Body = std::variant<Unknown, Request, JobStatus, Done, Refusal, ReportRanks, NodeReport, Leave, SetSize,
-                          EventLine, Marks, CheckClient, ClientChecked, ImportRecordWanted, ImportRecord, Notes,
-                          Resumes, WitnessWork, WorkStopped>;
+                          EventLine, CheckClient, ClientChecked, ImportRecordWanted, ImportRecord, Notes, Resumes,
+                          WitnessWork, WorkStopped>;
 
 struct Message {
     Body body;
-    std::uint64_t id = 0;       // A reply has the same id as its request.
-    bool is_version_1 = false;  // Whether the message uses the format of release 0.2.0 and earlier.
+    std::uint64_t id = 0;  // A reply has the same id as its request.
 };
 
 [[nodiscard]] std::vector<ControlChunk> chunks_of(Message message);

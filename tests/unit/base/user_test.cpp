@@ -24,12 +24,12 @@ TEST(User, IsTheSameByNameAndElseByUid) {
     EXPECT_FALSE(is_same_user({"ann"}, {}));
 }
 
-TEST(User, IsAdmittedIfListedOrNotKnown) {
+TEST(User, IsAdmittedOnlyIfListed) {
     const Users users = {{"ann", 1000}, {"bob"}, {"", 7}};
     EXPECT_TRUE(is_admitted({"bob", 1}, users));
     EXPECT_TRUE(is_admitted({"carl", 7}, users));
     EXPECT_FALSE(is_admitted({"carl", 8}, users));
-    EXPECT_TRUE(is_admitted({}, users));
+    EXPECT_FALSE(is_admitted({}, users));
     EXPECT_TRUE(is_admitted({"", 8}, {{"ann", 1000}, {std::string(kAnyUser)}}));
 }
 

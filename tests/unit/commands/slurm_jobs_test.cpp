@@ -22,10 +22,6 @@ TEST(SlurmJobs, OneJobMayHaveAStepOnEachNode) {
               "b");
 }
 
-TEST(SlurmJobs, AnOlderAgentIsKnownByItsJobId) {
-    EXPECT_EQ(chosen_agent("8", {agent_in("", "demo", "a"), agent_in("", "8.0", "b")}), "b");
-}
-
 TEST(SlurmJobs, NoJobIsSteeredByGuess) {
     const std::vector<QueuedJob> queue = parse_squeue("8|8|0|root|RUNNING|1:00|h[0-1]|None");
     const std::vector<FoundAgent> one_answers = {agent_in("8.1", "j", "a")};

@@ -2,6 +2,7 @@
 #include <gmock/gmock.h>
 
 #include "core/rounds/restart_policy.hpp"
+#include "support/stack_text.hpp"
 #include "unit/core/agent_harness.hpp"
 
 namespace ddl::core {

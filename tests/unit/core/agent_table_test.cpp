@@ -34,7 +34,7 @@ const std::vector<std::pair<std::string, Happen>>& events() {
         {"awaited", event(RoundAwaited{{0, 1}})},
         {"welcome", message(wire::Welcome{"job", 0, {}})},
         {"refused", message(wire::Refused{"no"})},
-        {"notice", message(wire::Notice{"hear"})},
+        {"notice", message(wire::Notice{{"hear"}})},
         {"assignment", message(AgentHarness::assignment(2))},
         {"old assignment", message(AgentHarness::assignment(0))},
         {"stop", message(wire::Stop{{0, 1}, StopReason::kFailure, "why"})},

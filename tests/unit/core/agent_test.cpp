@@ -23,7 +23,7 @@ TEST(Agent, IntroducesItselfAsANewcomer) {
     AgentHarness agent;
     agent.join();
     const auto hello = agent.last_message<wire::Hello>();
-    EXPECT_EQ(hello.protocol, wire::kProtocolVersion);
+    EXPECT_EQ(hello.release, wire::own_release());
     EXPECT_EQ(hello.terms, agent_settings().terms);
     EXPECT_EQ(hello.node.name, "n1");
     EXPECT_EQ(hello.node.connection_address, "10.0.0.2");

@@ -2,6 +2,7 @@
 #include <gmock/gmock.h>
 
 #include "core/stacks/traces.hpp"
+#include "support/stack_text.hpp"
 #include "unit/core/coordinator_harness.hpp"
 
 namespace ddl::core {

@@ -51,8 +51,6 @@ struct Mismatch {
 
 TEST(Coordinator, RefusesEachMismatchWithBothNodesAndTheFlagToGive) {
     const Mismatch kCases[] = {
-        {[](wire::Hello& h) { h.protocol = 1; },
-         "the agent protocol is 1 on n1 but 6 on n0; run the same ddlaunch release on both"},
         {[](wire::Hello& h) { h.terms.job_id = "x", h.terms.job_id_typed = true; },
          "--rdzv-id is x on n1 but job on n0; try --rdzv-id job on n1"},
         {[](wire::Hello& h) { h.terms.min_nodes = 1; }, "--nnodes is 1:3 on n1 but 2:3 on n0; try --nnodes 2:3 on n1"},
@@ -117,7 +115,8 @@ TEST(Coordinator, TellsWhoeverWaitsForTheNodeThatItWasRefused) {
     wire::Hello hello = coordinator.hello(2);
     hello.terms.max_nodes = 4;
     EXPECT_EQ(coordinator.say(2, hello), "say, 1:notice, 2:refused, drop 2");
-    EXPECT_THAT(coordinator.sent<wire::Notice>(1).text, HasSubstr("n2 (10.0.0.3) was refused: --nnodes is 3:4 on n2"));
+    EXPECT_THAT(coordinator.sent<wire::Notice>(1).message.line(),
+                HasSubstr("n2 (10.0.0.3) was refused: --nnodes is 3:4 on n2"));
 }
 
 TEST(Coordinator, AcceptsTheSameIdTyped) {
@@ -171,11 +170,12 @@ TEST(Coordinator, SaysWhatToTypeElsewhereWhileNobodyHasCome) {
     C coordinator(settings);
     coordinator.gather();
     coordinator.time();
-    EXPECT_THAT(coordinator.sent<wire::Notice>(0).text, HasSubstr("1 of 3 nodes present: n0; missing 2 nodes"));
-    EXPECT_THAT(coordinator.sent<wire::Notice>(0).text, HasSubstr("; type this"));
+    EXPECT_THAT(coordinator.sent<wire::Notice>(0).message.line(),
+                HasSubstr("1 of 3 nodes present: n0; missing 2 nodes"));
+    EXPECT_THAT(coordinator.sent<wire::Notice>(0).message.line(), HasSubstr("; type this"));
     coordinator.join(1);
     coordinator.time();
-    EXPECT_THAT(coordinator.sent<wire::Notice>(0).text, Not(HasSubstr("type this")));
+    EXPECT_THAT(coordinator.sent<wire::Notice>(0).message.line(), Not(HasSubstr("type this")));
 }
 
 TEST(Coordinator, DoesNotSayWhatToTypeElsewhereAfterARefusal) {
@@ -188,8 +188,8 @@ TEST(Coordinator, DoesNotSayWhatToTypeElsewhereAfterARefusal) {
     hello.terms.command_digest = "other";
     coordinator.say(1, hello);
     coordinator.time();
-    EXPECT_THAT(coordinator.sent<wire::Notice>(0).text, HasSubstr("it was refused"));
-    EXPECT_THAT(coordinator.sent<wire::Notice>(0).text, Not(HasSubstr("type this")));
+    EXPECT_THAT(coordinator.sent<wire::Notice>(0).message.line(), HasSubstr("it was refused"));
+    EXPECT_THAT(coordinator.sent<wire::Notice>(0).message.line(), Not(HasSubstr("type this")));
 }
 
 TEST(Coordinator, SaysWhatWasInferredWhileAloneAndWhereArgumentsDiffer) {
@@ -199,7 +199,7 @@ TEST(Coordinator, SaysWhatWasInferredWhileAloneAndWhereArgumentsDiffer) {
     coordinator.gather();
     coordinator.time();
     EXPECT_LE(coordinator.now(), Instant{} + std::chrono::seconds(3));
-    EXPECT_THAT(coordinator.sent<wire::Notice>(0).text, HasSubstr("; inferred"));
+    EXPECT_THAT(coordinator.sent<wire::Notice>(0).message.line(), HasSubstr("; inferred"));
     for (const int peer : {1, 2, 3}) {
         const bool differs = peer > 1;
         wire::Hello hello = coordinator.hello(peer);
@@ -212,7 +212,7 @@ TEST(Coordinator, SaysWhatWasInferredWhileAloneAndWhereArgumentsDiffer) {
         ASSERT_EQ(coordinator.count_sent<wire::Notice>(peer), differs ? 1 : 0);
         if (differs) {
             EXPECT_TRUE(coordinator.sent<wire::Notice>(peer).warning);
-            EXPECT_THAT(coordinator.sent<wire::Notice>(peer).text, HasSubstr("; inferred"));
+            EXPECT_THAT(coordinator.sent<wire::Notice>(peer).message.line(), HasSubstr("; inferred"));
         }
     }
 }
@@ -378,7 +378,8 @@ TEST(Coordinator, SettlesOnlyWhenAllHaveReported) {
     EXPECT_EQ(coordinator.say(0, C::ready(0, 1)), "-");
     EXPECT_EQ(coordinator.say(1, C::ready(1, 1)), "0:notice, 1:notice, 0:assignment 2, 1:assignment 2");
     EXPECT_EQ(coordinator.sent<wire::Assignment>(1).restart_count, 1);
-    EXPECT_EQ(coordinator.sent<wire::Notice>(1).text, "rank 0 on n0 (pid 0) exited with code 1; restart 1 of 3");
+    EXPECT_EQ(coordinator.sent<wire::Notice>(1).message.line(),
+              "rank 0 on n0 (pid 0) exited with code 1; restart 1 of 3");
 }
 
 TEST(Coordinator, DropsWhatIsSaidOfAnOlderRound) {
@@ -529,7 +530,7 @@ TEST(Coordinator, DoesNotCallABackOffAWaitForNodes) {
     }
     coordinator.advance(milliseconds(10'001));
     coordinator.text(TimePassed{});
-    EXPECT_EQ(coordinator.sent<wire::Notice>(0).text, "the next round begins in 15 s");
+    EXPECT_EQ(coordinator.sent<wire::Notice>(0).message.line(), "the next round begins in 15 s");
 }
 
 // ---- growth -----------------------------------------------------------------------------------------------------
@@ -598,7 +599,7 @@ TEST(Coordinator, TellsEachSurvivorOnceOfTheRestartForTheLostCoordinator) {
     coordinator.join(0);
     EXPECT_EQ(greet(1, survivor(coordinator, 1, 6, 1, 0)), 1);
     const auto notice = coordinator.sent<wire::Notice>(1);
-    EXPECT_THAT(notice.text, HasSubstr("it was the coordinator"));
+    EXPECT_THAT(notice.message.line(), HasSubstr("it was the coordinator"));
     EXPECT_EQ(greet(2, survivor(coordinator, 2, 6, 2, 0)), 1);
     EXPECT_EQ(coordinator.sent<wire::Notice>(2), notice);
     EXPECT_EQ(greet(3, coordinator.hello(3)), 0);               // it was not in the job then
@@ -617,7 +618,7 @@ TEST(Coordinator, NamesAsLostWhoHasOpenedTheSurvivorsRound) {
     hello.config.voters = {{"n7", "process of n7", "10.0.0.8", 1000}};
     coordinator.arrive(1);
     coordinator.say(1, hello);
-    EXPECT_THAT(coordinator.sent<wire::Notice>(1).text, HasSubstr("node n7 was lost"));
+    EXPECT_THAT(coordinator.sent<wire::Notice>(1).message.line(), HasSubstr("node n7 was lost"));
 }
 
 TEST(Coordinator, NumbersALaterRoundAboveALateSurvivorsLast) {
@@ -703,7 +704,7 @@ TEST(Coordinator, ShowsManyNodesAsARange) {
         coordinator.join(peer);
     }
     coordinator.time();
-    const std::string text = coordinator.sent<wire::Notice>(0).text;
+    const std::string text = coordinator.sent<wire::Notice>(0).message.line();
     EXPECT_THAT(text, HasSubstr("20 of 40 nodes present: n[0-19]; missing 20 nodes; 590 s left"));
 }
 
@@ -712,7 +713,7 @@ TEST(Coordinator, TellsHowLongItStillWaits) {
     coordinator.gather();
     coordinator.advance(milliseconds(10'001));
     coordinator.text(TimePassed{});
-    EXPECT_EQ(coordinator.sent<wire::Notice>(0).text,
+    EXPECT_EQ(coordinator.sent<wire::Notice>(0).message.line(),
               "waiting for nodes at h0:29400: 1 of 3 nodes present (minimum 2): n0; missing 1 node; 590 s left");
 }
 

@@ -13,6 +13,7 @@
 #include "core/stacks/waits.hpp"
 
 #include "restart_policy_harness.hpp"
+#include "support/stack_text.hpp"
 
 namespace ddl::core {
 namespace {

@@ -19,7 +19,7 @@ TEST(Verdict, AnUnfitNodeIsLostForTheJobAndRefusedAfterwards) {
     EXPECT_EQ(coordinator.say(1, wire::Leaving{SIGTERM, "ECC errors"}), "0:stop failure");
     EXPECT_EQ(coordinator.say(0, coordinator.ready(0, 1)), "-") << "n1 still ends its workers";
     coordinator.gone(1);
-    EXPECT_THAT(coordinator.sent<wire::Notice>(0).text,
+    EXPECT_THAT(coordinator.sent<wire::Notice>(0).message.line(),
                 HasSubstr("node n1 was removed as faulty (ECC errors); restart 1 of 3"));
     coordinator.arrive(5);
     EXPECT_EQ(coordinator.say(5, coordinator.hello(1)), "say, 5:refused, drop 5");
@@ -196,7 +196,7 @@ TEST(EndOfTime, IsAnnouncedByTheFirstNode) {
 TEST(EndOfTime, WaitsForARoundAndIsNoNewsToAShortJob) {
     AgentHarness between(ending_in(seconds(500)));
     between.wait_again();
-    between.hear(wire::Notice{.text = "restart 1 of 3", .cause = wire::Death{}});
+    between.hear(wire::Notice{.message = {"restart 1 of 3"}, .cause = wire::Death{}});
     EXPECT_EQ(between.time(), "-");
     EXPECT_EQ(between.time(), "-");
     EXPECT_EQ(between.now(), Instant{} + seconds(385));

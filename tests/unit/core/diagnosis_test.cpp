@@ -5,6 +5,7 @@
 
 #include "core/stacks/sample_history.hpp"
 #include "core/stacks/stuck_ranks.hpp"
+#include "support/stack_text.hpp"
 
 namespace ddl::core {
 namespace {

@@ -90,9 +90,6 @@ inline std::string text_of(const wire::Message& message) {
         std::string operator()(const wire::StoreClients& m) const {
             return "store used by " + std::to_string(m.addresses.size());
         }
-        std::string operator()(const wire::Quiet& m) const {
-            return m.over ? "writes" : "quiet";
-        }
         std::string operator()(const wire::WhoRuns&) const {
             return "who runs";
         }

@@ -129,8 +129,8 @@ TEST_F(HangAlarmTest, TheDefaultWarnsAtDoublingIntervalsAndEndsNothing) {
     EXPECT_THAT(said_at_, ElementsAre(60, 120, 240, 480, 960, 1920));
     EXPECT_EQ(inspected_at_, said_at_);
     EXPECT_TRUE(last_.warning);
-    EXPECT_THAT(last_.text, StartsWith("the job has hung for 1920 s: rank 1 is late; rank 1 is in load"));
-    EXPECT_THAT(last_.text, HasSubstr("`ddlaunch restart`, or let --hang-timeout=auto"));
+    EXPECT_THAT(last_.message.line(), StartsWith("the job has hung for 1920 s: rank 1 is late; rank 1 is in load"));
+    EXPECT_THAT(last_.message.line(), HasSubstr("`ddlaunch restart`, or let --hang-timeout=auto"));
 }
 
 TEST_F(HangAlarmTest, ASecondHangIsNamedAsSoonAsTheFirst) {
@@ -139,7 +139,7 @@ TEST_F(HangAlarmTest, ASecondHangIsNamedAsSoonAsTheFirst) {
     run_until(1000s);
     begin(JobWork::kWaitsOutside, 100s);
     run_until(100s);
-    EXPECT_THAT(last_.text, StartsWith("the job works again"));
+    EXPECT_THAT(last_.message.line(), StartsWith("the job works again"));
     run_until(170s);
     EXPECT_THAT(said_at_, ElementsAre(20, 160));
 }
@@ -150,7 +150,7 @@ TEST_F(HangAlarmTest, TheWarningSaysWhenOutputKeepsADurationFromFiring) {
         prints_ = prints;
         begin(JobWork::kDeadlocked, 0s);
         run_until(60s);
-        EXPECT_THAT(last_.text,
+        EXPECT_THAT(last_.message.line(),
                     HasSubstr(prints ? "keeps printing; use --hang-timeout=auto,600s" : "after 600 s without"));
     }
 }
@@ -214,7 +214,7 @@ TEST_F(HangAlarmTest, WorkDuringAPauseOfTheStepsLengthensItsLimitTo30Minutes) {
     EXPECT_EQ(limit_with_steps({.step = 3}, JobWork::kWaitsOutside, 48h), 1800);
     EXPECT_THAT(said_at_, ElementsAre(20));
     EXPECT_FALSE(last_.warning);
-    EXPECT_THAT(last_.text, HasSubstr("rank 1 is working"));
+    EXPECT_THAT(last_.message.line(), HasSubstr("rank 1 is working"));
 }
 
 TEST_F(HangAlarmTest, ANodeThatDoesNotAnswerMayBeWorking) {
@@ -243,9 +243,10 @@ TEST_F(HangAlarmTest, APauseOfTheStepsIsNamedAfter20SecondsAndSoIsItsEnd) {
     EXPECT_EQ(job_.next_deadline(), std::nullopt) << "n1 still makes steps";
     tell(1, {true, true, 0s, 1s});
     run_until(30s);
-    EXPECT_THAT(last_.text, StartsWith("no step for 20 s (the longest earlier pause was 1 s): rank 1 is stuck; "));
+    EXPECT_THAT(last_.message.line(),
+                StartsWith("no step for 20 s (the longest earlier pause was 1 s): rank 1 is stuck; "));
     tell(1, {.is_reporting = true});
-    EXPECT_EQ(job_.sent<wire::Notice>(1).text, "the job makes steps again after 30 s");
+    EXPECT_EQ(job_.sent<wire::Notice>(1).message.line(), "the job makes steps again after 30 s");
     EXPECT_EQ(job_.next_deadline(), std::nullopt);
 }
 

@@ -3,6 +3,8 @@
 
 #include <gmock/gmock.h>
 
+#include "support/stack_text.hpp"
+
 namespace ddl::core {
 namespace {
 
@@ -123,7 +125,7 @@ TEST(HangJudge, MissingEvidenceIsNoHang) {
     may_compute.activity->idle_for = 0s;
     EXPECT_EQ(judged({in_collective(), may_compute}).state, JobWork::kUnknown);
     EXPECT_THAT(judged({in_collective(), may_compute}).ranks, ElementsAre());
-    EXPECT_EQ(judged({loading(kLock), {.state = wire::RankState::kRunning}}).state, JobWork::kUnknown) << "of 0.5.0";
+    EXPECT_EQ(judged({loading(kLock), {.state = wire::RankState::kRunning}}).state, JobWork::kUnknown) << "no activity";
     wire::JobStatus job = job_with({in_collective(), loading(kLock)});
     job.nodes.push_back({.answered = false, .group_rank = 2});
     EXPECT_EQ(judge_hang(job, kRecentWork).state, JobWork::kUnknown);

@@ -1,10 +1,9 @@
 // Every job-wide setting reaches the hello, the comparison and the debug log.
 #include <gmock/gmock.h>
 
-#include "agent_harness.hpp"
-#include "core/replay/record.hpp"
 #include "core/rounds/admission.hpp"
 #include "job_fixture.hpp"
+#include "scenario/recorded.hpp"
 
 namespace ddl::core {
 namespace {
@@ -37,7 +36,8 @@ TEST(JobSettings, EachCrossesTheWireAndTheDebugLog) {
         EXPECT_TRUE(std::get<wire::Hello>(reader.next()->value_or(wire::Beat())) == hello) << info.key;
         NodeSettings node;
         node.coordinator.terms = hello.terms;
-        EXPECT_TRUE(recorded_settings(record(node))->coordinator.terms == hello.terms) << info.key;
+        const auto back = scenario::recorded<StartRecord>(record_line(StartRecord{0, "", {}, node}));
+        EXPECT_TRUE(back && back->settings.coordinator.terms == hello.terms) << info.key;
     }
 }
 
@@ -53,7 +53,7 @@ TEST(JobSettings, EachDifferenceIsNamedAndOnlyAFewRefuseANode) {
             Admission().correct_settings(job, PeerId{1}, settings);
             const wire::Notice notice = notice_in(job.effects.at(0));
             EXPECT_TRUE(notice.warning && notice.settings == JobSettings(job.settings.terms)) << info.key;
-            text = notice.text;
+            text = notice.message.line();
         } else {
             refusing.push_back(info.key);
         }
@@ -61,14 +61,6 @@ TEST(JobSettings, EachDifferenceIsNamedAndOnlyAFewRefuseANode) {
     }
     EXPECT_THAT(refusing, ::testing::ElementsAre("max_restarts", "hang_timeout_ns", "auto_hang_timeout",
                                                  "node_multiple", "snapshots", "lease_ns", "takeover"));
-}
-
-TEST(JobSettings, AnAgentWithSnapshotsLeavesACoordinatorThatDoesNotKnowThem) {
-    AgentSettings settings = agent_settings();
-    settings.terms.snapshots = true;
-    Agent agent(settings, Instant());
-    static_cast<void>(agent.step(SessionUp{"10.0.0.2", false}, Instant()));
-    EXPECT_THAT(text_of(agent.step(FromCoordinator{wire::Welcome{}}, Instant())), ::testing::HasSubstr("finish 2"));
 }
 
 TEST(JobSettings, ANewHostTakesThoseOfTheSurvivors) {
@@ -81,7 +73,7 @@ TEST(JobSettings, ANewHostTakesThoseOfTheSurvivors) {
     EXPECT_EQ(job.settings.terms.no_restart_codes, first.no_restart_codes);
     ASSERT_EQ(job.effects.size(), 1U);
     EXPECT_EQ(
-        notice_in(job.effects[0]).text,
+        notice_in(job.effects[0]).message.line(),
         "node n0 was started with other settings; the job keeps its own: --no-restart-exit-codes is 3-5, not none");
 }
 

@@ -8,7 +8,6 @@
 #include "core/live/job_notes.hpp"
 #include "core/live/steering.hpp"
 #include "core/rounds/sick_nodes.hpp"
-#include "unit/core/agent_harness.hpp"
 #include "unit/core/coordinator_harness.hpp"
 #include "unit/core/job_fixture.hpp"
 #include "wire/size_note.hpp"
@@ -101,9 +100,9 @@ TEST(JobSizes, FollowFromTheNotesOfAllTrainings) {
     EXPECT_EQ(notes.snapshot_needs(), SnapshotNeeds{true});
 }
 
-TEST(JobSizes, FollowFromANoteWithOrWithoutItsLastField) {
+TEST(JobSizes, FollowFromANote) {
     JobNotes notes;
-    notes.put({"size/1", wire::encode_words({0, 2, 2, 12}) + "flat buffers"});
+    notes.put({"size/1", wire::encode_fields(wire::SizeNote{false, 2, 2, "flat buffers"})});
     EXPECT_EQ(notes.snapshot_needs(), only_at(2));
     notes.put({"size/1", wire::encode_fields(wire::SizeNote{false, 2, 2, "flat buffers", true})});
     EXPECT_EQ(notes.snapshot_needs(), with_own_checkpoint(only_at(2)));
@@ -143,7 +142,7 @@ TEST(JobSizes, LimitExclusions) {
 TEST(NodeMultiple, AnArrivalThatCannotBeUsedCostsNoRestart) {
     CoordinatorHarness job = running(2, 2);
     job.join(2);
-    EXPECT_THAT(job.sent<wire::Notice>(2).text, HasSubstr("--node-multiple"));
+    EXPECT_THAT(job.sent<wire::Notice>(2).message.line(), HasSubstr("--node-multiple"));
     EXPECT_EQ(after(job, 10), "-");
     job.join(3);
     EXPECT_EQ(after(job, 1), kBothStop);
@@ -161,19 +160,11 @@ TEST(NodeMultiple, ALossSetsASurvivorAside) {
     EXPECT_EQ(after(job, 10), "-");
 }
 
-TEST(NodeMultiple, AnAgentLeavesACoordinatorThatDoesNotKnowIt) {
-    AgentSettings settings = agent_settings();
-    settings.terms.node_multiple = 2;
-    Agent agent(settings, Instant());
-    static_cast<void>(agent.step(SessionUp{"10.0.0.2", false}, Instant()));
-    EXPECT_THAT(text_of(agent.step(FromCoordinator{wire::Welcome{}}, Instant())), HasSubstr("finish 2"));
-}
-
 TEST(KeptSize, ArrivalsWaitUntilALaterTrainingCanUseThem) {
     CoordinatorHarness job = running(2);
     job.step(only_at(2));
     job.join(2);
-    EXPECT_THAT(job.sent<wire::Notice>(2).text, AllOf(HasSubstr("flat buffers"), HasSubstr("spare")));
+    EXPECT_THAT(job.sent<wire::Notice>(2).message.line(), AllOf(HasSubstr("flat buffers"), HasSubstr("spare")));
     EXPECT_EQ(after(job, 10), "-");
     job.step(SnapshotNeeds{});
     EXPECT_EQ(after(job, 10), "-");
@@ -277,7 +268,7 @@ protected:
 
 TEST_F(WaivedSize, CostsNoFurtherRestartAndIsAnnounced) {
     EXPECT_EQ(job_.sent<wire::Assignment>(0).restart_count, 1);
-    EXPECT_THAT(job_.sent<wire::Notice>(0).text, HasSubstr("world size 1"));
+    EXPECT_THAT(job_.sent<wire::Notice>(0).message.line(), HasSubstr("world size 1"));
 }
 
 TEST_F(WaivedSize, EndsWhenTheProgramGoesOn) {

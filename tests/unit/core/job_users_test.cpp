@@ -37,7 +37,7 @@ protected:
 TEST_F(UsersOfAJob, AreThoseOfItsFirstRound) {
     run("bob");
     EXPECT_THAT(job_.sent<wire::Assignment>(1).job_users, ElementsAre(User{"ann"}, User{"bob"}));
-    EXPECT_THAT(job_.sent<wire::Notice>(1).text, HasSubstr("ann on n0, bob on n1"));
+    EXPECT_THAT(job_.sent<wire::Notice>(1).message.line(), HasSubstr("ann on n0, bob on n1"));
     EXPECT_FALSE(joins(2, "carl"));
     EXPECT_THAT(job_.sent<wire::Refused>(2).reason, HasSubstr("--allow-users=carl"));
     EXPECT_TRUE(joins(3, "bob"));

@@ -5,6 +5,7 @@
 
 #include <gmock/gmock.h>
 
+#include "support/stack_text.hpp"
 #include "unit/core/agent_harness.hpp"
 #include "unit/core/coordinator_harness.hpp"
 #include "unit/core/job_fixture.hpp"
@@ -67,6 +68,7 @@ TEST(Roster, CountsAndIndexesAgreeWithAWalk) {
             wire::Hello hello;
             hello.node.name = key();
             hello.node.incarnation = key();
+            hello.node.user = {"ann"};
             roster.greet(id, hello);
         } else if (action == 2) {
             roster.remove(id);

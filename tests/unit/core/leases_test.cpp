@@ -298,8 +298,9 @@ TEST(CoordinatorQuorum, SaysWhatItWaitsForThoughMinNodesAreHere) {
     coordinator.say(0, C::ready(0, 1));
     coordinator.advance(seconds(11));
     coordinator.step(TimePassed{});
-    EXPECT_THAT(coordinator.sent<wire::Notice>(0).text, AllOf(HasSubstr("1 of 3 nodes present (minimum 1): n0"),
-                                                              HasSubstr("1 of the 3 voting nodes are present, 2")));
+    EXPECT_THAT(
+        coordinator.sent<wire::Notice>(0).message.line(),
+        AllOf(HasSubstr("1 of 3 nodes present (minimum 1): n0"), HasSubstr("1 of the 3 voting nodes are present, 2")));
 }
 
 TEST(CoordinatorQuorum, WithoutOneItsVerdictIsDoubtful) {
@@ -347,7 +348,7 @@ TEST(CoordinatorQuorum, GrowsAtACheckpointWhenToldTo) {
     C coordinator(settings);
     coordinator.run();
     coordinator.join(2);
-    EXPECT_THAT(coordinator.sent<wire::Notice>(2).text, HasSubstr("600 s at the latest"));
+    EXPECT_THAT(coordinator.sent<wire::Notice>(2).message.line(), HasSubstr("600 s at the latest"));
     coordinator.say(1, wire::CheckpointDone{{0, 1}});
     EXPECT_THAT(coordinator.text(TimePassed{}), HasSubstr("0:stop membership, 1:stop membership"));
 }
@@ -358,7 +359,7 @@ TEST(CoordinatorQuorum, NeverGrowsWhenToldSo) {
     C coordinator(settings);
     coordinator.run();
     coordinator.join(2);
-    EXPECT_THAT(coordinator.sent<wire::Notice>(2).text, HasSubstr("--scale-up=never"));
+    EXPECT_THAT(coordinator.sent<wire::Notice>(2).message.line(), HasSubstr("--scale-up=never"));
     coordinator.advance(seconds(1));
     EXPECT_THAT(coordinator.text(TimePassed{}), Not(HasSubstr("stop")));
 }
@@ -375,7 +376,7 @@ TEST(CoordinatorQuorum, ASpareFillsAHoleHoweverLate) {
     coordinator.say(0, C::ready(0, 1));
     EXPECT_THAT(coordinator.say(1, C::ready(1, 1)), HasSubstr("0:assignment 2, 1:assignment 2"));
     coordinator.join(3);
-    EXPECT_THAT(coordinator.sent<wire::Notice>(3).text, HasSubstr("in a moment"));
+    EXPECT_THAT(coordinator.sent<wire::Notice>(3).message.line(), HasSubstr("in a moment"));
     coordinator.advance(seconds(1));
     EXPECT_THAT(coordinator.text(TimePassed{}), HasSubstr("0:stop membership, 1:stop membership"));
 }

@@ -4,6 +4,7 @@
 #include "core/stacks/ras_report.hpp"
 #include "core/stacks/threads.hpp"
 #include "core/stacks/waits.hpp"
+#include "support/stack_text.hpp"
 
 namespace ddl::core {
 namespace {

@@ -114,6 +114,7 @@ TEST(Node, HasNoDoubtsLeftOnceItsRoundIsOpen) {
     wire::Hello hello;
     hello.terms = Process::settings(false).agent.terms;
     hello.node.name = "n2";
+    hello.node.user = {"ann"};
     process.step(PortSaid{PeerId{1}, hello});
     process.step(PortSaid{PeerId{1}, wire::Ready{{}, 40200, {}, {}}});
     ASSERT_TRUE(process.has<StartWorkers>());
@@ -186,6 +187,17 @@ TEST(Node, AJobOfOneNodeDoesWithoutThePortUnlessItRunsThereAlready) {
     Process twice = beside_another(1);
     twice.step(CallSaid{kHolder, answer_of_holder("77.0", true)});
     expect_port_taken(twice, "the same id");
+}
+
+TEST(Node, NamesTheReleaseOfTheAgentThatHasThePort) {
+    Process process = beside_another();
+    wire::Redirect answer = answer_of_holder("77.0", false);
+    answer.release = "9.0.0";
+    process.step(CallSaid{kHolder, answer});
+    process.step(LinkUp{"127.0.0.1", "h0", 29500});
+    process.step(LinkSaid{wire::Refused{.reason = "", .release = "9.0.0"}});
+    EXPECT_EQ(process.last<Finish>().exit_code, 2);
+    EXPECT_THAT(process.last<Report>().over.why, HasSubstr("9.0.0"));
 }
 
 // The job before, whose end is not this one's.

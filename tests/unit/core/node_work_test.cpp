@@ -6,6 +6,7 @@
 #include <functional>
 
 #include "core/hangs/collective_counts.hpp"
+#include "support/stack_text.hpp"
 
 namespace ddl::core {
 namespace {

@@ -84,8 +84,6 @@ TEST(RestartRefusal, NeedsARunningRoundOfNodesThatKnowIt) {
     };
     Overview view{{.state = wire::JobState::kRunning, .nodes = {{.state = wire::NodeState::kFinished}}}, {PeerId{0}}};
     EXPECT_EQ(refusal(view), "");
-    view.older_node = "h7";
-    EXPECT_THAT(refusal(view), HasSubstr("h7"));
     view.sizes.min = 2;
     EXPECT_THAT(refusal(view), HasSubstr("too few"));
     view.status.state = wire::JobState::kGathering;

@@ -3,6 +3,8 @@
 
 #include <gmock/gmock.h>
 
+#include "support/stack_text.hpp"
+
 namespace ddl::core {
 namespace {
 

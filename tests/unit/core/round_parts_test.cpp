@@ -15,7 +15,7 @@ constexpr PeerId kN1{1};
 constexpr PeerId kN2{2};
 
 std::string last_notice(const Job& job) {
-    return std::get<wire::Notice>(std::get<SendTo>(job.effects.at(job.effects.size() - 1)).message).text;
+    return std::get<wire::Notice>(std::get<SendTo>(job.effects.at(job.effects.size() - 1)).message).message.line();
 }
 
 TEST(Roster, CountsNeitherStrangersNorThoseWhoLeave) {

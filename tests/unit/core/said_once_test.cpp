@@ -50,22 +50,19 @@ TEST(SaidOnce, AFailureThatNoRestartExplainsIsNotLost) {
 TEST(SaidOnce, TheRestartsLineIsTheOnlyOne) {
     AgentHarness agent;
     agent.wait_again();
-    EXPECT_EQ(
-        console_of(agent.step_with_late_line(FromCoordinator{wire::Notice{.text = "restart", .cause = wire::Death{}}})),
-        "restart\n");
+    EXPECT_EQ(console_of(agent.step_with_late_line(
+                  FromCoordinator{wire::Notice{.message = {"restart"}, .cause = wire::Death{}}})),
+              "restart\n");
     agent.advance(StopNotice::kNoticeable);
     EXPECT_EQ(console_of(agent.step_with_late_line(AgentTime{})), "");
 }
 
-TEST(SaidOnce, ANoticeKeepsItsPartsOrElseItsLine) {
-    for (const UserMessage& message : {UserMessage{"a: b", "c; d", "e; f", "g"}, UserMessage{"a", "", "", "b"}}) {
-        wire::Notice notice = as_notice(message);
-        EXPECT_EQ(message_in(notice), message);
-        for (const int wrong : {-1, 2, 1000}) {
-            notice.remedy_bytes = wrong;
-            EXPECT_EQ(message_in(notice).line(), message.line());
-        }
-    }
+TEST(SaidOnce, ANoticeKeepsItsParts) {
+    const UserMessage message{"a: b", "c; d", "e; f", "g"};
+    AgentHarness agent;
+    agent.wait();
+    agent.hear(as_notice(message));
+    EXPECT_EQ(agent.last<Say>().message, message);
 }
 
 TEST(SaidOnce, ARefusalKeepsItsRemedyApart) {

@@ -191,6 +191,26 @@ TEST(Takeover, AFollowerVotesForNobodyAndPointsToItsLeader) {
     EXPECT_THAT(voter.step(CallerSaid{kCaller, wire::Seek{"job", "x"}}), ElementsAre("reply 7: redirect to n0"));
 }
 
+TEST(Takeover, AVoterFollowsNoLeaderOfAnotherReleaseAndSaysSoOnce) {
+    Voter voter("n2");
+    voter.step(LeaderLost{true});
+    wire::Redirect other = redirect("n7", 3);
+    other.release = "9.0.0";
+    EXPECT_THAT(voter.step(CallSaid{"n0", other}), IsEmpty());
+    EXPECT_THAT(voter.step(CallerSaid{kCaller, other}), IsEmpty());
+    EXPECT_EQ(voter.said(), "node n7 cannot coordinate this job: " +
+                                wire::release_mismatch("it", "9.0.0", "this node").line() + "\n");
+    EXPECT_THAT(voter.step(CallSaid{"n0", redirect("n7", 3)}), Contains("follow n7"));
+}
+
+TEST(Takeover, ACandidateOfAnotherReleaseGetsNoVoteAndUnseatsNobody) {
+    Voter voter("n2");
+    voter.step(LeaderSaid{wire::Lease{3, seconds(0)}});
+    wire::VoteRequest request{"job", 2, false, {0, 1}, contact("n1"), "n2"};
+    request.release = "9.0.0";
+    EXPECT_THAT(voter.step(CallerSaid{kCaller, request}), ElementsAre("reply 7: redirect to n0"));
+}
+
 TEST(Takeover, AVoteIsGivenOnceInATerm) {
     Voter voter("n2");
     voter.step(LeaderLost{true});

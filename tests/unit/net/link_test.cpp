@@ -11,7 +11,7 @@ namespace {
 using namespace test;
 
 wire::Message notice(const std::string& text) {
-    return wire::Notice{text};
+    return wire::Notice{{text}};
 }
 
 std::string magic() {

@@ -28,7 +28,7 @@ std::shared_ptr<const wire::Credentials> knows(const std::string& token, const s
 }
 
 wire::Message notice_saying(const std::string& text) {
-    return wire::Notice{text};
+    return wire::Notice{{text}};
 }
 
 class Proven : public testing::Test {

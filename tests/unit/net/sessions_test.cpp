@@ -18,7 +18,7 @@ std::string magic() {
 }
 
 wire::Message notice(const std::string& text) {
-    return wire::Notice{text};
+    return wire::Notice{{text}};
 }
 
 class Hub : public testing::Test {

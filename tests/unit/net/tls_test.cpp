@@ -129,9 +129,9 @@ TEST(EncryptedHandshake, TellsAnotherTokenFromAnotherJob) {
 }
 
 TEST(EncryptedHandshake, IsNeverGivenUpForAPlainOne) {
-    EXPECT_EQ(shake_hands(knows("t", "j"), knows("t", "j", false)).dialler, wire::HandshakeEnd::kUnencrypted);
+    EXPECT_EQ(shake_hands(knows("t", "j"), knows("t", "j", false)).dialler, wire::HandshakeEnd::kNoHandshake);
     const Ends ends = shake_hands(knows("t", "", false), knows("t", "secret plan"));
-    EXPECT_EQ(ends.answerer, wire::HandshakeEnd::kUnencrypted);
+    EXPECT_EQ(ends.answerer, wire::HandshakeEnd::kNoHandshake);
     EXPECT_THAT(ends.on_the_wire, Not(HasSubstr("secret plan")));
 }
 

@@ -10,6 +10,7 @@
 
 #include "base/message_layout.hpp"
 #include "base/text.hpp"
+#include "support/stack_text.hpp"
 
 namespace ddl::run {
 namespace {

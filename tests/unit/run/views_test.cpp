@@ -4,6 +4,7 @@
 #include "run/views/metrics.hpp"
 #include "run/views/status_table.hpp"
 #include "run/views/view_text.hpp"
+#include "support/stack_text.hpp"
 
 namespace ddl::run {
 namespace {
@@ -21,6 +22,7 @@ wire::JobStatus job_of(int nodes, int workers) {
                         .restart_count = 1,
                         .max_restarts = 3,
                         .time_ms = 185'000};
+    job.rounds.push_back({.generation = 2, .round = 2});
     for (int n = 0; n < nodes; ++n) {
         job.nodes.push_back({.name = filled("h{}", {n}),
                              .state = wire::NodeState::kRunning,
@@ -131,7 +133,7 @@ TEST(StatusTable, AJobThatHangsIsNotCalledRunning) {
 
 TEST(StatusTable, ColumnsStayApartAfterATakeover) {
     wire::JobStatus job = job_of(1, 1);
-    job.history.push_back({.event = wire::EventKind::kSteered, .text = "x", .generation = 1'000'010});
+    job.history.push_back({.event = wire::EventKind::kSteered, .text = "x", .generation = 1'000'010, .round = 10});
     EXPECT_THAT(status_table(job), HasSubstr("  10     steered"));
 }
 

@@ -93,7 +93,7 @@ public:
     }
     Hello hello() {
         Hello made;
-        made.protocol = number();
+        made.release = yes() ? own_release() : text();
         made.terms = {{number()}, text(), yes(), number(), number(), text(), text()};
         made.node.name = text();
         made.node.incarnation = text();
@@ -145,7 +145,7 @@ public:
             case 7:
                 return Refused{text()};
             case 8:
-                return Notice{text()};
+                return Notice{{text(), text(), text(), text()}};
             case 9:
                 return assignment();
             case 10:

@@ -34,7 +34,6 @@ inline RoundConfig sample_config() {
 
 inline Hello sample_hello() {
     Hello hello;
-    hello.protocol = 7;
     hello.terms = {{3}, "job", true, 2, 4, "c10d", "00ff"};
     hello.node.name = "n1";
     hello.node.incarnation = "abc";
@@ -124,7 +123,8 @@ inline std::vector<Message> sample_messages() {
                            6,
                            71,
                            Duration(9)};
-    all.emplace_back(Notice{"2 of 4 nodes here", true, true, std::nullopt, record, "n1", true});
+    all.emplace_back(
+        Notice{{"2 of 4 nodes here", "why", "outcome", "remedy"}, true, true, std::nullopt, record, "n1", true});
     all.emplace_back(sample_assignment());
     all.emplace_back(Stop{{1, 5}, StopReason::kMembership, "the job grows", true, true, 12});
     all.emplace_back(
@@ -141,7 +141,6 @@ inline std::vector<Message> sample_messages() {
     all.emplace_back(Unable{"job", "n3", 2, "/x/train.py: no such file"});
     all.emplace_back(StillRunning{{1, 6}, 9, {{3, 4711}, {4, 4712}}, std::chrono::seconds(60)});
     all.emplace_back(StoreClients{{1, 6}, "h0:31368", std::chrono::seconds(30), {"10.0.0.1", "fd00::2"}});
-    all.emplace_back(Quiet{{1, 6}, true, std::chrono::seconds(75), std::chrono::seconds(4)});
     all.emplace_back(WhoRuns{{1, 6}});
     all.emplace_back(ControlChunk{"1 status", true});
     all.emplace_back(Resume{"00ff", 48, true});

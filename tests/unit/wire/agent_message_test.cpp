@@ -1,13 +1,17 @@
 #include "wire/agent_message.hpp"
 
-#include <algorithm>
-#include <array>
+#include <fstream>
 #include <string>
 
 #include <gmock/gmock.h>
 
+#include <nlohmann/json.hpp>
+
+#include "base/text.hpp"
+#include "ddlaunch/version.h"
+#include "support/source_path.hpp"
 #include "unit/wire/agent_message_samples.hpp"
-#include "wire/json_depth.hpp"
+#include "wire/json_text.hpp"
 
 namespace ddl::wire {
 namespace {
@@ -139,8 +143,8 @@ TEST(AgentMessage, AllNamesOfEnumerationsSurvive) {
 }
 
 TEST(AgentMessage, TextThatIsNotUtf8IsMadeSo) {
-    Notice notice{"bad \xFF byte"};
-    EXPECT_EQ(read_as<Notice>(encode(notice)).text, "bad \xEF\xBF\xBD byte");
+    Notice notice{{"bad \xFF byte"}};
+    EXPECT_EQ(read_as<Notice>(encode(notice)).message.what, "bad \xEF\xBF\xBD byte");
 }
 
 // ---- streams ----------------------------------------------------------------------------------------------------
@@ -157,7 +161,7 @@ TEST(MessageReader, TakesSeveralMessagesFromOneSegment) {
 
 TEST(MessageReader, KeepsItsPlaceOverSegmentsThatNeverEndWithAMessage) {
     MessageReader reader;
-    const std::string one = encode(Notice{std::string(1000, 'x')});
+    const std::string one = encode(Notice{{std::string(1000, 'x')}});
     std::string stream;
     for (int i = 0; i < 200; ++i) {
         stream += one;
@@ -166,7 +170,7 @@ TEST(MessageReader, KeepsItsPlaceOverSegmentsThatNeverEndWithAMessage) {
     for (std::size_t at = 0; at < stream.size(); at += 777) {
         reader.feed(stream.substr(at, 777));
         for (auto message = reader.next(); message.value(); message = reader.next()) {
-            EXPECT_EQ(**message, Message(Notice{std::string(1000, 'x')}));
+            EXPECT_EQ(**message, Message(Notice{{std::string(1000, 'x')}}));
             ++seen;
         }
     }
@@ -247,71 +251,12 @@ TEST(AgentMessage, NamesTheFieldThatIsMissingOrWrong) {
     }
 }
 
-TEST(AgentMessage, WhatEarlierReleasesDoNotSendKeepsItsDefault) {
-    const Stop stop = read_as<Stop>(framed(
-        R"({"type":"stop","generation":{"term":1,"counter":5},"reason":"failure","why":"a rank died","trace":false})"));
-    EXPECT_EQ(stop, (Stop{{1, 5}, StopReason::kFailure, "a rank died"}));
-    EXPECT_FALSE(stop.last);
-    const Failed failed = read_as<Failed>(framed(
-        R"({"type":"failed","generation":{"term":1,"counter":5},"death":{"kind":"exited","rank":3,"local_rank":1,)"
-        R"("node":"n1","pid":7,"status":1,"age_ns":0,"message":"","stderr_tail":[],"error_file":"","memory_ran_out":false}})"));
-    EXPECT_FALSE(failed.death.told_to_end);
-    EXPECT_EQ(failed.death.rank, 3);
-}
-
-TEST(AgentMessage, EveryOtherFieldOfEveryMessageIsNeeded) {
-    const auto came_later = [](const std::string& text, const Message& sample) {
-        constexpr std::array kLater = {"undecided",       "dump",
-                                       "told_to_end",     "ran_on",
-                                       "stdout_tail",     "crash_stack",
-                                       "behind",          "head_start_ns",
-                                       "log_file",        "program",
-                                       "warning",         "common",
-                                       "origin",          "interim",
-                                       "rounds",          "cause",
-                                       "interruption_ns", "final",
-                                       "job_users",       "user",
-                                       "allowed_users",   "nodes_are_replaced",
-                                       "endpoint_name",   "handed_over",
-                                       "has_check",       "record",
-                                       "is_recipient",    "hang_limit_ns",
-                                       "standstill_ns",   "steps_reported",
-                                       "unknown_ns",      "unstarted_ns",
-                                       "ended_pause_ns",  "ended_step",
-                                       "hardware",        "by_hardware",
-                                       "overdue_ns",      "pace",
-                                       "kept_rounds",     "saving",
-                                       "tearing_down",    "others_save",
-                                       "forked",          "fork_differs",
-                                       "without_forks",   "wants_snapshots",
-                                       "stdout_unseen",   "may_be_old",
-                                       "lingers",         "knows_restart",
-                                       "is_rehearsal",    "ends_processes",
-                                       "knows_revisions", "revision",
-                                       "request",         "is_requested",
-                                       "why_bytes",       "outcome_bytes",
-                                       "remedy_bytes"};
-        bool is_setting = text.ends_with("\"settings");
-        for_each_setting([&](auto /*member*/, const SettingInfo& info) {
-            is_setting = is_setting || text.ends_with('"' + std::string(info.key));
-        });
-        return is_setting ||
-               std::any_of(kLater.begin(), kLater.end(),
-                           [&text](const char* name) { return text.ends_with(std::string("\"") + name); }) ||
-               (std::holds_alternative<Hello>(sample) && text.ends_with("\"accepted")) ||
-               (std::holds_alternative<StepReport>(sample) && text.ends_with("\"longest_pause_ns")) ||
-               (std::holds_alternative<Welcome>(sample) && text.ends_with("\"opened")) ||
-               (std::holds_alternative<Notice>(sample) && text.ends_with("},\"excluded")) ||
-               (std::holds_alternative<JobOver>(sample) && text.ends_with("\"account")) ||
-               (!std::holds_alternative<Leaving>(sample) && text.ends_with("\"signal")) ||
-               (std::holds_alternative<Stop>(sample) && text.ends_with("\"last"));
-    };
+TEST(AgentMessage, EveryFieldOfEveryMessageIsNeeded) {
     for (const Message& sample : sample_messages()) {
         const std::string text = text_of(sample);
         for (std::size_t at = text.find("\":"); at != std::string::npos; at = text.find("\":", at + 1)) {
-            const std::string before = text.substr(0, at);
-            if (came_later(before, sample)) {
-                continue;
+            if (text.substr(0, at).ends_with("\"release")) {
+                continue;  // Without this field, the message is one of another release.
             }
             std::string renamed = text;
             renamed.insert(at, "_");
@@ -320,32 +265,10 @@ TEST(AgentMessage, EveryOtherFieldOfEveryMessageIsNeeded) {
     }
 }
 
-TEST(AgentMessage, AHelloKeepsTheKeysThatEarlierReleasesNeedToRefuseIt) {
-    const std::string text = text_of(Hello{});
-    for (const char* key : {R"("pending":null)", R"("most":0)", R"("followed":0)"}) {
-        EXPECT_NE(text.find(key), std::string::npos) << key;
-    }
-}
-
-// As an agent of the first release sent it. Only one that is understood can be told why it is refused.
-TEST(AgentMessage, AHelloOfProtocolOneIsRead) {
-    const auto hello = read_as<Hello>(framed(
-        R"({"config":{"generation":{"counter":0,"term":0},"most":0,"nodes":0,"voters":[]},"followed":0,)"
-        R"("last":{"counter":0,"term":0},"last_group_rank":-1,"node":{"addresses":["127.0.0.1","::1"],)"
-        R"("announced_address":"","candidate":false,"connection_address":"127.0.0.1","hub_port":39847,)"
-        R"("incarnation":"c739d6973b9e987c","name":"n1","requested_rank":null,"role":"default",)"
-        R"("scheduler_order":null,"switches":"","workers":1},"pending":null,"promised":0,"protocol":1,)"
-        R"("restart_ages_ns":[],"restart_count":0,"terms":{"backend":"c10d","command_digest":"8c1783a7271ca55f",)"
-        R"("hang_timeout_ns":0,"job_id":"job","job_id_typed":true,"lease_ns":5000000000,"max_nodes":2,)"
-        R"("max_restarts":0,"min_nodes":2,"takeover":true},"type":"hello"})"));
-    EXPECT_EQ(hello.protocol, 1);
-    EXPECT_EQ(hello.node.name, "n1");
-}
-
 TEST(AgentMessage, DeepNestingIsRefusedUnread) {
     const auto with = [](std::size_t depth) {
-        return framed(R"({"type":"leaving","signal":15,"unfit":"[[[\"[[[","x":)" + std::string(depth, '[') +
-                      std::string(depth, ']') + "}");
+        return framed(R"({"type":"leaving","signal":15,"unfit":"[[[\"[[[","by_hardware":false,"request":"","x":)" +
+                      std::string(depth, '[') + std::string(depth, ']') + "}");
     };
     EXPECT_EQ(read_as<Leaving>(with(kMaxJsonDepth - 1)), (Leaving{15, "[[[\"[[["}));
     for (const std::size_t depth : {std::size_t{kMaxJsonDepth}, std::size_t{100'000}}) {
@@ -354,6 +277,68 @@ TEST(AgentMessage, DeepNestingIsRefusedUnread) {
         EXPECT_EQ(message.error().message, "agent message is nested deeper than 32 levels");
     }
     EXPECT_EQ(error_of(std::string(200'000, '[')), "agent message is nested deeper than 32 levels");
+}
+
+// ---- other releases ---------------------------------------------------------------------------------------------
+
+std::string sent_by_0_6_0(const std::string& name) {
+    std::ifstream file(source_path("tests/data/agents_0.6.0") + "/" + name + ".json");
+    std::string json;
+    std::getline(file, json);
+    return framed(json);
+}
+
+TEST(AgentMessage, OfAnotherReleaseIsReadAsFarAsItCanBe) {
+    const auto hello = read_as<Hello>(framed(
+        R"({"type":"hello","release":"9.0.0","terms":{"job_id":7,"scale_up":"x"},"node":{"name":"n1"},"last":[]})"));
+    Hello expected;
+    expected.release = "9.0.0";
+    expected.node.name = "n1";
+    EXPECT_EQ(hello, expected);
+    EXPECT_EQ(read_as<Refused>(framed(R"({"type":"refused","release":"9.0.0"})")).release, "9.0.0");
+    EXPECT_EQ(read_as<Seek>(framed(R"({"type":"seek","release":"9.0.0"})")).release, "9.0.0");
+    EXPECT_EQ(read_as<VoteRequest>(framed(R"({"type":"vote_request","release":"9.0.0"})")).release, "9.0.0");
+    EXPECT_EQ(read_as<Redirect>(framed(R"({"type":"redirect","release":"9.0.0"})")).release, "9.0.0");
+}
+
+TEST(AgentMessage, OfAnAgentThatNamesNoReleaseIsRead) {
+    const auto newcomer = read_as<Hello>(sent_by_0_6_0("hello"));
+    EXPECT_EQ(newcomer.release, "");
+    EXPECT_EQ(newcomer.node.name, "h1");
+    EXPECT_FALSE(newcomer.knows_a_round());
+    EXPECT_TRUE(read_as<Hello>(sent_by_0_6_0("hello_of_member")).knows_a_round());
+    EXPECT_EQ(read_as<Refused>(sent_by_0_6_0("refused")).release, "");
+    const auto redirect = read_as<Redirect>(sent_by_0_6_0("redirect"));
+    EXPECT_EQ(redirect.release, "");
+    EXPECT_TRUE(redirect.terms.names_the_job_of(newcomer.terms));
+}
+
+// Release 0.6.0 requires these keys, and decodes "record" if it is there.
+TEST(AgentMessage, AHelloHasTheKeysThatACoordinatorWithoutAReleaseNeedsToRefuseIt) {
+    Hello hello = sample_hello();
+    hello.record = JobRecord();
+    const nlohmann::json sent = parse_json(text_of(hello));
+    const std::pair<const char*, const char*> kNeeded[] = {
+        {"", "protocol last_group_rank restart_count restart_ages_ns pending promised followed"},
+        {"/terms", "job_id job_id_typed min_nodes max_nodes backend command_digest"},
+        {"/node", "name incarnation workers role requested_rank scheduler_order switches announced_address"},
+        {"/node", "connection_address addresses hub_port candidate"},
+        {"/last", "term counter"},
+        {"/config", "generation voters nodes most"}};
+    for (const auto& [path, keys] : kNeeded) {
+        for (const std::string_view key : split(keys, ' ')) {
+            EXPECT_TRUE(sent.at(nlohmann::json::json_pointer(path)).contains(key)) << path << " " << key;
+        }
+    }
+    EXPECT_EQ(sent.at("protocol").get<int>(), 7);
+    EXPECT_FALSE(sent.contains("record"));
+}
+
+TEST(ReleaseMismatch, NamesBothReleasesAndTheRemedy) {
+    EXPECT_EQ(release_mismatch("h1", "9.0.0", "h0").line(),
+              "h1 runs ddlaunch 9.0.0, but h0 runs " DDLAUNCH_VERSION "; install the same release on all nodes");
+    EXPECT_THAT(release_mismatch("h1", "", "h0").what, HasSubstr("0.6.0 or earlier"));
+    EXPECT_EQ(release_mismatch("h1", "\x1b[2J\n", "h0").line().find_first_of("\x1b\n"), std::string::npos);
 }
 
 // ---- limits on what is written ----------------------------------------------------------------------------------
@@ -429,7 +414,7 @@ TEST(AgentMessage, TracesOfTheLargestJobsFit) {
 
 TEST(AgentMessage, OneLineTextsAreCutToo) {
     const std::string huge(500'000, 'x');
-    EXPECT_THAT(read_as<Notice>(encode(Notice{huge})).text, EndsWith("x..."));
+    EXPECT_THAT(read_as<Notice>(encode(Notice{{huge, huge, huge, huge}})).message.remedy, EndsWith("x..."));
     EXPECT_THAT(read_as<Refused>(encode(Refused{huge})).reason, EndsWith("x..."));
     EXPECT_THAT(read_as<Stop>(encode(Stop{{0, 1}, StopReason::kFailure, huge})).why, EndsWith("x..."));
 }

@@ -40,7 +40,6 @@ TEST(ControlMessage, OfALargeJobCrossesInChunks) {
         read = reader.take(std::get<ControlChunk>(messages.next()->value_or(Beat{})))->value_or(Message());
     }
     EXPECT_GT(chunks.size(), 2U);
-    EXPECT_LE(chunks.size(), chunks_of({status, 0, true}).size() * 3 / 2) << "version 1 has fewer fields, and no names";
     ASSERT_THAT(text, HasSubstr("local_rank"));
     EXPECT_EQ(text.find("local_rank"), text.rfind("local_rank")) << "names are not sent for each rank";
     const std::string json = status_json(std::get<JobStatus>(read.body));
@@ -77,44 +76,26 @@ TEST(ControlMessage, DamageIsAnError) {
     }
 }
 
-TEST(ControlVersion1, EveryRequestBeginsWithItsReleasedForm) {
-    const std::vector<std::pair<Command, std::string>> rows = {
-        {Identify{}, "1,0,7,,0,"}, {GetStatus{}, "1,1,7,,0,"},       {GetStatus{5s, true}, "1,2,7,5000,0,"},
-        {StopJob{}, "1,3,7,,0,"},  {DrainNode{"h1"}, "1,4,7,h1,0,"}, {ResizeJob{3}, "1,5,7,,3,"}};
-    for (const auto& [command, head] : rows) {
-        const std::string released = head + "job,x,secret,ann,1,0,";
-        const std::string text = text_of({Request{command, "x", {"ann", 0}, "job", "secret"}, 7});
-        EXPECT_TRUE(text.starts_with(released + "%;")) << text;
-        EXPECT_FALSE(message_of(text).is_version_1);
-        EXPECT_TRUE(message_of(released).is_version_1);
-        EXPECT_EQ(text_of({message_of(released).body, 7}), text);
-    }
-}
-
-// The file has a reply in which every field is set, and its JSON, both written by that release.
-TEST(ControlVersion1, AReleasedStatusIsReadAndWrittenAsItWas) {
-    std::ifstream file(source_path("tests/data/releases/df2c6aa/status_reply.txt"));
+// The file has a reply of a running job, and the JSON that release 0.6.0 has made of it.
+TEST(ControlMessage, TheStatusOfAJobOfTheLastReleaseIsRead) {
+    std::ifstream file(source_path("tests/data/agents_0.6.0/status.txt"));
     std::string reply;
     std::string json;
     ASSERT_TRUE(std::getline(file, reply) && std::getline(file, json));
-    EXPECT_EQ(text_of(message_of(reply)), reply);
-    auto ours = parse_json(status_json(body_of<JobStatus>(text_of({message_of(reply).body})))).flatten();
+    auto ours = parse_json(status_json(body_of<JobStatus>(reply))).flatten();
     const auto released = parse_json(json).flatten();
+    ASSERT_GT(released.size(), 50U);
     for (const auto& field : released.items()) {
         EXPECT_EQ(json_text(ours[field.key()]), json_text(field.value())) << field.key();
     }
-    EXPECT_EQ(body_of<JobStatus>(reply.substr(0, reply.find("%;"))).nodes.at(0).ranks.size(), 2U) << "as from 0.1.0";
 }
 
-TEST(ControlVersion1, RepliesToSteeringCrossToo) {
-    EXPECT_EQ(text_of({Refusal{"no"}, 7, true}), "1,7,7,no,0,,,,%;");
-    EXPECT_EQ(body_of<Done>(text_of({Done{"yes"}, 7, true})).summary, "yes");
-}
-
-TEST(ControlVersion1, TheFirstReleaseNamesItsUserOnlyInText) {
-    EXPECT_EQ(body_of<Request>("1,3,1,,0,,ann@corp on h0,,").user, (User{"ann@corp"}));
-    EXPECT_EQ(body_of<Request>("1,3,1,,0,,ann@login1,,").user, (User{"ann"}));
-    EXPECT_EQ(body_of<Request>("1,3,1,,0,,user 7 on h0,,").user, (User{"", 7}));
+TEST(ControlMessage, AStopHasTheColumnsThatAJobOfTheLastReleaseReads) {
+    const std::string text = text_of({Request{StopJob{}, "ann on h0", {"ann", 7}, "job", "secret"}, 1});
+    for (const char* column : {"%!.id=1,", "%!.body=request,", ".request.command=stop,", ".request.by=ann on h0,",
+                               ".request.user.name=ann,", ".request.job_id=job,", ".request.token=secret,"}) {
+        EXPECT_THAT(text, HasSubstr(column));
+    }
 }
 
 }  // namespace

@@ -2,6 +2,7 @@
 
 #include <gmock/gmock.h>
 
+#include "support/stack_text.hpp"
 #include "wire/throw_site.hpp"
 
 namespace ddl::wire {

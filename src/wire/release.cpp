@@ -1,0 +1,20 @@
+#include "wire/release.hpp"
+
+#include "base/concat.hpp"
+#include "base/text.hpp"
+#include "ddlaunch/version.h"
+
+namespace ddl::wire {
+
+std::string own_release() {
+    return DDLAUNCH_VERSION;
+}
+
+UserMessage release_mismatch(std::string_view other, std::string_view release, std::string_view self) {
+    constexpr std::size_t kMaxReleaseBytes = 40;
+    const std::string theirs = release.empty() ? "0.6.0 or earlier" : printable(release.substr(0, kMaxReleaseBytes));
+    return {.what = concat({other, " runs ddlaunch ", theirs, ", but ", self, " runs ", own_release()}),
+            .remedy = "install the same release on all nodes"};
+}
+
+}  // namespace ddl::wire
