@@ -13,6 +13,7 @@
 #include "commands/subcommands.hpp"
 #include "os/host.hpp"
 #include "os/inherited.hpp"
+#include "os/own_program.hpp"
 #include "os/terminal.hpp"
 #include "plan/dry_run.hpp"
 #include "plan/hosts/remote_plan.hpp"
@@ -75,6 +76,7 @@ int perform(const cli::Launch& command, commands::Orders& orders) {
 }  // namespace
 
 int main(int argc, char** argv) {
+    static_cast<void>(os::own_program());  // This notes the path before an upgrade can change it.
     if (argc == 4 && argv[1] == run::kServePmix) {
         run::serve_pmix(argv[2], argv[3]);
     }

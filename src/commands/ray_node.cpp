@@ -26,6 +26,7 @@
 #include "net/store_client.hpp"
 #include "os/fd_pair.hpp"
 #include "os/host.hpp"
+#include "os/own_program.hpp"
 #include "os/ports.hpp"
 #include "os/route.hpp"
 #include "os/signals.hpp"
@@ -377,8 +378,7 @@ int perform(const plan::RayNode& wish, const plan::HostFacts& host) {
     }
     run::set_own_store_key(host);  // Ray's processes get `host`'s environment
     plan::HostFacts own = host;
-    std::error_code error;  // this program's own place says which Python is meant
-    own.invoked_as = std::filesystem::read_symlink("/proc/self/exe", error).string();
+    own.invoked_as = os::own_program();  // this program's own place says which Python is meant
     try {
         return Node(wish, std::move(own), *place, std::move(*signals), worker::store_key()).run();
     } catch (const ddlaunch::StoreError& bad_key) {

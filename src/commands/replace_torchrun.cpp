@@ -2,11 +2,11 @@
 // that interpreter knows where its packages are installed.
 
 #include <cstring>
-#include <filesystem>
 #include <string_view>
 
 #include "commands/exec.hpp"
 #include "commands/subcommands.hpp"
+#include "os/own_program.hpp"
 #include "plan/program/python_choice.hpp"
 
 namespace ddl::commands {
@@ -21,10 +21,9 @@ int perform(const plan::ReplaceTorchrun& wish, const plan::HostFacts& host) {
     if (!python) {
         return complain({"replace-torchrun: no Python in PATH; activate an environment, or name one with --python"});
     }
-    std::error_code unknown;
-    const std::string launcher = std::filesystem::read_symlink("/proc/self/exe", unknown);
-    if (unknown) {
-        return complain({"replace-torchrun: cannot read /proc/self/exe: " + unknown.message()});
+    const std::string& launcher = os::own_program();
+    if (launcher.empty()) {
+        return complain({"replace-torchrun: cannot read /proc/self/exe"});
     }
     const int error = exec({python->path, "-c", std::string(kReplaceTorchrunSource), wish.undo ? "off" : "on", launcher,
                             std::string(kTorchrunHookSource)});

@@ -1,19 +1,42 @@
 #include "os/module.hpp"
 
 #include <dlfcn.h>
-#include <limits.h>
+#include <fcntl.h>
 #include <link.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <cstdlib>
+#include <filesystem>
+#include <map>
+#include <system_error>
 
+#include "base/concat.hpp"
 #include "base/text.hpp"
+#include "os/own_program.hpp"
 
 namespace ddl::os {
 namespace {
 
+// Maps the path of each kept module to the entry of its descriptor in /proc. That entry names the process that has kept
+// the module, because its forks close the descriptors that they do not know.
+std::map<std::string, std::string>& kept_modules() {
+    static std::map<std::string, std::string> modules;
+    return modules;
+}
+
+Result<SharedLibrary> open_module(const std::string& file) {
+    const std::string kept = path_as_kept(file);
+    if (kept != file) {
+        // The packages bundle a module's libraries in its folder, where a module below /proc cannot find them. Loading
+        // the module's successor brings them in, and the kept module then finds them by their names.
+        static_cast<void>(SharedLibrary::open(file));
+    }
+    return SharedLibrary::open(kept);
+}
+
 Result<const void*> table_in(const std::string& file, const ModuleNeed& need) {
-    const Result<SharedLibrary> library = SharedLibrary::open(file);
+    const Result<SharedLibrary> library = open_module(file);
     const void* (*entry)() = nullptr;
     if (!library || !library->find(need.entry, entry)) {
         const std::string why = library ? std::string("it has no ") + need.entry : library.error().message;
@@ -59,17 +82,38 @@ std::vector<std::string> module_folders() {
     if (const char* named = std::getenv("DDLAUNCH_MODULE_DIR"); named != nullptr && *named != '\0') {
         return {named};
     }
-    char program[PATH_MAX];
-    const ssize_t size = ::readlink("/proc/self/exe", program, sizeof program);
-    const std::string path(program, size > 0 ? static_cast<std::size_t>(size) : 0);
-    const std::string folder = path.substr(0, path.rfind('/'));
+    const std::string folder = own_folder();
     return {folder, folder + "/" DDLAUNCH_MODULE_PATH};
+}
+
+void keep_module(std::string_view file) {
+    for (const std::string& folder : module_folders()) {
+        const std::string path = concat({folder, "/", file});
+        if (const int fd = ::open(path.c_str(), O_RDONLY | O_CLOEXEC); fd >= 0) {
+            // /proc may belong to another pid namespace, so it is asked for this process's number.
+            std::error_code ignored;
+            const std::string process = std::filesystem::read_symlink("/proc/self", ignored);
+            kept_modules()[path] = concat({"/proc/", process, "/fd/", std::to_string(fd)});
+            return;
+        }
+    }
+}
+
+std::string path_as_kept(const std::string& path) {
+    const auto found = kept_modules().find(path);
+    struct stat kept {};
+    if (found == kept_modules().end() || ::stat(found->second.c_str(), &kept) != 0) {
+        return path;
+    }
+    struct stat now {};
+    const bool is_in_place = ::stat(path.c_str(), &now) == 0 && now.st_dev == kept.st_dev && now.st_ino == kept.st_ino;
+    return is_in_place ? path : found->second;
 }
 
 Result<const void*> module_table(const ModuleNeed& need, const std::vector<std::string>& folders) {
     for (const std::string& folder : folders) {
         const std::string file = folder + "/" + need.file;
-        if (::access(file.c_str(), F_OK) == 0) {
+        if (::access(path_as_kept(file).c_str(), F_OK) == 0) {
             return table_in(file, need);
         }
     }

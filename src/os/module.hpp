@@ -2,10 +2,13 @@
 //
 // Called at first use, so that a plain launch loads nothing but libc. A module is a file that links one further library
 // and exports one function, which returns a table of functions that begins with the version of its interface.
+//
+// An upgrade may replace the modules while a job runs, so an agent keeps those that it needs later.
 #pragma once
 
 #include <cstdint>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "base/result.hpp"
@@ -50,6 +53,14 @@ struct ModuleNeed {
 
 // The folder named by DDLAUNCH_MODULE_DIR, if set, else the program's own folder and ../lib/ddlaunch beside that.
 [[nodiscard]] std::vector<std::string> module_folders();
+
+// Opens the module's file for the life of this process. If the file is later removed or replaced, this process and its
+// forks go on using the one that was opened.
+void keep_module(std::string_view file);
+
+// Returns `path`, unless a module that was kept from there has since been removed or replaced. The result is then a
+// path below /proc, through which this user's processes can load the kept file.
+[[nodiscard]] std::string path_as_kept(const std::string& path);
 
 // The table of the module in the first of `folders` that has its file. Error: one line with the file and, if its
 // library is what is missing, the package that has it.

@@ -21,6 +21,7 @@
 
 #include "base/text.hpp"
 #include "os/kernel.hpp"
+#include "os/own_program.hpp"
 
 #ifdef __has_feature  // clang names its sanitizers only in this way
 #define DDL_HAS_FEATURE(name) __has_feature(name)
@@ -255,6 +256,16 @@ std::vector<char*> pointers_to(const std::vector<std::string>& texts) {
     return pointers;
 }
 
+// A child that is this program again gets an argv[0] that says where the program was installed.
+std::vector<char*> argument_pointers(const std::vector<std::string>& arguments) {
+    std::vector<char*> pointers = pointers_to(arguments);
+    if (arguments.front() == kRunningProgram) {
+        static std::string own_name = name_for_own_child();
+        pointers.front() = own_name.data();
+    }
+    return pointers;
+}
+
 std::string_view value_of(const std::vector<std::string>& environment, std::string_view name) {
     for (const std::string& entry : environment) {
         const std::string_view text = entry;
@@ -398,7 +409,7 @@ Expected<Child, SpawnFailure> spawn(const SpawnRequest& request) {
     if (!area.ok()) {
         return failure("map a stack", errno);
     }
-    const std::vector<char*> arguments = pointers_to(request.arguments);
+    const std::vector<char*> arguments = argument_pointers(request.arguments);
     const std::vector<char*> environment = pointers_to(request.environment);
     const std::vector<unsigned long> mask = bit_mask(request.cpus);
     const std::vector<unsigned long> memory_nodes = bit_mask(request.memory.nodes);

@@ -23,6 +23,7 @@
 #include "os/gpus.hpp"
 #include "os/host.hpp"
 #include "os/inherited.hpp"
+#include "os/module.hpp"
 #include "os/process.hpp"
 #include "os/terminal.hpp"
 #include "os/topology.hpp"
@@ -43,6 +44,8 @@
 #include "run/slurm_addresses.hpp"
 #include "run/unable.hpp"
 #include "run/worker_keys.hpp"
+#include "run/workers/crash_catcher.hpp"
+#include "stacks/unwinder.hpp"
 #include "wire/starter_job.hpp"
 
 namespace ddl::run {
@@ -70,13 +73,14 @@ plan::FileFacts probe(const std::string& path) {
 }
 
 Result<plan::SecretFile> read_secret(const std::string& path) {
-    Result<std::string> text = read_small_bytes(path);
+    const Result<std::string> bytes = read_small_bytes(path);
+    const Result<std::string> text = bytes ? text_of_file(*bytes, path) : bytes;
     if (!text) {
         return unexpected(text.error());
     }
     struct stat info {};
     const bool others_read = ::stat(path.c_str(), &info) == 0 && (info.st_mode & (S_IRGRP | S_IROTH)) != 0;
-    return plan::SecretFile{std::move(*text), others_read};
+    return plan::SecretFile{*text, others_read, *text != *bytes};
 }
 
 // An unknown list of interfaces is nobody's mistake: then every address may be ours.
@@ -158,8 +162,11 @@ Result<Outputs> open_outputs(const plan::LaunchPlan& plan) {
     return outputs;
 }
 
-// A library that is missing is said before anything starts.
+// A library that is missing is said before anything starts. The modules that are loaded only later are kept now, since
+// an upgrade may replace them meanwhile.
 Result<std::shared_ptr<const wire::Credentials>> load_modules(plan::LaunchPlan& plan) {
+    os::keep_module(kShimModule);
+    os::keep_module(stacks::kUnwindModule);
     if (plan.rendezvous.kind == plan::Rendezvous::kEtcd) {
         if (const auto module = net::load_http_module(); !module) {
             return fail("--rdzv-backend etcd: " + module.error().message);

@@ -12,7 +12,7 @@
 namespace ddl::stacks {
 
 Result<const UnwindTable*> load_unwind_module() {
-    return os::load_module<UnwindTable>({"ddlaunch-unwind.so", "ddlaunch_unwind", kUnwindVersion,
+    return os::load_module<UnwindTable>({kUnwindModule, "ddlaunch_unwind", kUnwindVersion,
                                          "reading stacks of native code", "libdw", "libdw1", "libdw-dev"});
 }
 

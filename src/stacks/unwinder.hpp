@@ -19,7 +19,9 @@
 
 namespace ddl::stacks {
 
-// Loads ddlaunch-unwind.so. On failure, the error is one line that names the missing file or package.
+inline constexpr char kUnwindModule[] = "ddlaunch-unwind.so";
+
+// Loads kUnwindModule. On failure, the error is one line that names the missing file or package.
 [[nodiscard]] Result<const UnwindTable*> load_unwind_module();
 
 class Unwinder {

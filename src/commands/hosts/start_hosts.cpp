@@ -17,6 +17,7 @@
 #include "net/token_credentials.hpp"
 #include "os/host.hpp"
 #include "os/inherited.hpp"
+#include "os/own_program.hpp"
 #include "os/process.hpp"
 #include "os/signals.hpp"
 #include "plan/hosts/remote_plan.hpp"
@@ -54,7 +55,6 @@ std::vector<std::string> launcher_environment(const plan::RemotePlan& plan, std:
 }
 
 plan::RemoteFacts remote_facts(const plan::HostFacts& host) {
-    std::error_code error;
     const auto draw_token = []() -> Result<std::string> {
         constexpr int kTokenBytes = 32;
         const Result<void> usable = net::can_use_tokens();
@@ -64,7 +64,7 @@ plan::RemoteFacts remote_facts(const plan::HostFacts& host) {
         return net::resolve_now(name).value_or(std::vector<std::string>());
     };
     return {current_directory(host),
-            std::filesystem::read_symlink("/proc/self/exe", error).string(),
+            os::own_program(),
             read_small_file,
             [&host](const std::string& program) { return is_installed(program, host); },
             draw_token,

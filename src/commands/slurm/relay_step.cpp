@@ -19,6 +19,7 @@
 #include "os/clock.hpp"
 #include "os/fd_pair.hpp"
 #include "os/host.hpp"
+#include "os/own_program.hpp"
 #include "os/unix_socket.hpp"
 
 namespace ddl::commands {
@@ -91,7 +92,7 @@ std::vector<std::string> relay_command(const QueuedJob& job, const std::string& 
         command.push_back("--het-group=" + job.component());
     }
     std::error_code ignored;
-    command.insert(command.end(), {std::filesystem::read_symlink("/proc/self/exe", ignored).string(), "status"});
+    command.insert(command.end(), {os::own_program(), "status"});
     if (!token_file.empty()) {
         command.push_back("--token-file=" + std::filesystem::absolute(token_file, ignored).string());
     }

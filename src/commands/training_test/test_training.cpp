@@ -10,6 +10,7 @@
 #include "commands/subcommands.hpp"
 #include "commands/training_test/killed_job.hpp"
 #include "os/clock.hpp"
+#include "os/own_program.hpp"
 #include "plan/make_plan.hpp"
 #include "plan/program/python_choice.hpp"
 #include "run/snapshots/trainer_hook.hpp"
@@ -47,9 +48,6 @@ class TrainingTest {
 public:
     TrainingTest(const plan::TestTraining& request, int workers, const plan::HostFacts& host)
         : request_(request), workers_(workers), host_(host) {
-        // An error leaves launcher_ empty. Starting the launcher then fails, and the checks report that.
-        std::error_code unknown;
-        launcher_ = std::filesystem::read_symlink("/proc/self/exe", unknown);
     }
 
     int run() {
@@ -165,7 +163,8 @@ private:
     const plan::TestTraining& request_;
     int workers_;
     const plan::HostFacts& host_;
-    std::string launcher_;
+    // If the path is unknown, starting the launcher fails, and the checks report that.
+    std::string launcher_ = os::own_program();
     std::string subject_;  // the heading under which checks are printed now
     std::vector<std::string> failed_;
     std::vector<std::string> left_out_;

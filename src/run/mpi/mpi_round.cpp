@@ -9,6 +9,7 @@
 #include "os/fd_pair.hpp"
 #include "os/host.hpp"
 #include "os/leftovers.hpp"
+#include "os/own_program.hpp"
 #include "plan/mpi_variables.hpp"
 #include "run/mpi/pmix_server.hpp"
 
@@ -122,7 +123,7 @@ Result<void> MpiRound::start_pmix(const std::string& records) {
         [this] { on_pmix_lost("the PMIx process has ended"); });
     pmix_->send(records + wire::encode_record({MpiKind::kStart, first_rank_}));
     os::SpawnRequest request;
-    request.arguments = {"/proc/self/exe", std::string(kServePmix), plan_.mpi.pmix_library, directory_};
+    request.arguments = {std::string(os::kRunningProgram), std::string(kServePmix), plan_.mpi.pmix_library, directory_};
     request.environment = std::move(environment_);
     std::erase_if(request.environment, plan::ties_to_mpi_launcher);
     request.passed = sockets->theirs.get();

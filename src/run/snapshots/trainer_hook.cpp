@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "os/own_program.hpp"
 #include "plan/launchers/ft_launcher_line.hpp"
 #include "plan/worker_environment.hpp"
 #include "run/workers/crash_catcher.hpp"
@@ -40,7 +41,7 @@ bool is_ft_launcher_job(const plan::LaunchPlan& plan, const plan::HostFacts& hos
 
 Result<std::string> find_hook_folder() {
     std::error_code error;
-    const std::filesystem::path launcher = std::filesystem::read_symlink("/proc/self/exe", error);
+    const std::filesystem::path launcher = os::own_program();
     for (const std::filesystem::path& place : package_places(launcher.parent_path())) {
         const std::string folder = (place / "ddlaunch/_hook").lexically_normal();
         if (!std::filesystem::exists(folder + "/sitecustomize.py", error)) {

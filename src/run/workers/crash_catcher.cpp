@@ -52,7 +52,7 @@ std::string advice_for(stacks::ShimTarget target, int signal) {
 // The dynamic loader splits LD_PRELOAD at blanks and colons and expands $ tokens, so such paths are skipped.
 std::string preloadable_path(std::string_view module) {
     for (const std::string& folder : os::module_folders()) {
-        std::string path = concat({folder, "/", module});
+        std::string path = os::path_as_kept(concat({folder, "/", module}));
         if (path.starts_with('/') && path.find_first_of(" :$") == std::string::npos &&
             ::access(path.c_str(), R_OK) == 0) {
             return path;
@@ -62,7 +62,7 @@ std::string preloadable_path(std::string_view module) {
 }
 
 const std::string& ShimLookup::path() {
-    return path_ ? *path_ : path_.emplace(preloadable_path("ddlaunch-shim.so"));
+    return path_ ? *path_ : path_.emplace(preloadable_path(kShimModule));
 }
 
 stacks::ShimTarget ShimLookup::target_of(const std::vector<std::string>& arguments,

@@ -15,6 +15,8 @@
 
 namespace ddl::run {
 
+inline constexpr char kShimModule[] = "ddlaunch-shim.so";
+
 // Returns the path of one of ddlaunch's shared libraries, for use in LD_PRELOAD. Returns "" if the library is missing,
 // or if its path has characters that LD_PRELOAD cannot hold.
 [[nodiscard]] std::string preloadable_path(std::string_view module);
