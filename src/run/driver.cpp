@@ -47,7 +47,7 @@ Driver::Driver(const plan::LaunchPlan& plan, Children& children, DriverParts par
           loop_, plan, files_, [this](const std::string& text) { console_.warn(text); }, outputs),
       neighbours_([this] { return node_.job_users(); }),
       store_(loop_, plan, warner(), store_access()),
-      snapshots_(children, plan, {stop_limits(plan), plan.chooses_snapshot, parts_.cleanup.directory},
+      snapshots_(children, plan, {stop_limits(plan), parts_.cleanup.directory},
                  os::staging_directory_of(parts_.cleanup.socket), snapshot_callbacks()),
       channel_(loop_, [this](core::AgentEvent event) { progress_.pass_on(std::move(event)); }),
       progress_(
@@ -95,7 +95,6 @@ Driver::Driver(const plan::LaunchPlan& plan, Children& children, DriverParts par
         output->write_through([this](int file) { return files_.way_into(file); });
     }
     pump_.when_deadline_is_earlier([this] { arm(); });
-    channel_.when_marked([this](std::string_view request) { return snapshots_.marks().on_request(request); });
     channel_.when_noted([this](std::string_view request) { return snapshots_.notes().on_request(request); });
     channel_.when_asked_for_parts([this](int connection, const wire::PartRequest& request, os::Fd passed) {
         uses_snapshots_ = true;

@@ -1,11 +1,8 @@
 // Defines and encodes a checkpoint mark, which records the latest checkpoint that a job has reached in one directory.
 //
-// Workers hand a mark to their agent whenever they load a checkpoint, save one or keep state in memory. Every agent of
-// the job remembers the latest mark. So the next round knows which checkpoint should exist, whichever disks it sees.
-//
-// A request consists of kMarkMagic, a mark and, if the directory is a relative path, the worker's working directory. It
-// is sent on a separate connection to the agent's Unix socket. The agent answers with the mark that it has for that
-// directory. An older agent closes the connection without an answer.
+// Workers store a mark as a job note (wire/job_note.hpp) whenever they load or save a checkpoint or a snapshot. Every
+// agent of the job remembers the latest mark. So the next round knows which checkpoint should exist, whichever disks it
+// sees.
 #pragma once
 
 #include <cstdint>
@@ -13,21 +10,20 @@
 #include <string>
 #include <string_view>
 
+#include "base/concat.hpp"
+#include "wire/job_note.hpp"
 #include "wire/words.hpp"
 
 namespace ddl::wire {
 
-// A mark request begins with these bytes. Read as a length, they are too large to begin an ordinary worker message.
-inline constexpr std::string_view kMarkMagic = "DDLMARK1";
-inline constexpr std::size_t kMarkWords = 7;
+inline constexpr std::string_view kMarkNotePrefix = "mark/";
+inline constexpr std::size_t kMarkWords = 6;
 inline constexpr std::size_t kMarkBytes = kMarkWords * kWordBytes;
-inline constexpr std::size_t kMaxMarkDirectoryBytes = 2048;  // A longer working directory is truncated.
 
-// The most durable kind of storage in which the job has ever saved its state.
-enum class Durability : std::uint8_t { kNoState, kMemory, kDisk };
+// Says whether the job has a checkpoint on disk. After kStartedOver, it has had one and has gone on without it.
+enum class Durability : std::uint8_t { kNoState, kStartedOver, kDisk };
 
 struct CheckpointMark {
-    std::uint64_t name = 0;  // A number that identifies the checkpoint directory.
     std::uint64_t generation = 0;
     std::uint64_t sequence = 0;  // Orders the marks of one generation: a later mark has a greater number.
     // The LineageId of the checkpoints, which later jobs inherit with the files. The value 0 means that there is no
@@ -45,7 +41,7 @@ struct CheckpointMark {
 };
 
 [[nodiscard]] inline std::string encode_mark(const CheckpointMark& mark) {
-    return encode_words({mark.name, mark.generation, mark.sequence, mark.training, mark.run, mark.step,
+    return encode_words({mark.generation, mark.sequence, mark.training, mark.run, mark.step,
                          static_cast<std::uint64_t>(mark.durability)});
 }
 
@@ -54,10 +50,25 @@ struct CheckpointMark {
     const auto word = [bytes](std::size_t index) {
         return word_at(bytes, index);
     };
-    if (bytes.size() < kMarkBytes || word(6) > static_cast<std::uint64_t>(Durability::kDisk)) {
+    if (bytes.size() < kMarkBytes || word(5) > static_cast<std::uint64_t>(Durability::kDisk)) {
         return std::nullopt;
     }
-    return CheckpointMark{word(0), word(1), word(2), word(3), word(4), word(5), static_cast<Durability>(word(6))};
+    return CheckpointMark{word(0), word(1), word(2), word(3), word(4), static_cast<Durability>(word(5))};
+}
+
+// `name` is a number that identifies the checkpoint directory.
+[[nodiscard]] inline std::string key_of_mark(std::uint64_t name) {
+    return concat({kMarkNotePrefix, std::to_string(name), "/"});
+}
+
+[[nodiscard]] inline bool is_key_of_mark(std::string_view key) {
+    return key.starts_with(kMarkNotePrefix);
+}
+
+// The note has the mark's own time. Several nodes store marks of one directory, and the mark of a slow node must not
+// replace a later one.
+[[nodiscard]] inline JobNote note_of_mark(std::uint64_t name, const CheckpointMark& mark) {
+    return {key_of_mark(name), encode_mark(mark), mark.generation, mark.sequence};
 }
 
 }  // namespace ddl::wire

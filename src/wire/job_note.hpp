@@ -3,7 +3,8 @@
 //
 // A note is a short text under a key. Every agent of the job keeps the latest text of each key, so the next round finds
 // it on any node. A request is kNoteMagic followed by a NoteRequest, on a separate connection. The agent answers with a
-// NoteAnswer and closes the connection. An agent of 0.3.0 or earlier closes it without an answer.
+// NoteAnswer and closes the connection. The bytes of the request and of the answer are frozen, for the reason that
+// wire/worker_message.hpp gives.
 #pragma once
 
 #include <cstdint>
@@ -26,7 +27,7 @@ struct JobNote {
     std::string text{};
     // Of two notes with the same key, the one with the greater pair (generation, sequence) is the later one.
     std::uint64_t generation = 0;
-    std::uint64_t sequence = 0;  // set by the agent that gets the note from its worker
+    std::uint64_t sequence = 0;  // set by the agent that gets the note from its worker, except in a mark
 
     [[nodiscard]] std::pair<std::uint64_t, std::uint64_t> time() const {
         return {generation, sequence};
@@ -45,18 +46,23 @@ struct NoteRequest {
 
     Action action = Action::kInform;
     JobNote note{};
+    // The number of bytes at the end of a message for the user that say what the user can do.
+    std::uint64_t remedy_bytes = 0;
 };
-DDL_FIELDS(NoteRequest, action, note)
+DDL_FIELDS(NoteRequest, action, note, remedy_bytes)
 
 struct NoteAnswer {
     std::vector<JobNote> notes{};
 };
 DDL_FIELDS(NoteAnswer, notes)
 
+// The note with this key holds the LaunchId as a decimal number. Agents never forget it.
+inline constexpr std::string_view kLaunchNoteKey = "launch-id";
+
 // ---- notes that agents read themselves, for the history, the closing lines and the result file
 
 // A note whose key has this prefix holds an EventNote, which is an entry of the job's history
-// (core/live/state_history.hpp). An agent of 0.4.0 forwards such a note without reading it.
+// (core/live/state_history.hpp).
 inline constexpr std::string_view kEventNotePrefix = "event/";
 
 struct EventNote {
@@ -93,7 +99,9 @@ struct ResumeNote {
     std::uint64_t resumes = 0;
     // The value that the user can pass to --resume to start from an earlier state than this snapshot.
     std::string earlier_choice{};
+    // The number of bytes at the end of `detail` that say what the user can do.
+    std::uint64_t remedy_bytes = 0;
 };
-DDL_FIELDS(ResumeNote, directory, step, check, detail, resumes, earlier_choice)
+DDL_FIELDS(ResumeNote, directory, step, check, detail, resumes, earlier_choice, remedy_bytes)
 
 }  // namespace ddl::wire

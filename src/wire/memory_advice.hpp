@@ -1,6 +1,6 @@
 // Defines and encodes the agent's advice to a worker on how much memory snapshots may use.
 //
-// The encoded advice is the text of the agent's answer to PartAction::kRoom. An agent of 0.3.0 sends no advice.
+// The encoded advice is the text of the agent's answer to PartAction::kRoom.
 #pragma once
 
 #include <algorithm>

@@ -2,7 +2,7 @@
 // a snapshot, or the share that all ranks have in common. This code does no I/O.
 //
 // Each request has its own connection. The agent answers, for some actions with a file descriptor, and closes the
-// connection. An older agent closes it without an answer. Requests from another round than the current one are refused.
+// connection. Requests from another round than the current one are refused.
 #pragma once
 
 #include <cstdint>
@@ -19,7 +19,7 @@
 namespace ddl::wire {
 
 // A part request begins with these bytes. Read as a length, they are too large to begin an ordinary worker message.
-inline constexpr std::string_view kPartMagic = "DDLPART1";
+inline constexpr std::string_view kPartMagic = "DDLPART2";
 // The directory's length is limited so that the agent can receive a whole request with a single read.
 inline constexpr std::size_t kMaxPartDirectoryBytes = 3000;
 // The size limit for the samples that one rank stores with one snapshot for the check of a resume (kObserve).
@@ -47,31 +47,26 @@ enum class PartAction : std::uint8_t {
     // The answer's `text` names the last snapshot that this node has written, and its `value` is 1 if another write is
     // due. The answer is kBusy while the node is writing.
     kDisk,
-    // Tells the agent to write the parts that it holds of the named snapshot to disk.
-    kFlush,
     // Tells the agent to move the named snapshot aside, because the program could not load it.
     kReject,
     // Tells the agent to remove this training's snapshots if the job succeeds.
     kFinish,
-    // The following actions exist since release 0.4.0.
-    //
     // Opens the training whose SeriesId is in `number`. The answer's `text` is the directory that the training first
     // had on this node, and its `value` may be kSeriesIsOwned or kSeriesIsTakenOver.
     kOpen,
     // Hands an owner file to the agent. `name` is the file's name, and its locked descriptor comes with the request.
     kOwn,
-    // Adds to the observations (samples for the check of a resume) of the rank in `number`. `name` is a snapshot's name
-    // followed by a line with the data. Since 0.5.0, the data comes in a memfd instead of that line.
+    // Adds to the observations (samples for the check of a resume) of the rank in `number`. `name` is a snapshot's
+    // name,
+    // and the data is in a memory file that comes with the request.
     kObserve,
-    // Asks for the observations of the rank in `number`. They are returned in the answer's `text` or, if a file
-    // descriptor comes with the request, written to that file.
+    // Asks for the observations of the rank in `number`. The agent writes them to the memory file that comes with the
+    // request.
     kObserved,
     // Asks for this node's StopOutlook (disk_order.hpp), which is returned in the answer's `text`.
     kOutlook,
-    // Reports that all ranks have completed the named snapshot. `number` holds the CommitTerms. This replaces kFlush.
+    // Reports that all ranks have completed the named snapshot. `number` holds the CommitTerms.
     kCommit,
-    // The following action exists since release 0.5.0.
-    //
     // Tells the agent to write the named snapshot, if any, and never to remove it. The answer's `text` names the
     // snapshot that this node preserves.
     kPreserve,

@@ -5,6 +5,8 @@
 // as the agent's. The agent believes nothing in it: every value may be anything at any time, so numbers are checked and
 // texts cut when they are read. Each word is atomic and means something by itself; no group of words is whole.
 //
+// The layout is frozen, for the reason that wire/worker_message.hpp gives. Members may only be added at the end.
+//
 // Times are milliseconds of CLOCK_MONOTONIC, which stands still while the machine is suspended; 0: never.
 #pragma once
 
@@ -64,7 +66,7 @@ struct SnapshotNews {
 
 // How far the agent is with stopping its workers (state/engine/deferred_signals.hpp).
 enum class StopPhase : std::uint32_t {
-    kUnknown,         // an older agent does not say
+    kUnknown,         // no agent has seen the page yet
     kRunning,         // it has had no stop signal
     kAwaitsSnapshot,  // it has had one, and lets the workers take their last snapshot
     kEnding           // it is ending the workers
@@ -84,7 +86,6 @@ struct ProgressPage {
     alignas(64) StepWords steps;
     alignas(64) OpenSections open;  // of the thread in slot 0
     std::array<SectionRecord, kMostSections> sections;
-    // Older libraries leave the rest zeroed, and older agents do not read it.
     std::array<OpenSections, kMostThreads - 1> more_open;
     std::array<std::atomic<std::int32_t>, kMostThreads> thread_ids;
     std::array<SectionEnds, kMostSections> ends;

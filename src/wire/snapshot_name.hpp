@@ -27,8 +27,8 @@ struct SnapshotId {
     std::uint64_t run = 0;
     std::uint64_t generation = 0;
     std::uint64_t step = 0;
-    // The lower 32 bits are chosen at random for each resume, and grow by one with each snapshot after it. Since 0.5.0,
-    // the upper 32 bits hold the furthest step that the resume could have loaded.
+    // The lower 32 bits are chosen at random for each resume, and grow by one with each snapshot after it. The upper 32
+    // bits hold the furthest step that the resume could have loaded, except in snapshots of release 0.4.0 and earlier.
     std::uint64_t nonce = 0;
     std::uint64_t world_size = 0;
     std::uint64_t layout = 0;

@@ -2,7 +2,7 @@
 //
 // Rank 0 writes a SpareCall note. The coordinator answers with the number of spares, and each spare answers with the
 // address at which it serves its parts. A spare's note is empty if it has no parts, and holds an error message if it
-// cannot serve them. All these notes have the round's generation. An agent of 0.4.0 forwards them, but does not answer.
+// cannot serve them. All these notes have the round's generation.
 #pragma once
 
 #include <cstdint>

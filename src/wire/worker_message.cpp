@@ -210,10 +210,10 @@ constexpr std::uint8_t type_of() {
     }
 }
 
-std::uint32_t length_at(std::string_view bytes) {
-    std::uint32_t length = 0;
-    Reader(bytes.substr(0, kLengthBytes))(length);
-    return length;
+std::uint32_t number_at(std::string_view bytes) {
+    std::uint32_t number = 0;
+    Reader(bytes.substr(0, sizeof number))(number);
+    return number;
 }
 
 }  // namespace
@@ -257,7 +257,7 @@ Result<std::optional<WorkerMessage>> WorkerMessageReader::next() {
     if (rest.size() < kLengthBytes) {
         return std::nullopt;
     }
-    const std::uint32_t length = length_at(rest);
+    const std::uint32_t length = number_at(rest);
     if (length == 0 || length > kMaxWorkerMessageBytes) {
         return fail("a message has the invalid length of " + std::to_string(length) + " bytes");
     }
@@ -266,7 +266,13 @@ Result<std::optional<WorkerMessage>> WorkerMessageReader::next() {
     }
     consumed_ += kLengthBytes + length;
     const std::string_view body = rest.substr(kLengthBytes, length);
-    return decode(static_cast<std::uint8_t>(body.front()), body.substr(1));
+    const auto type = static_cast<std::uint8_t>(body.front());
+    if (type == type_of<WorkerHello>() && body.size() > sizeof kWorkerProtocol) {
+        if (const std::uint32_t protocol = number_at(body.substr(1)); protocol != kWorkerProtocol) {
+            return WorkerMessage(WorkerHello{.protocol = protocol});
+        }
+    }
+    return decode(type, body.substr(1));
 }
 
 }  // namespace ddl::wire

@@ -2,8 +2,11 @@
 //
 // They travel over the Unix stream socket that DDLAUNCH_AGENT_SOCKET names; a worker that never connects is served just
 // as well. Each message is a u32 length, a type byte, and fields; integers are little-endian, texts have a u32 length
-// before them. Pure: bytes in, values out. Unknown types are errors: both ends come from one release, and the hello
-// carries a version for the day when they don't.
+// before them. Pure: bytes in, values out. Unknown types are errors.
+//
+// These bytes are frozen, because a program that has linked ddlaunch::bootstrap statically runs under the agents of
+// other releases. tests/unit/run/frozen_protocol_test.cpp holds them to a recording. A change takes a new
+// kWorkerProtocol, and the agent ends the job of a worker whose hello has another one.
 //
 //   worker -> agent   WorkerHello, Released, CheckpointWritten, StepPassed, Verdict, LimitsChanged, StackTaken, Raised,
 //                     StateInDoubt
@@ -30,6 +33,7 @@ inline constexpr std::size_t kMaxWorkerText = 4096;  // of one field; longer one
 inline constexpr std::size_t kMaxPlaceVariables = 64;
 inline constexpr std::size_t kMaxFrames = 64;
 
+// Every protocol begins its hello with its number. Of a hello with another number, only `protocol` is decoded.
 struct WorkerHello {
     std::uint32_t protocol = kWorkerProtocol;
     std::int32_t rank = 0;
@@ -99,8 +103,7 @@ struct StackTaken {
     friend bool operator==(const StackTaken&, const StackTaken&) = default;
 };
 
-// The function of run_elastic has left by an error. Answered by PassOn or RoundBroken, if at all. It is sent on a
-// connection of its own, because an older agent hangs up on it.
+// The function of run_elastic has left by an error. Answered by PassOn or RoundBroken, if at all.
 struct Raised {
     std::string error;  // empty: the function did not say
     bool own = false;   // no peer can have caused it
@@ -113,8 +116,7 @@ struct PassOn {
     friend bool operator==(const PassOn&, const PassOn&) = default;
 };
 
-// In place of Released: this process's state may be damaged or out of reach, so it is to be restarted. An older agent
-// hangs up on it.
+// In place of Released: this process's state may be damaged or out of reach, so it is to be restarted.
 struct StateInDoubt {
     std::uint64_t generation = 0;
     std::string why;  // with what the program could do to keep its process

@@ -46,8 +46,7 @@ wire::ProgressPage& detail::open_page() noexcept {
     wire::ProgressPage* nobody_yet = nullptr;
     try {
         const ddlaunch::World world = ddlaunch::World::from_environment();
-        const bool may_have_agent = world.launched || world.source == ddlaunch::WorldSource::kDdlaunch;
-        AgentLink* const agent = may_have_agent ? AgentLink::of_process() : nullptr;
+        AgentLink* const agent = may_have_agent(world) ? AgentLink::of_process() : nullptr;
         if (agent != nullptr) {
             agent->introduce(world);
         }
@@ -69,7 +68,7 @@ void tell_of_limit(const wire::ProgressPage& page) noexcept {
     }
 }
 
-// Released agents have only the path, and so has any agent for a worker in another network namespace.
+// The abstract name outlasts a removal of the path, and the path also reaches a worker in another network namespace.
 os::Fd connect_to_agent(const std::string& path) {
     static std::atomic<bool> warned{false};
     os::Fd fd = os::connect_to_own_user(os::abstract_name(path));
@@ -79,7 +78,7 @@ os::Fd connect_to_agent(const std::string& path) {
     if (const int error = errno; !fd && !path.empty() && !warned.exchange(true)) {
         std::fprintf(stderr,
                      "ddlaunch: process %d cannot reach its agent at %s: %s; hang detection, in-process restarts and "
-                     "state in memory are all off\n",
+                     "snapshots are all off\n",
                      ::getpid(), path.c_str(), std::strerror(error));
         errno = error;
     }
@@ -145,13 +144,6 @@ bool AgentLink::say_hello(const ddlaunch::World& world, bool stays) {
     const int passed = introduced_ ? -1 : memory_.fd();
     introduced_ = true;
     return os::send_whole(fd_.get(), wire::encode(hello), passed);
-}
-
-void AgentLink::send_aside(const ddlaunch::World& world, const wire::WorkerMessage& message) const {
-    const std::unique_ptr<AgentLink> aside = connect(path_);
-    if (aside && aside->send(wire::WorkerHello{wire::kWorkerProtocol, world.rank, world.generation, false})) {
-        aside->send(message);
-    }
 }
 
 bool AgentLink::send(const wire::WorkerMessage& message) const {

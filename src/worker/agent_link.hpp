@@ -20,6 +20,11 @@
 
 namespace ddl::worker {
 
+// A job's only worker may have an agent although it has no rank's variables, and so does not count as launched.
+[[nodiscard]] inline bool may_have_agent(const ddlaunch::World& world) {
+    return world.launched || world.source == ddlaunch::WorldSource::kDdlaunch;
+}
+
 // A new connection to the agent whose socket has this path. None: errno says why, and so does one line on stderr, once
 // in a process.
 [[nodiscard]] DDL_PROCESS_WIDE os::Fd connect_to_agent(const std::string& path);
@@ -27,7 +32,7 @@ namespace ddl::worker {
 class DDL_PROCESS_WIDE AgentLink {
 public:
     // The process's connection, made at the first call, and anew when its agent is gone. Null: this process has no
-    // agent that listens, because another launcher started it or it is too old. Lives until the process ends.
+    // agent that listens, because another launcher started it. Lives until the process ends.
     [[nodiscard]] static AgentLink* of_process();
 
     // One beside that, for a question and its answer. Null as above.
@@ -37,9 +42,6 @@ public:
     bool hello(const ddlaunch::World& world, bool stays);
     // The same for somebody who doesn't care about rounds: nothing when hello was said before.
     void introduce(const ddlaunch::World& world);
-
-    // Sends on a connection of its own, which an agent that does not know the message may close without harm.
-    void send_aside(const ddlaunch::World& world, const wire::WorkerMessage& message) const;
 
     [[nodiscard]] int fd() const {
         return fd_.get();

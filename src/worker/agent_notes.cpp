@@ -5,12 +5,12 @@
 #include <cerrno>
 #include <cstdio>
 #include <cstdlib>
+#include <optional>
 #include <utility>
 
 #include "base/concat.hpp"
 #include "base/text.hpp"
 #include "os/unix_socket.hpp"
-#include "wire/remedy_length.hpp"
 #include "wire/worker_message.hpp"
 #include "worker/agent_link.hpp"
 #include "worker/deadline.hpp"
@@ -21,15 +21,13 @@ namespace {
 using NoteAction = wire::NoteRequest::Action;
 
 constexpr std::chrono::seconds kNoteAnswerTimeout(5);
-// This timeout is very long, so that a slow agent is not mistaken for an agent that keeps no notes.
+// This timeout is very long, so that a slow agent is not mistaken for one that has no notes.
 constexpr std::chrono::hours kNoteListTimeout(24);
 
-std::optional<wire::NoteAnswer> send_note_request(wire::NoteRequest request, std::size_t remedy_bytes = 0) {
+std::optional<wire::NoteAnswer> exchange_note_request(wire::NoteRequest request) {
     const Deadline deadline(request.action == NoteAction::kList ? kNoteListTimeout : kNoteAnswerTimeout);
-    const char* const path = std::getenv(wire::kAgentSocketVariable);
-    const os::Fd agent = path != nullptr && *path != '\0' ? connect_to_agent(path) : os::Fd();
-    const std::string encoded = wire::encode_with_remedy_length(std::move(request), remedy_bytes);
-    if (!agent || !os::send_whole(agent.get(), concat({wire::kNoteMagic, encoded}))) {
+    const os::Fd agent = send_note_request(std::move(request));
+    if (!agent) {
         return std::nullopt;
     }
     std::string answer;
@@ -50,11 +48,20 @@ std::optional<wire::NoteAnswer> send_note_request(wire::NoteRequest request, std
 
 }  // namespace
 
+os::Fd send_note_request(wire::NoteRequest request) {
+    const char* const path = std::getenv(wire::kAgentSocketVariable);
+    os::Fd agent = path != nullptr && *path != '\0' ? connect_to_agent(path) : os::Fd();
+    if (!agent || !os::send_whole(agent.get(), concat({wire::kNoteMagic, wire::encode_fields(std::move(request))}))) {
+        return {};
+    }
+    return agent;
+}
+
 void tell_user(LogLevel level, const UserMessage& message) {
     const NoteAction action = level >= LogLevel::kWarning ? NoteAction::kWarn : NoteAction::kInform;
     const std::string line = message.line();
     const std::size_t remedy_bytes = line.size() <= wire::kMaxNoteTextBytes ? message.remedy.size() : 0;
-    if (!send_note_request({action, {.text = line.substr(0, wire::kMaxNoteTextBytes)}}, remedy_bytes)) {
+    if (!exchange_note_request({action, {.text = line.substr(0, wire::kMaxNoteTextBytes)}, remedy_bytes})) {
         std::fprintf(stderr, "ddlaunch: %s\n", printable(line).c_str());
     }
 }
@@ -65,13 +72,17 @@ void tell_user(LogLevel level, std::string_view line) {
 
 void put_note(std::uint64_t generation, std::string key, std::string text) {
     if (key.size() + text.size() <= wire::kMaxNoteTextBytes) {
-        static_cast<void>(send_note_request({NoteAction::kPut, {std::move(key), std::move(text), generation}}));
+        static_cast<void>(exchange_note_request({NoteAction::kPut, {std::move(key), std::move(text), generation}}));
     }
 }
 
-std::optional<std::vector<wire::JobNote>> notes_with_prefix(std::string_view prefix) {
-    std::optional<wire::NoteAnswer> answer = send_note_request({NoteAction::kList, {std::string(prefix)}});
-    return answer ? std::optional(std::move(answer->notes)) : std::nullopt;
+std::vector<wire::JobNote> notes_with_prefix(std::string_view prefix) {
+    return exchange_note_request({NoteAction::kList, {std::string(prefix)}}).value_or(wire::NoteAnswer()).notes;
+}
+
+std::string note_text(std::string_view prefix) {
+    const std::vector<wire::JobNote> notes = notes_with_prefix(prefix);
+    return notes.empty() ? "" : notes.front().text;
 }
 
 }  // namespace ddl::worker

@@ -1,21 +1,25 @@
 // Lets the worker library send messages for the user to its agent, and store notes that later rounds can read. This is
 // the worker's side of the protocol in wire/job_note.hpp.
 //
-// Any thread may call these functions. Each call opens its own connection to the agent and waits for the answer:
-// notes_with_prefix() for as long as the agent lives (at most 24 hours), and the other functions for up to 5 s.
+// Any thread may call these functions. Each call opens its own connection to the agent. notes_with_prefix() waits for
+// the answer as long as the agent lives (at most 24 hours), and tell_user() and put_note() wait for up to 5 s.
 #pragma once
 
 #include <cstdint>
-#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "base/log_level.hpp"
 #include "base/message.hpp"
+#include "os/fd.hpp"
 #include "wire/job_note.hpp"
 
 namespace ddl::worker {
+
+// Sends a request without waiting, and returns the connection on which the answer will come. The descriptor is invalid
+// if no agent can be reached.
+os::Fd send_note_request(wire::NoteRequest request);
 
 // Sends a log line to the agent, which prints it and writes it to the --events file. If no agent accepts the line, it
 // is written to stderr.
@@ -24,7 +28,9 @@ void tell_user(LogLevel level, std::string_view line);
 
 // Stores a note with the agent. The note is silently dropped if its key and text are too long for one request.
 void put_note(std::uint64_t generation, std::string key, std::string text);
-// Returns the notes whose keys begin with `prefix`, or nullopt if this process has no agent that keeps notes.
-[[nodiscard]] std::optional<std::vector<wire::JobNote>> notes_with_prefix(std::string_view prefix);
+// Returns the notes whose keys begin with `prefix`. Without an agent there are none.
+[[nodiscard]] std::vector<wire::JobNote> notes_with_prefix(std::string_view prefix);
+// Returns the text of the first note whose key begins with `prefix`, or an empty string if there is no such note.
+[[nodiscard]] std::string note_text(std::string_view prefix);
 
 }  // namespace ddl::worker

@@ -337,7 +337,7 @@ private:
         if (state.broken.load()) {
             return false;
         }
-        agent_.send_aside(world_, raised);
+        agent_.send(raised);
         std::unique_lock<std::mutex> lock(mutex_);
         told_.wait_for(lock, raised.own ? kUntilNoted : options_.notice_timeout,
                        [&] { return pass_on_ || state.broken.load() || gone_; });

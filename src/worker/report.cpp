@@ -47,7 +47,8 @@ bool replace_file(const std::string& path, const std::string& text) {
 bool tell_agent(ddl::wire::VerdictKind kind, std::string_view why) {
     const World world = World::from_environment();
     const char* const path = std::getenv(ddl::wire::kAgentSocketVariable);
-    const auto agent = world.launched && path != nullptr ? ddl::worker::AgentLink::connect(path) : nullptr;
+    const auto agent =
+        ddl::worker::may_have_agent(world) && path != nullptr ? ddl::worker::AgentLink::connect(path) : nullptr;
     const ddl::os::Fd timer(::timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC));
     const itimerspec limit{{}, {kVerdictSeconds, 0}};
     if (!agent || !timer || ::timerfd_settime(timer.get(), 0, &limit, nullptr) != 0 ||

@@ -17,7 +17,7 @@ import socket, struct
 def ask(action, key, size=0):
     with socket.socket(socket.AF_UNIX) as agent:
         agent.connect(os.environ["DDLAUNCH_AGENT_SOCKET"])
-        agent.sendall(b"DDLNOTE1" + struct.pack(f"<2Q{len(key)}sQ{size}x2Q", action, len(key), key, size, 1, 0))
+        agent.sendall(b"DDLNOTE1" + struct.pack(f"<2Q{len(key)}sQ{size}x3Q", action, len(key), key, size, 1, 0, 0))
         return agent.makefile("rb").read()
 def put_notes(count, size):
     for index in range(count):

@@ -37,7 +37,6 @@ void NodeAgent::hear_from(NodeAgent& other, core::JobMemory::Sender sender) {
     if (verdict == core::JobMemory::Verdict::kReplaced) {
         perform(table_.on_other_launch());
     }
-    memory.marks().merge(other.memory.marks().encode());
     for (const wire::JobNote& note : other.memory.notes().with_prefix("")) {
         memory.notes().merge(note);
     }

@@ -82,16 +82,17 @@ std::uint64_t OpenCall::name_of_mark() const {
 }
 
 void OpenCall::put_mark(std::uint64_t step) {
-    job_.put_mark({name_of_mark(), job_.generation, ++job_.clock, next_.lineage, next_.run, step});
+    job_.put_mark(name_of_mark(), {job_.generation, ++job_.clock, next_.lineage, next_.run, step});
 }
 
 state::ResumeOffer OpenCall::offer_of(std::size_t host) {
     NodeAgent& agent = job_.agents.at(host);
+    const auto marks = agent.memory.notes().with_prefix(wire::key_of_mark(name_of_mark()));
     return {.node = host,
             .contact = {},
             .in_memory = state::ranges_of(agent.held[place_]),
             .on_disk = state::ranges_of(job_.disk_of(host)[place_].parts),
-            .mark = agent.memory.marks().find(name_of_mark())};
+            .mark = marks.empty() ? wire::CheckpointMark() : wire::decode_mark(marks.front().text).value()};
 }
 
 state::ResumeTask OpenCall::plan_resume(std::uint64_t checkpoint_step) {

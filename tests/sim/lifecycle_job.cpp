@@ -105,9 +105,9 @@ void TrainingJob::put_note(std::size_t host, const std::string& key, const std::
     }
 }
 
-void TrainingJob::put_mark(const wire::CheckpointMark& mark) {
+void TrainingJob::put_mark(std::uint64_t name, const wire::CheckpointMark& mark) {
     for (const std::size_t node : present) {
-        agents.at(node).memory.marks().merge(mark);
+        agents.at(node).memory.notes().merge(wire::note_of_mark(name, mark));
     }
 }
 

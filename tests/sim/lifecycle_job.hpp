@@ -82,7 +82,7 @@ struct TrainingJob {
 
     // A worker on that node gives these to its agent, and all present agents learn of them.
     void put_note(std::size_t host, const std::string& key, const std::string& text);
-    void put_mark(const wire::CheckpointMark& mark);
+    void put_mark(std::uint64_t name, const wire::CheckpointMark& mark);
 };
 
 }  // namespace ddl::sim

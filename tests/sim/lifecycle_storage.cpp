@@ -11,22 +11,21 @@ std::string exit_note_key(wire::SeriesId series) {
 }
 
 wire::LaunchId SimulatedStorage::launch_id() {
-    constexpr std::uint64_t kName = 1;
-    const std::uint64_t known = job_.agents.at(host_).memory.marks().find(kName).training;
-    const wire::LaunchId id{known != 0 ? known : job_.launch.id};
-    job_.put_mark({kName, job_.generation, UINT64_MAX, id});
+    const auto known = job_.agents.at(host_).memory.notes().with_prefix(wire::kLaunchNoteKey);
+    const wire::LaunchId id = known.empty() ? job_.launch.id : wire::LaunchId{std::stoull(known.front().text)};
+    job_.put_note(host_, std::string(wire::kLaunchNoteKey), std::to_string(id));
     return id;
 }
 
 state::LaunchNotes SimulatedStorage::lock_notes() {
-    state::LaunchNotes notes{.are_kept_by_agent = true};
+    state::LaunchNotes notes;
     for (const wire::JobNote& note : job_.agents.at(host_).memory.notes().with_prefix("opened/")) {
         notes.all.push_back(wire::decode_fields<state::TrainingNote>(note.text).value());
     }
     return notes;
 }
 
-void SimulatedStorage::put_note(const state::LaunchNotes& /*notes*/, const state::TrainingNote& note) {
+void SimulatedStorage::put_note(const state::TrainingNote& note) {
     if (std::exchange(has_unnoted_record_, false)) {
         job_.pass("between a record and its note");
     }

@@ -18,7 +18,7 @@ public:
 
     wire::LaunchId launch_id() override;
     state::LaunchNotes lock_notes() override;
-    void put_note(const state::LaunchNotes& notes, const state::TrainingNote& note) override;
+    void put_note(const state::TrainingNote& note) override;
     void put_remarks(wire::SeriesId /*series*/, const std::string& /*remarks*/) override {
     }
     std::optional<std::string> remarks(wire::SeriesId /*series*/) override {

@@ -91,6 +91,7 @@ struct StepsHeard {
     wire::StepReport report;
 };
 struct WorkerJudged {  // it holds its node for unfit, or another try for vain
+    // It is -1 if the verdict is the agent's own, about a worker whose rank the agent does not know.
     int local_rank = 0;
     wire::Verdict verdict;
 };

@@ -24,17 +24,17 @@ JobMemory::Verdict JobMemory::admit(std::uint64_t launch, Sender sender) {
     return Verdict::kReplaced;
 }
 
-// Within one launch, a new round's generation is higher than that of every note and mark. If it is not, the coordinator
-// has started to count from 1 again, so the notes are from an earlier launch and are discarded. The check is skipped
-// once this coordinator counts on from a round of its own. Such notes can then only come from a late agent of release
-// 0.5.0, and must not cause the current launch's notes to be discarded.
+// Within one launch, a new round's generation is higher than that of every note. If it is not, the coordinator has
+// started to count from 1 again, so the notes are from an earlier launch and are discarded. The check is skipped once
+// this coordinator counts on from a round of its own. Such notes can then only come from a late agent that has never
+// learned its launch's id, and must not cause the current launch's notes to be discarded.
 bool JobMemory::on_round_opened(std::uint64_t generation, std::uint64_t fresh_launch) {
     const std::uint64_t previous = std::exchange(opened_generation_, generation);
     if (previous != 0 && generation >= previous) {
         return false;
     }
     is_settled_ = true;
-    if (std::max(notes_.newest_generation(), marks_.newest_generation()) >= generation) {
+    if (notes_.newest_generation() >= generation) {
         replace_launch(std::max(fresh_launch, launch_ + 1));
         return true;
     }
@@ -44,7 +44,6 @@ bool JobMemory::on_round_opened(std::uint64_t generation, std::uint64_t fresh_la
 
 void JobMemory::replace_launch(std::uint64_t launch) {
     notes_ = {};
-    marks_ = {};
     launch_ = launch;
     has_met_other_launch_ = true;
 }

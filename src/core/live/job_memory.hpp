@@ -1,14 +1,13 @@
-// Holds what an agent remembers for the job's workers across rounds: their job notes and checkpoint marks, and the id
-// of the launch to which those belong.
+// Holds what an agent remembers for the job's workers across rounds: their job notes, and the id of the launch to
+// which those belong.
 //
 // run::SnapshotService owns this class, which does no I/O. An agent may outlive its launch and join the next one.
 // Generations then start at 1 again, so old notes could be mistaken for current ones. Agents therefore send the
-// launch's id with their notes and marks, and in a conflict the coordinator's id wins. The workers never see this id.
+// launch's id with their notes, and in a conflict the coordinator's id wins. The workers never see this id.
 #pragma once
 
 #include <cstdint>
 
-#include "core/live/checkpoint_marks.hpp"
 #include "core/live/job_notes.hpp"
 
 namespace ddl::core {
@@ -22,13 +21,13 @@ public:
         kReplaced,     // This agent has just forgotten its own launch and joined the sender's, so merge the message.
     };
 
-    // Decides whether to accept another agent's notes or marks, so call it before merging them. `launch` is the
-    // sender's launch id, which is 0 if the sender knows none or runs release 0.5.0.
+    // Decides whether to accept another agent's notes, so call it before merging them. `launch` is the sender's launch
+    // id, which is 0 if the sender knows none.
     [[nodiscard]] Verdict admit(std::uint64_t launch, Sender sender);
 
     // The coordinator calls this before a round's workers start, and may call it repeatedly. If a new launch begins
     // with this round, `fresh_launch` becomes its id, so later calls should pass larger values. Returns whether the
-    // notes and marks of an earlier launch were discarded.
+    // notes of an earlier launch were discarded.
     [[nodiscard]] bool on_round_opened(std::uint64_t generation, std::uint64_t fresh_launch);
 
     [[nodiscard]] std::uint64_t launch() const {
@@ -42,15 +41,11 @@ public:
     [[nodiscard]] JobNotes& notes() {
         return notes_;
     }
-    [[nodiscard]] CheckpointMarks& marks() {
-        return marks_;
-    }
 
 private:
     void replace_launch(std::uint64_t launch);
 
     JobNotes notes_;
-    CheckpointMarks marks_;
     std::uint64_t launch_ = 0;
     std::uint64_t opened_generation_ = 0;
     // Whether the launch id is final, because a round has opened here or a coordinator has named the id. Messages from

@@ -24,8 +24,11 @@ public:
     // trainings fit. Note that a joining node is sent all notes at once, and that its connection can queue only about a
     // third of this size.
     static constexpr std::size_t kMaxBytes = std::size_t{18} << 20U;
+    // Marks (wire/checkpoint_mark.hpp) have this much room of their own, so that other notes never displace them. It
+    // holds over 36,000 marks, and each training has one.
+    static constexpr std::size_t kMaxBytesOfMarks = std::size_t{4} << 20U;
 
-    // Takes a note from a worker of this node, and returns it with its sequence number.
+    // Takes a note from a worker of this node, and returns it with its sequence number. A mark keeps its own number.
     wire::JobNote put(wire::JobNote note);
     // Stores a note from another agent. Returns false if the note is not newer than the stored one, or was too old to
     // keep.
@@ -34,21 +37,31 @@ public:
     [[nodiscard]] std::vector<wire::JobNote> with_prefix(std::string_view prefix) const;
     [[nodiscard]] SnapshotNeeds snapshot_needs() const;
     [[nodiscard]] std::uint64_t newest_generation() const {
-        return keys_by_time_.empty() ? 0 : std::get<0>(*keys_by_time_.rbegin());
+        return newest_generation_;
     }
     [[nodiscard]] bool has_forgotten() const {
-        return has_forgotten_;
+        return others_.has_overflowed;
     }
 
 private:
+    // A group of notes whose oldest ones are forgotten when the group exceeds `max_bytes`.
+    struct Quota {
+        std::size_t max_bytes = 0;
+        std::size_t bytes = 0;
+        std::set<std::tuple<std::uint64_t, std::uint64_t, std::string>> keys_by_time{};
+        bool has_overflowed = false;
+    };
+
+    [[nodiscard]] Quota& quota_of(std::string_view key);
     [[nodiscard]] bool is_passed_over(const wire::JobNote& size_note) const;
     void forget(const wire::JobNote& note);
 
     std::map<std::string, wire::JobNote, std::less<>> notes_;
-    std::set<std::tuple<std::uint64_t, std::uint64_t, std::string>> keys_by_time_;
-    std::size_t bytes_ = 0;
+    Quota launch_id_{SIZE_MAX};
+    Quota marks_{kMaxBytesOfMarks};
+    Quota others_{kMaxBytes};
     std::uint64_t last_sequence_ = 0;
-    bool has_forgotten_ = false;
+    std::uint64_t newest_generation_ = 0;
     // The latest generation in which a training was opened for the first time, or reopened after being skipped.
     std::uint64_t last_start_ = 0;
     // The keys of the size notes of trainings that a round has skipped and a later round has opened again.

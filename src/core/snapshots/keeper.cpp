@@ -126,15 +126,6 @@ void SnapshotKeeper::rescue_what_is_not_replaced(const SnapshotId& before, bool 
     }
 }
 
-// Only a worker library of release 0.3.0 sends a flush. Its ranks do not vote on which snapshot to write, so this node
-// decides alone.
-void SnapshotKeeper::flush(const SnapshotId& id, Instant now) {
-    const DiskOrder order = notice_ ? wire::order_before_stop(outlook(now)) : DiskOrder::kPeriodicWrite;
-    commit(id, {.order = order});
-    // A library of 0.3.0 does not report later commits, so `committed_` would become stale if it stayed set.
-    committed_ = {};
-}
-
 void SnapshotKeeper::reject(const SnapshotId& id) {
     unqueue(id);
     rejected_.insert(id);

@@ -64,8 +64,6 @@ public:
     // `is_forced`, the part is released anyway, because the worker needs the memory more than the write.
     [[nodiscard]] bool drop(const wire::PartName& name, bool is_forced, Instant now);
     void commit(const wire::SnapshotId& id, const wire::CommitTerms& terms);
-    // Handles the request that a worker library of release 0.3.0 sends in place of a commit.
-    void flush(const wire::SnapshotId& id, Instant now);
     void reject(const wire::SnapshotId& id);
     // Marks the snapshot to be kept on disk, because the steps after resuming from it differed from the original steps.
     // Only the first call in each round has an effect.

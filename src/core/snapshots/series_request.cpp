@@ -70,8 +70,6 @@ SeriesRequest::Action decode_action(const wire::PartRequest& sent, std::optional
             return request::Outlook{};
         case PartAction::kCommit:
             return request::Commit{id, wire::commit_terms_of(sent.number)};
-        case PartAction::kFlush:
-            return request::Flush{id};
         case PartAction::kReject:
             return request::Reject{id};
         case PartAction::kPreserve:
@@ -82,7 +80,7 @@ SeriesRequest::Action decode_action(const wire::PartRequest& sent, std::optional
             if (!named) {
                 return request::Damaged{wire::PartAnswer::Code::kDone};
             }
-            return request::Observe{{id, sent.number}, std::string(text_after_first_line(sent.name))};
+            return request::Observe{{id, sent.number}};
         case PartAction::kObserved:
             return request::Observed{{id, sent.number}};
     }

@@ -69,9 +69,6 @@ struct Commit {
     wire::SnapshotId snapshot;
     wire::CommitTerms terms{};
 };
-struct Flush {
-    wire::SnapshotId snapshot;
-};
 struct Reject {
     wire::SnapshotId snapshot;
 };
@@ -85,7 +82,7 @@ struct Finish {
 // the rank. An empty note is ignored.
 struct Observe {
     wire::PartName part;
-    std::string note;
+    std::string note{};
 };
 struct Observed {
     wire::PartName part;
@@ -99,15 +96,15 @@ struct Damaged {
 struct SeriesRequest {
     using Action = std::variant<request::Poll, request::Open, request::Own, request::List, request::Hold, request::Get,
                                 request::Drop, request::Loading, request::Loaded, request::KeepOnDisk, request::Outlook,
-                                request::Commit, request::Flush, request::Reject, request::Preserve, request::Finish,
-                                request::Observe, request::Observed, request::Damaged>;
+                                request::Commit, request::Reject, request::Preserve, request::Finish, request::Observe,
+                                request::Observed, request::Damaged>;
 
     SeriesKey series;
     Action action;
 };
 
-// Converts a request from its wire form. `file_bytes` is the size of the file that came with the request, if any. If
-// that file contains the note of an Observe request, the note is left empty for the caller to fill in.
+// Converts a request from its wire form. `file_bytes` is the size of the file that came with the request, if any. The
+// note of an Observe request is in that file, so it is left empty for the caller to fill in.
 [[nodiscard]] SeriesRequest decode_series_request(const wire::PartRequest& sent,
                                                   std::optional<std::uint64_t> file_bytes);
 

@@ -25,8 +25,7 @@ constexpr int kPollsUntilPassedOver = 30;
 
 }  // namespace
 
-SeriesTable::SeriesTable(Settings settings)
-    : settings_(std::move(settings)), awaits_choice_(settings_.chooses_snapshot) {
+SeriesTable::SeriesTable(Settings settings) : settings_(std::move(settings)) {
 }
 
 // ---- requests of the workers --------------------------------------------------------------------------------------
@@ -56,8 +55,7 @@ SeriesTable::Reply SeriesTable::on_request(const SeriesRequest& request, Instant
 }
 
 // A training that is in use keeps polling for memory advice. If one stops polling while others go on, the program has
-// abandoned it, so it is retired. This is skipped for a worker library of release 0.3.0, which sends no Open request
-// and does not poll.
+// abandoned it, so it is retired.
 void SeriesTable::on_poll(const SeriesKey& key, Instant now) {
     if (const auto own = series_.find(key); own != series_.end() && own->second.has_resumed) {
         own->second.missed_polls = 0;
@@ -65,7 +63,7 @@ void SeriesTable::on_poll(const SeriesKey& key, Instant now) {
             own->second.keeper.set_retiring(false);
         }
     }
-    if (first_series_.empty() || has_announced_end_ || now < next_poll_count_) {
+    if (has_announced_end_ || now < next_poll_count_) {
         return;
     }
     next_poll_count_ = now + wire::kLongestMemoryPoll;
@@ -79,7 +77,6 @@ void SeriesTable::on_poll(const SeriesKey& key, Instant now) {
 }
 
 wire::PartAnswer SeriesTable::open(const SeriesKey& key, wire::SeriesId id) {
-    awaits_choice_ = false;
     const std::string& directory = first_series_.try_emplace(id, key).first->second.directory;
     const auto series = series_.find({directory, key.training});
     if (series == series_.end() || !series->second.has_owner_file) {
@@ -111,7 +108,6 @@ wire::PartAnswer SeriesTable::act(Series& series, const SeriesRequest::Action& a
         [&](const request::KeepOnDisk& asked) { answer = keep_on_disk(series, asked, now); },
         [&](const request::Outlook& /*outlook*/) { answer.text = wire::encode_fields(keeper.outlook(now)); },
         [&](const request::Commit& asked) { commit(series, asked); },
-        [&](const request::Flush& asked) { keeper.flush(asked.snapshot, now); },
         [&](const request::Reject& asked) { keeper.reject(asked.snapshot); },
         [&](const request::Preserve& asked) { answer = preserve(series, asked.snapshot); },
         [&](const request::Finish& asked) { finish(series, asked.snapshot); },
@@ -131,10 +127,6 @@ void SeriesTable::own(Series& series, const request::Own& own) {
 }
 
 wire::PartAnswer SeriesTable::resume(Series& series, Instant now) {
-    if (std::exchange(awaits_choice_, false)) {
-        effects_.emplace_back(SnapshotKeeper::Warning{
-            "--resume has no effect, because the program uses a library of ddlaunch before 0.4.0"});
-    }
     series.finished = {};
     tell_job_of(series);
     last_resumed_ = series.key;
@@ -202,10 +194,9 @@ void SeriesTable::finish(Series& series, const wire::SnapshotId& last) {
     }
 }
 
-// On the node of rank 0, publishes a job note that says whether this training has finished. A worker library of release
-// 0.3.0 gives its training no SeriesId, so there is no note, and only the nodes that finish it delete it. A training in
-// a temporary directory gets a note without the directory. It still needs a note, so that a spare does not mistake an
-// earlier training for the job's last one.
+// On the node of rank 0, publishes a job note that says whether this training has finished. A training in a temporary
+// directory gets a note without the directory. It still needs a note, so that a spare does not mistake an earlier
+// training for the job's last one.
 void SeriesTable::tell_job_of(const Series& series) {
     const auto named =
         std::ranges::find(first_series_, series.key, &std::pair<const wire::SeriesId, SeriesKey>::second);

@@ -95,8 +95,6 @@ class SeriesTable {
 public:
     struct Settings {
         StopLimits limits{};
-        // Whether the user has chosen a snapshot with --resume.
-        bool chooses_snapshot = false;
         // The agent removes this directory when it ends, so snapshots below it do not outlive the job.
         std::string temporary_directory{};
     };
@@ -216,8 +214,6 @@ private:
     std::optional<SeriesKey> last_resumed_;
     Instant last_resumed_at_;
     Instant next_poll_count_;
-    // Whether the user has passed --resume, but no worker has shown yet that its library supports the flag.
-    bool awaits_choice_;
     bool has_checked_signal_path_ = false;
     // Whether the workers of this node's last round have failed or were stopped.
     bool was_round_cut_short_ = false;

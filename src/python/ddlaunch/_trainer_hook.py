@@ -208,8 +208,8 @@ def _tell_agent(action: int, key: str = "", text: str = "") -> None:
     request = b"DDLNOTE1" + struct.pack("<Q", action)
     for field in (key.encode(), text.encode(errors="replace")[:1000]):
         request += struct.pack("<Q", len(field)) + field
-    # These are the note's generation and sequence number, which are both left at 0.
-    request += struct.pack("<QQ", 0, 0)
+    # These are the note's generation and sequence number, and the length of its remedy, which are all left at 0.
+    request += struct.pack("<QQQ", 0, 0, 0)
     path = os.environ.get("DDLAUNCH_AGENT_SOCKET", "")
     for address in (path, "\0" + path) if path else ():
         with contextlib.suppress(OSError), socket.socket(socket.AF_UNIX) as agent:

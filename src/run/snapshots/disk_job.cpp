@@ -116,7 +116,7 @@ void finish_trainings(const std::vector<DiskJob>& jobs, DiskWork& work,
     }
     for (const DiskJob& job : finished) {
         clear_directory(job, job.directory, work);
-        // This succeeds only if the directory is empty, as with the 0.3.0 library, which keeps no record file there.
+        // This succeeds only if the directory is empty, as it is if the training's record was never written.
         ::rmdir(job.directory.c_str());
         on_progress(0);
     }

@@ -1,16 +1,31 @@
 #include "run/snapshots/note_relay.hpp"
 
 #include <algorithm>
+#include <filesystem>
+#include <iterator>
+#include <system_error>
 #include <utility>
 
 #include "os/wall_clock.hpp"
+#include "wire/agent_facts.hpp"
+#include "wire/checkpoint_mark.hpp"
 #include "wire/fault_history.hpp"
-#include "wire/remedy_length.hpp"
+#include "wire/release.hpp"
 #include "wire/size_note.hpp"
 #include "wire/spare_notes.hpp"
 
 namespace ddl::run {
 namespace {
+
+// The pause between two broadcasts of marks, per node of the job. It limits the traffic if a program saves in every
+// step.
+constexpr auto kMarkPausePerNode = std::chrono::milliseconds(1);
+
+wire::JobNote note_of_agent_facts() {
+    std::error_code ignored;
+    const wire::AgentFacts facts{wire::own_release(), std::filesystem::current_path(ignored)};
+    return {std::string(wire::kAgentFactsKey), wire::encode_fields(facts)};
+}
 
 std::int64_t note_time_ms() {
     return os::wall_now().time_since_epoch() / std::chrono::milliseconds(1);
@@ -18,15 +33,16 @@ std::int64_t note_time_ms() {
 
 }  // namespace
 
-NoteRelay::NoteRelay(std::string host, core::JobMemory& memory, Send send, std::function<bool()> follows, Say say,
-                     NeedsChanged needs_changed, SparesCalled spares_called)
+NoteRelay::NoteRelay(net::Loop& loop, std::string host, core::JobMemory& memory, Send send,
+                     std::function<bool()> follows, Say say, NeedsChanged needs_changed, SparesCalled spares_called)
     : history_(std::move(host)),
       memory_(memory),
       send_(std::move(send)),
       follows_(std::move(follows)),
       say_(std::move(say)),
       needs_changed_(std::move(needs_changed)),
-      spares_called_(std::move(spares_called)) {
+      spares_called_(std::move(spares_called)),
+      mark_pause_(loop) {
 }
 
 std::string NoteRelay::on_request(std::string_view request) {
@@ -35,13 +51,12 @@ std::string NoteRelay::on_request(std::string_view request) {
     if (!decoded) {
         return "";
     }
-    const std::size_t remedy_bytes = wire::remedy_length_after<wire::NoteRequest>(request);
     switch (decoded->action) {
         case Action::kInform:
-            say_(LogLevel::kInfo, with_remedy_at_end(decoded->note.text, remedy_bytes));
+            say_(LogLevel::kInfo, with_remedy_at_end(decoded->note.text, decoded->remedy_bytes));
             return wire::encode_fields(wire::NoteAnswer{});
         case Action::kWarn:
-            say_(LogLevel::kWarning, with_remedy_at_end(decoded->note.text, remedy_bytes));
+            say_(LogLevel::kWarning, with_remedy_at_end(decoded->note.text, decoded->remedy_bytes));
             record(wire::EventKind::kWarning, decoded->note.text);
             return wire::encode_fields(wire::NoteAnswer{});
         case Action::kPut:
@@ -55,12 +70,20 @@ std::string NoteRelay::on_request(std::string_view request) {
             }
             return wire::encode_fields(wire::NoteAnswer{});
         case Action::kList:
-            if (decoded->note.key == wire::kFaultHistoryKey) {
-                return wire::encode_fields(wire::NoteAnswer{{fault_history_}});
-            }
-            return wire::encode_fields(wire::NoteAnswer{memory_.notes().with_prefix(decoded->note.key)});
+            return wire::encode_fields(wire::NoteAnswer{list(decoded->note.key)});
     }
     return "";
+}
+
+// Two notes are this agent's own, and are not among those that the agents share.
+std::vector<wire::JobNote> NoteRelay::list(std::string_view prefix) const {
+    if (prefix == wire::kFaultHistoryKey) {
+        return {fault_history_};
+    }
+    if (prefix == wire::kAgentFactsKey) {
+        return {note_of_agent_facts()};
+    }
+    return memory_.notes().with_prefix(prefix);
 }
 
 void NoteRelay::put(const wire::JobNote& note) {
@@ -152,8 +175,7 @@ std::vector<UserMessage> NoteRelay::unseen_differences() const {
     for (const wire::JobNote& note : memory_.notes().with_prefix(wire::kResumeNotePrefix)) {
         const auto resume = wire::decode_fields<wire::ResumeNote>(note.text);
         if (resume && resume->check == wire::ResumeCheck::kDiffered && !own_differences_.contains(resume->detail)) {
-            verdicts.push_back(
-                with_remedy_at_end(resume->detail, wire::remedy_length_after<wire::ResumeNote>(note.text)));
+            verdicts.push_back(with_remedy_at_end(resume->detail, resume->remedy_bytes));
         }
     }
     return verdicts;
@@ -183,8 +205,36 @@ void NoteRelay::spread(const std::vector<wire::JobNote>& news) {
         tell(core::kRemoteCoordinator, news);
         return;
     }
+    std::vector<wire::JobNote> others;
+    for (const wire::JobNote& note : news) {
+        if (wire::is_key_of_mark(note.key)) {
+            unsent_marks_.insert(note.key);
+        } else {
+            others.push_back(note);
+        }
+    }
+    tell_nodes(others);
+    spread_marks();
+}
+
+void NoteRelay::spread_marks() {
+    if (unsent_marks_.empty() || std::exchange(is_pausing_, true)) {
+        return;
+    }
+    std::vector<wire::JobNote> marks;
+    for (const std::string& key : std::exchange(unsent_marks_, {})) {
+        std::ranges::move(memory_.notes().with_prefix(key), std::back_inserter(marks));
+    }
+    tell_nodes(marks);
+    mark_pause_.start(kMarkPausePerNode * std::ssize(nodes_), [this] {
+        is_pausing_ = false;
+        spread_marks();
+    });
+}
+
+void NoteRelay::tell_nodes(const std::vector<wire::JobNote>& notes) {
     for (const PeerId node : nodes_) {
-        tell({core::Party::Way::kPort, node}, news);
+        tell({core::Party::Way::kPort, node}, notes);
     }
 }
 

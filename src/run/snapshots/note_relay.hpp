@@ -2,8 +2,8 @@
 // note is a short text under a key that outlives its worker (wire/job_note.hpp).
 //
 // SnapshotService owns this object. A new note goes to the coordinator, and from there to every node. A node and its
-// coordinator exchange all their notes when they connect. Notes change only a few times in a training, so updates are
-// not batched.
+// coordinator exchange all their notes when they connect. Most notes change only a few times in a training. A mark
+// (wire/checkpoint_mark.hpp) may change in every step, so the coordinator pauses between two broadcasts of marks.
 #pragma once
 
 #include <functional>
@@ -17,6 +17,8 @@
 #include "core/live/envelope.hpp"
 #include "core/live/job_memory.hpp"
 #include "core/live/state_history.hpp"
+#include "net/loop.hpp"
+#include "net/timer.hpp"
 #include "wire/agent_message.hpp"
 
 namespace ddl::run {
@@ -29,8 +31,8 @@ public:
     using SparesCalled = std::function<void(const wire::JobNote&)>;
 
     // `follows` returns whether another node is the coordinator.
-    NoteRelay(std::string host, core::JobMemory& memory, Send send, std::function<bool()> follows, Say say,
-              NeedsChanged needs_changed, SparesCalled spares_called);
+    NoteRelay(net::Loop& loop, std::string host, core::JobMemory& memory, Send send, std::function<bool()> follows,
+              Say say, NeedsChanged needs_changed, SparesCalled spares_called);
 
     // Handles a worker's request, given without its leading magic bytes. Returns the encoded answer, or an empty string
     // if the request is malformed.
@@ -42,6 +44,7 @@ public:
 
     void on_round(const wire::Assignment& round);
     void on_welcome();  // Call this when a coordinator has admitted this node.
+    // The coordinator calls on_node_ready() when one of its nodes is ready, and on_node_gone() when a node disconnects.
     void on_node_ready(PeerId node);
     void on_node_gone(PeerId node);
     // Call this after the JobMemory has been cleared because this agent now belongs to a different launch of the job.
@@ -62,10 +65,13 @@ public:
     }
 
 private:
+    [[nodiscard]] std::vector<wire::JobNote> list(std::string_view prefix) const;
     void act_on(const std::vector<wire::JobNote>& news);
     void update_needs();
     void tell_launch(core::Party to);
     void spread(const std::vector<wire::JobNote>& news);
+    void spread_marks();
+    void tell_nodes(const std::vector<wire::JobNote>& notes);
     void tell(core::Party to, const std::vector<wire::JobNote>& notes);
 
     core::StateHistory history_;
@@ -80,6 +86,10 @@ private:
     wire::JobNote fault_history_;
     std::set<std::string> own_differences_;  // The warnings about differing resumes that this node has printed.
     std::set<PeerId> nodes_;                 // The nodes that this node coordinates.
+    // The keys of the marks that have changed since the last broadcast of marks.
+    std::set<std::string> unsent_marks_;
+    net::Timer mark_pause_;
+    bool is_pausing_ = false;
 };
 
 }  // namespace ddl::run

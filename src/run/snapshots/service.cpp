@@ -33,13 +33,6 @@ std::uint64_t size_of_part(const os::Fd& part) {
     return ::fstat(part.get(), &facts) == 0 ? static_cast<std::uint64_t>(facts.st_size) : 0;
 }
 
-// Writes `text` into the memory file that the worker has passed, because a long text does not fit into the socket at
-// once. If that fails, the text goes into the answer itself.
-wire::PartAnswer answer_through(os::Fd file, const std::string& text) {
-    const bool is_written = os::is_memory_file(file.get()) && os::write_all(file.get(), text) == 0;
-    return {.text = is_written ? "" : text};
-}
-
 }  // namespace
 
 SnapshotService::Resources::Resources(SnapshotService& service, const core::SeriesKey& key)
@@ -63,9 +56,8 @@ SnapshotService::SnapshotService(Children& children, const plan::LaunchPlan& pla
       memory_(std::move(staging_directory)),
       memory_timer_(children.loop()),
       wait_timer_(children.loop()),
-      marks_(children.loop(), job_memory_, callbacks_.send, callbacks_.follows),
-      notes_(plan.node_name, job_memory_, callbacks_.send, callbacks_.follows, callbacks_.say, callbacks_.needs_changed,
-             [this](const wire::JobNote& call) { on_spares_called(call); }),
+      notes_(children.loop(), plan.node_name, job_memory_, callbacks_.send, callbacks_.follows, callbacks_.say,
+             callbacks_.needs_changed, [this](const wire::JobNote& call) { on_spares_called(call); }),
       spare_(children, plan, [this](const wire::JobNote& note) { notes_.put(note); }) {
 }
 
@@ -76,9 +68,7 @@ void SnapshotService::answer(int connection, const wire::PartRequest& sent, os::
         core::decode_series_request(sent, passed ? std::optional(size_of_part(passed)) : std::nullopt);
     if (auto* const observe = std::get_if<core::request::Observe>(&request.action)) {
         const os::Fd file = std::exchange(passed, {});
-        if (observe->note.empty()) {
-            observe->note = os::contents_of_memory_file(file.get(), wire::kMaxObservedBytes);
-        }
+        observe->note = os::contents_of_memory_file(file.get(), wire::kMaxObservedBytes);
     }
     core::SeriesTable::Reply reply = table_.on_request(request, os::now());
     if (table_.keeper_of(request.series) != nullptr) {
@@ -88,7 +78,11 @@ void SnapshotService::answer(int connection, const wire::PartRequest& sent, os::
     if (std::holds_alternative<core::request::Poll>(request.action)) {
         reply.answer = memory_.answer(connection);
     } else if (std::holds_alternative<core::request::Observed>(request.action)) {
-        reply.answer = answer_through(std::exchange(passed, {}), reply.answer.text);
+        // The text goes into the worker's memory file, because a long text does not fit into the socket at once.
+        const std::string text = std::exchange(reply.answer.text, {});
+        if (const os::Fd file = std::exchange(passed, {}); os::is_memory_file(file.get())) {
+            static_cast<void>(os::write_all(file.get(), text));
+        }
     }
     const os::Fd returned = perform(std::move(reply.effects), std::move(passed));
     static_cast<void>(os::send_whole(connection, wire::encode_part_answer(reply.answer), returned.get()));
@@ -143,31 +137,16 @@ void SnapshotService::on_stopping() {
     perform(table_.on_stopping(os::now()));
 }
 
-void SnapshotService::on_welcome() {
-    marks_.on_welcome();
-    notes_.on_welcome();
-}
-
-void SnapshotService::on_marks(core::Party from, const control::Marks& marks) {
-    if (admit(from, marks.launch)) {
-        marks_.on_marks(from, marks.encoded);
-    }
-}
-
 void SnapshotService::on_notes(core::Party from, const control::Notes& notes) {
-    if (admit(from, notes.launch)) {
-        notes_.on_notes(from, notes.encoded);
-    }
-}
-
-bool SnapshotService::admit(core::Party from, std::uint64_t launch) {
     using Memory = core::JobMemory;
     const Memory::Verdict verdict = job_memory_.admit(
-        launch, from == core::kRemoteCoordinator ? Memory::Sender::kCoordinator : Memory::Sender::kNode);
+        notes.launch, from == core::kRemoteCoordinator ? Memory::Sender::kCoordinator : Memory::Sender::kNode);
     if (verdict == Memory::Verdict::kReplaced) {
         on_launch_replaced();
     }
-    return verdict != Memory::Verdict::kOtherLaunch;
+    if (verdict != Memory::Verdict::kOtherLaunch) {
+        notes_.on_notes(from, notes.encoded);
+    }
 }
 
 void SnapshotService::on_round_opened(Generation round) {
@@ -181,16 +160,6 @@ void SnapshotService::on_launch_replaced() {
     spare_.begin_round(0);
     perform(table_.on_other_launch());
     notes_.on_launch_replaced();
-}
-
-void SnapshotService::on_node_ready(PeerId node) {
-    marks_.on_node_ready(node);
-    notes_.on_node_ready(node);
-}
-
-void SnapshotService::on_node_gone(PeerId node) {
-    marks_.on_node_gone(node);
-    notes_.on_node_gone(node);
 }
 
 void SnapshotService::on_spares_called(const wire::JobNote& call) {

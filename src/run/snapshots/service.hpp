@@ -1,6 +1,6 @@
 // Does all of an agent's work for its workers' snapshots. It holds their parts in memory (wire/part_request.hpp), has
-// them written to disk, distributes the notes and checkpoint marks that a resume needs, and serves the parts to other
-// nodes while this node is a spare.
+// them written to disk, distributes the notes that a resume needs, and serves the parts to other nodes while
+// this node is a spare.
 //
 // Driver owns this object. A core::SeriesTable decides what is written, freed and deleted, and this class has the
 // descriptors, processes and timers to carry that out. It never reads a part's contents. Only finish() blocks.
@@ -16,7 +16,6 @@
 #include "core/snapshots/series_table.hpp"
 #include "net/timer.hpp"
 #include "run/snapshots/disk_process.hpp"
-#include "run/snapshots/mark_relay.hpp"
 #include "run/snapshots/memory_advisor.hpp"
 #include "run/snapshots/note_relay.hpp"
 #include "run/snapshots/owner_file.hpp"
@@ -53,20 +52,11 @@ public:
     void on_notice(Duration left);
     void on_stopping();
 
-    // Call this when a coordinator has admitted this node.
-    void on_welcome();
-    void on_marks(core::Party from, const control::Marks& marks);
     void on_notes(core::Party from, const control::Notes& notes);
     // Call this when this node, as coordinator, has opened `round` and has not yet told any other node. Repeated calls
     // for the same round are harmless.
     void on_round_opened(Generation round);
-    // The coordinator calls on_node_ready() when one of its nodes is ready, and on_node_gone() when a node disconnects.
-    void on_node_ready(PeerId node);
-    void on_node_gone(PeerId node);
 
-    [[nodiscard]] MarkRelay& marks() {
-        return marks_;
-    }
     [[nodiscard]] NoteRelay& notes() {
         return notes_;
     }
@@ -102,7 +92,6 @@ private:
     void take_ownership(const core::series_effect::TakeOwnership& effect, const os::Fd& lock);
     void warn_once(const std::string& line);
     void watch_memory();
-    [[nodiscard]] bool admit(core::Party from, std::uint64_t launch);
     void on_launch_replaced();
     void on_spares_called(const wire::JobNote& call);
     void await_disk(int signals, const std::function<bool()>& hurry);
@@ -117,7 +106,6 @@ private:
     net::Timer wait_timer_;
     std::map<core::SeriesKey, Resources> resources_;
     core::JobMemory job_memory_;
-    MarkRelay marks_;
     NoteRelay notes_;
     SpareProcess spare_;
 };

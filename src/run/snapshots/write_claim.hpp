@@ -21,7 +21,7 @@ struct ClaimState {
     std::uint64_t writer = 0;
     std::uint64_t heartbeats = 0;
     std::uint64_t done_bytes = 0;
-    // The id of the holder's agent (DiskJob::agent). It is 0 in claim files written by release 0.4.0.
+    // The id of the holder's agent (DiskJob::agent).
     std::uint64_t agent = 0;
 
     friend bool operator==(const ClaimState&, const ClaimState&) = default;

@@ -16,16 +16,19 @@
 #include "os/shared_memory.hpp"
 #include "os/unix_socket.hpp"
 #include "os/wall_clock.hpp"
-#include "wire/checkpoint_mark.hpp"
+#include "wire/agent_facts.hpp"
 #include "wire/job_note.hpp"
 #include "wire/progress.hpp"
+#include "wire/release.hpp"
 
 namespace ddl::run {
 namespace {
 
 constexpr std::size_t kMostConnections = 4096;
-// python/ddlaunch/_uncaught.py sends this and the error's text on a connection of its own. An older agent hangs up.
+// python/ddlaunch/_uncaught.py sends this and the error's text on a connection of its own.
 constexpr std::string_view kUncaughtMagic = "uncaught\n";
+// A library that does not check its agent's release (wire/agent_facts.hpp) is known by the requests of its state layer.
+constexpr std::array<std::string_view, 3> kUnnamedReleaseMagics{"DDLPART1", "DDLHOLD1", "DDLMARK1"};
 
 }  // namespace
 
@@ -40,6 +43,7 @@ struct WorkerChannel::Worker {
     int local_rank = -1;  // until its hello
     bool stays = false;
     bool has_run_elastic = false;
+    bool is_refused = false;
 };
 
 WorkerChannel::WorkerChannel(net::Loop& loop, Sink sink) : loop_(loop), sink_(std::move(sink)), raised_timer_(loop) {
@@ -173,25 +177,11 @@ void WorkerChannel::readable(int fd) {
         }
         return;
     }
+    if (workers_.at(fd)->is_refused) {
+        return;
+    }
     const std::string_view received(bytes.data(), static_cast<std::size_t>(count));
-    const auto& magic = wire::kSessionMagic;
-    if (asked_ && workers_.at(fd)->local_rank < 0 && std::memcmp(bytes.data(), magic.data(), magic.size()) == 0) {
-        os::Fd caller = std::move(workers_.at(fd)->fd);
-        drop(fd);
-        asked_(std::move(caller), received.substr(magic.size()));
-        return;
-    }
-    if (Worker& worker = *workers_.at(fd); noted_ && worker.local_rank < 0 && received.starts_with(wire::kNoteMagic)) {
-        worker.answer = noted_(received.substr(wire::kNoteMagic.size()));
-        send_answer(fd, worker.answer);
-        return;
-    }
-    if (Worker& worker = *workers_.at(fd); worker.local_rank < 0 && received.starts_with(kUncaughtMagic)) {
-        worker.uncaught = UncaughtError{os::now(), printable(received.substr(kUncaughtMagic.size()), "\n\t")};
-        return;
-    }
-    if (workers_.at(fd)->local_rank < 0 && answer_single_request(fd, received, passed)) {
-        drop(fd);
+    if (workers_.at(fd)->local_rank < 0 && take_request(fd, received, passed)) {
         return;
     }
     if (passed) {
@@ -200,7 +190,7 @@ void WorkerChannel::readable(int fd) {
     workers_.at(fd)->reader.feed(received);
     for (;;) {
         const auto found = workers_.find(fd);
-        if (found == workers_.end()) {
+        if (found == workers_.end() || found->second->is_refused) {
             return;
         }
         auto message = found->second->reader.next();
@@ -215,6 +205,30 @@ void WorkerChannel::readable(int fd) {
     }
 }
 
+// Handles the first bytes of a connection if they are a request that has the connection to itself, and returns whether
+// they are.
+bool WorkerChannel::take_request(int fd, std::string_view bytes, os::Fd& passed) {
+    Worker& worker = *workers_.at(fd);
+    const auto& magic = wire::kSessionMagic;
+    if (asked_ && bytes.size() >= magic.size() && std::memcmp(bytes.data(), magic.data(), magic.size()) == 0) {
+        os::Fd caller = std::move(worker.fd);
+        drop(fd);
+        asked_(std::move(caller), bytes.substr(magic.size()));
+    } else if (noted_ && bytes.starts_with(wire::kNoteMagic)) {
+        worker.answer = noted_(bytes.substr(wire::kNoteMagic.size()));
+        send_answer(fd, worker.answer);
+    } else if (bytes.starts_with(kUncaughtMagic)) {
+        worker.uncaught = UncaughtError{os::now(), printable(bytes.substr(kUncaughtMagic.size()), "\n\t")};
+    } else if (const auto request = asked_for_parts_ ? wire::decode_part_request(bytes) : std::nullopt) {
+        answer_part_request(fd, *request, std::move(passed));
+    } else if (std::ranges::count(kUnnamedReleaseMagics, bytes.substr(0, wire::kPartMagic.size())) > 0) {
+        refuse_library(worker, wire::kUnnamedRelease);
+    } else {
+        return false;
+    }
+    return true;
+}
+
 // A list of notes may be longer than the socket's buffer. The connection is closed after it.
 void WorkerChannel::send_answer(int fd, std::string_view rest) {
     const ssize_t count = ::send(fd, rest.data(), rest.size(), MSG_NOSIGNAL);
@@ -226,25 +240,21 @@ void WorkerChannel::send_answer(int fd, std::string_view rest) {
     workers_.at(fd)->watch = loop_.watch_writable(fd, [this, fd, rest] { send_answer(fd, rest); });
 }
 
-// False: the bytes are no request that has a connection to itself.
-bool WorkerChannel::answer_single_request(int fd, std::string_view bytes, os::Fd& passed) {
-    if (marked_ && bytes.starts_with(wire::kMarkMagic)) {
-        static_cast<void>(os::send_whole(fd, marked_(bytes.substr(wire::kMarkMagic.size()))));
-        return true;
+void WorkerChannel::answer_part_request(int fd, const wire::PartRequest& request, os::Fd passed) {
+    if (request.generation == generation_) {
+        asked_for_parts_(fd, request, std::move(passed));
+    } else {
+        static_cast<void>(os::send_whole(fd, wire::encode_part_answer({wire::PartAnswer::Code::kOtherRound})));
     }
-    if (const auto request = asked_for_parts_ ? wire::decode_part_request(bytes) : std::nullopt) {
-        if (request->generation == generation_) {
-            asked_for_parts_(fd, *request, std::move(passed));
-        } else {
-            static_cast<void>(os::send_whole(fd, wire::encode_part_answer({wire::PartAnswer::Code::kOtherRound})));
-        }
-        return true;
-    }
-    const auto request = wire::decode_state_request(bytes);
-    if (request) {
-        held_states_.answer(fd, *request, std::move(passed), generation_);
-    }
-    return request.has_value();
+    drop(fd);
+}
+
+// Has the job ended, and leaves the connection open without an answer. The worker then waits until it is stopped. If
+// the connection were closed, the worker would take it that it has no agent, and train from the start.
+void WorkerChannel::refuse_library(Worker& worker, std::string_view release) {
+    worker.is_refused = true;
+    sink_(
+        core::WorkerJudged{-1, {wire::VerdictKind::kDoNotRetry, wire::library_refusal(release, wire::own_release())}});
 }
 
 // One that is of no use is as good as none.
@@ -349,9 +359,13 @@ void WorkerChannel::heard(Worker& worker, const wire::WorkerMessage& message) {
 }
 
 void WorkerChannel::hello(Worker& worker, const wire::WorkerHello& hello) {
+    if (hello.protocol != wire::kWorkerProtocol) {
+        refuse_library(worker, "in another release (protocol " + std::to_string(hello.protocol) + ")");
+        return;
+    }
     const int local_rank = hello.rank - base_rank_;
-    const bool fits = hello.protocol == wire::kWorkerProtocol && hello.generation == generation_ && local_rank >= 0 &&
-                      local_rank < count_ && (worker.local_rank < 0 || worker.local_rank == local_rank);
+    const bool fits = hello.generation == generation_ && local_rank >= 0 && local_rank < count_ &&
+                      (worker.local_rank < 0 || worker.local_rank == local_rank);
     if (!fits) {
         drop(worker.fd.get());
         return;

@@ -1,9 +1,9 @@
 // Where workers that link the library talk to their agent: a Unix socket with a path, and one with the same
 // text as its abstract name.
 //
-// Owned by Driver. Turns what workers say into core's events and tells them what core decides. Decides nothing. A
-// connection of another user than root, of another round or with damaged messages is closed; a worker that never calls
-// is served just as well without.
+// Owned by Driver. Turns what workers say into core's events and tells them what core decides. A connection of
+// another user than root, of another round or with damaged messages is closed; a worker that never calls is served just
+// as well without. A worker whose library this release cannot serve is reported to core, which ends the job.
 #pragma once
 
 #include <functional>
@@ -20,7 +20,6 @@
 #include "net/loop.hpp"
 #include "net/timer.hpp"
 #include "os/fd.hpp"
-#include "run/workers/held_states.hpp"
 #include "wire/job_status.hpp"
 #include "wire/part_request.hpp"
 #include "wire/progress_page.hpp"
@@ -90,11 +89,7 @@ public:
     void when_asked(std::function<void(os::Fd, std::string_view)> asked) {
         asked_ = std::move(asked);
     }
-    // Answers a request about a checkpoint mark, which it is given without its magic.
-    void when_marked(std::function<std::string(std::string_view)> marked) {
-        marked_ = std::move(marked);
-    }
-    // The same for a request of wire/job_note.hpp.
+    // Answers a request of wire/job_note.hpp, which it is given without its magic.
     void when_noted(std::function<std::string(std::string_view)> noted) {
         noted_ = std::move(noted);
     }
@@ -120,8 +115,10 @@ private:
     [[nodiscard]] Result<void> listen(const std::string& name, std::optional<Listener>& listener);
     void arrived(int listener);
     void readable(int fd);
+    [[nodiscard]] bool take_request(int fd, std::string_view bytes, os::Fd& passed);
     void send_answer(int fd, std::string_view rest);
-    [[nodiscard]] bool answer_single_request(int fd, std::string_view bytes, os::Fd& passed);
+    void answer_part_request(int fd, const wire::PartRequest& request, os::Fd passed);
+    void refuse_library(Worker& worker, std::string_view release);
     static void take_memory(Worker& worker, os::Fd descriptor);
     void heard(Worker& worker, const wire::WorkerMessage& message);
     void hello(Worker& worker, const wire::WorkerHello& hello);
@@ -136,13 +133,11 @@ private:
     net::Timer raised_timer_;
     std::vector<std::function<void(int, const wire::StackTaken&)>> stack_came_;
     std::function<void(os::Fd, std::string_view)> asked_;
-    std::function<std::string(std::string_view)> marked_;
     std::function<std::string(std::string_view)> noted_;
     std::function<void(int, const wire::PartRequest&, os::Fd)> asked_for_parts_;
     std::function<void()> page_or_limit_came_;
     StepSpan steps_of_ended_;
     Snapshot snapshot_of_ended_;
-    HeldStates held_states_;
     std::string path_;
     std::optional<Listener> at_path_;
     std::optional<Listener> at_abstract_name_;

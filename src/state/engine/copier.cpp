@@ -236,10 +236,7 @@ Committer::DiskState Copier::ask_about_disk() const {
 void Copier::commit(const Committer::Commit& order, std::uint64_t taken_at) const {
     const AgentParts& agent = session_.agent;
     agent.ask(PartAction::kDisk, kept_on_disk(committer_.on_disk(), committer_.older_on_disk()));
-    const bool is_old_agent = !agent.commit(order.id, order.terms);
-    if (is_old_agent && order.terms.order != wire::DiskOrder::kNone && is_first_on_node(session_.world)) {
-        agent.ask(PartAction::kFlush, wire::to_text(order.id));
-    }
+    agent.commit(order.id, order.terms);
     if (session_.on_commit) {
         session_.on_commit();
     }

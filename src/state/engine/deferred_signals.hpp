@@ -6,9 +6,6 @@
 //  - SIGTERM still ends the process, but later: when the agent ends its workers, or after one second if the agent has
 //    had no signal of its own.
 //  - SIGUSR1 and SIGUSR2 do nothing here. The agent answers them with a snapshot.
-//
-// Under an older agent that does not support deferred signals, these signals end the process at once. An agent of
-// release 0.4.0 takes no snapshot on SIGUSR2.
 #pragma once
 
 #include <condition_variable>

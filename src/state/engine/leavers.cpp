@@ -26,9 +26,6 @@ constexpr std::chrono::milliseconds kLongestGapBetweenJobs(700);
 constexpr std::chrono::milliseconds kLookAtNotes(10);
 constexpr std::chrono::milliseconds kSpareTimeout(10000);
 constexpr std::size_t kMaxSparesWithRecords = 32;
-// A routine call waits only this long for the coordinator to report the number of spares. A coordinator of release
-// 0.4.0 never reports it, and must not delay every launch for long.
-constexpr std::chrono::milliseconds kRoutineCountTimeout(2000);
 
 // Maps the name of each partially written file to its size and its modification time (seconds and nanoseconds).
 using UnfinishedFiles = std::map<std::string, std::tuple<std::int64_t, std::int64_t, std::int64_t>>;
@@ -54,7 +51,7 @@ UnfinishedFiles list_unfinished(const AgentParts& agent) {
 }
 
 std::vector<wire::JobNote> notes_of_round(const ddlaunch::World& world, std::string_view prefix) {
-    auto notes = worker::notes_with_prefix(prefix).value_or(std::vector<wire::JobNote>());
+    auto notes = worker::notes_with_prefix(prefix);
     std::erase_if(notes, [&world](const wire::JobNote& note) { return note.generation != world.generation; });
     return notes;
 }
@@ -68,23 +65,16 @@ void call_spares(const ddlaunch::World& world, bool is_routine, const WaitLimit&
     }
     worker::put_note(world.generation, std::string(wire::kSpareCallKey),
                      wire::encode_fields(wire::SpareCall{world.master_addr, world.master_port}));
-    // If the note cannot be read back, the agent does not support job notes, and no spare can answer.
-    if (notes_of_round(world, wire::kSpareCallKey).empty()) {
-        return;
-    }
-    const worker::Deadline routine_count(kRoutineCountTimeout);
     for (const worker::Deadline deadline(std::min(kSpareTimeout, limit.timeout / 2));;) {
         const std::vector<wire::JobNote> counts = notes_of_round(world, wire::kSpareCountKey);
         const auto count = wire::decode_fields<wire::SpareCount>(counts.empty() ? "" : counts.front().text);
-        if (count ? notes_of_round(world, wire::kSpareContactPrefix).size() >= count->spares
-                  : is_routine && routine_count.passed()) {
+        if (count && notes_of_round(world, wire::kSpareContactPrefix).size() >= count->spares) {
             return;
         }
         if (deadline.passed()) {
             warn_of_snapshots(concat(
                 {is_routine ? "spares may hold parts of a snapshot, but " : "parts of a snapshot are missing, and ",
-                 count ? "a spare" : "the coordinator",
-                 " has not answered the call for them; it may run a release before 0.5.0"}));
+                 count ? "a spare" : "the coordinator", " has not answered the call for them"}));
             return;
         }
         std::this_thread::sleep_for(kLookAtNotes);

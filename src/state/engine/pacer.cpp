@@ -19,13 +19,10 @@ constexpr std::chrono::milliseconds kVoteTimeout(2000);
 constexpr int kVotesPerMillisecond = 10;
 constexpr std::uint64_t kMaxDistance = std::uint64_t{1} << 30U;
 
-// Asks the agent for the job's age and its number of faults. An agent of release 0.3.0 cannot answer. The age is then
-// taken as 0, and the restart count as the number of faults.
-wire::FaultHistory ask_for_fault_history(const ddlaunch::World& world) {
-    const auto notes = worker::notes_with_prefix(wire::kFaultHistoryKey);
-    const std::string text = notes && !notes->empty() ? notes->front().text : "";
-    const wire::FaultHistory by_restarts{0, static_cast<std::uint64_t>(world.restart_count)};
-    return wire::decode_fields<wire::FaultHistory>(text).value_or(by_restarts);
+// Asks the agent for the job's age and its number of faults.
+wire::FaultHistory ask_for_fault_history() {
+    const std::string text = worker::note_text(wire::kFaultHistoryKey);
+    return wire::decode_fields<wire::FaultHistory>(text).value_or(wire::FaultHistory());
 }
 
 }  // namespace
@@ -35,7 +32,7 @@ Pacer::Pacer(SnapshotSession& session, Copier& copier, Exchange exchange)
       copier_(copier),
       exchange_(std::move(exchange)),
       idle_since_(worker::Deadline::Clock::now()),
-      history_(ask_for_fault_history(session.world)),
+      history_(ask_for_fault_history()),
       thread_(worker::start_quiet_thread([this] { run(); })) {
 }
 

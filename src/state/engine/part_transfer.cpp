@@ -25,8 +25,8 @@ namespace {
 //   bytes, is kHasIt, kIsLeaving, or the reason why it does not hold the part.
 // - A request for ranges continues as byte_ranges.hpp describes.
 // - kOffer is followed by a training's key, and the answer is a counted ResumeOffer. The client then sends the path of
-//   its directory, and gets a second offer with the files there. A spare of release 0.5.0 hangs up instead.
-// - kRecords is followed by a counted request, and gets a counted answer. A spare of release 0.5.0 hangs up instead.
+//   its directory, and gets a second offer with the files there.
+// - kRecords is followed by a counted request, and gets a counted answer.
 enum class PartCall : char {
     kCopy = 'c',
     kSurplusCopy = 's',
@@ -239,18 +239,16 @@ Result<Image> fetch_once(SnapshotSession& session, const ResumeTask::Fetch& fetc
     return unexpected(Error{error.what(), true});
 }
 
-// Sends a spare node a question about its disk, and returns the answer. A spare of release 0.5.0 does not support such
-// questions and closes the connection. The result is then empty, and no warning is printed.
+// Sends a spare node a question about its disk, and returns the answer. If none comes, it warns and returns "".
 std::string ask_about_disk(ByteStream& spare, const std::string& question, const WaitLimit& limit) {
     send_counted(spare, question, limit);
-    std::string answer;
-    const Result<void> result =
-        try_connection([&spare, &limit, &answer] { answer = receive_counted(spare, limit).value_or(""); });
-    if (!result) {
+    std::optional<std::string> answer;
+    const Result<void> result = try_connection([&spare, &limit, &answer] { answer = receive_counted(spare, limit); });
+    if (!answer) {
         warn_of_snapshots("a spare has not said what its disk holds, so a snapshot there may be passed over: " +
-                          result.error().message);
+                          (result ? "it has closed the connection" : result.error().message));
     }
-    return answer;
+    return answer.value_or("");
 }
 
 }  // namespace

@@ -223,8 +223,6 @@ std::vector<PartRange> parts_on_disk(const AgentParts& agent) {
     return offer.on_disk;
 }
 
-// If parts are missing, the ranks first simply plan once more (`has_tried_again`). Release 0.5.0 makes this extra
-// attempt to call the spares, and in a job that mixes releases all ranks must make the same number of attempts.
 Resumed resume_snapshot(SnapshotSession& session, Contact contact, const std::optional<ddlaunch::Store>& store,
                         ResumeRules rules, const WaitLimit& limit) {
     const ddlaunch::World& world = session.world;
@@ -238,7 +236,6 @@ Resumed resume_snapshot(SnapshotSession& session, Contact contact, const std::op
     const auto plan = [&spares](const std::vector<ResumeOffer>& offers, ResumeRules& own_rules) {
         return plan_resume_with_spares(offers, own_rules, std::bind_front(&SpareSearch::more_offers, &spares));
     };
-    bool has_tried_again = false;
     bool has_waited_for_leavers = false;
     for (LoadAgreement agreement(world, store, limit, "resume");;) {
         rules.next = {.generation = world.generation,
@@ -255,10 +252,6 @@ Resumed resume_snapshot(SnapshotSession& session, Contact contact, const std::op
             Exchange::remove_retired(*store);
         }
         Exchange exchange(prefixed(store, task.next, "resume"), world.rank, world.world_size);
-        if (task.misses_parts && !std::exchange(has_tried_again, true)) {
-            static_cast<void>(exchange.greatest({0}));
-            continue;
-        }
         if ((task.misses_parts || task.needs_listings) && !std::exchange(has_waited_for_leavers, true)) {
             if (world.rank == 0) {
                 await_writes_of_leavers(session, limit);

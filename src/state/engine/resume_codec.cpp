@@ -6,7 +6,7 @@ namespace ddl::wire {
 
 DDL_FIELDS(SnapshotId, run, generation, step, nonce, world_size, layout, key, lineage)
 DDL_FIELDS(PartName, snapshot, index)
-DDL_FIELDS(CheckpointMark, name, generation, sequence, training, run, step, durability)
+DDL_FIELDS(CheckpointMark, generation, sequence, training, run, step, durability)
 
 }  // namespace ddl::wire
 

@@ -33,8 +33,7 @@ void publish_holders(ddlaunch::Store store, const ResumeTask& task) {
 }
 
 wire::SnapshotId last_unreadable_snapshot(wire::TrainingKey key) {
-    const auto notes = worker::notes_with_prefix(unreadable_note_key(key));
-    return wire::snapshot_in_name(notes && !notes->empty() ? notes->front().text : "").value_or(wire::SnapshotId());
+    return wire::snapshot_in_name(worker::note_text(unreadable_note_key(key))).value_or(wire::SnapshotId());
 }
 
 ResumedParts::ResumedParts(const SnapshotSession& session, const ResumeTask& task, std::optional<ddlaunch::Store> store,

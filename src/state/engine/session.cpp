@@ -48,7 +48,7 @@ SnapshotSession::SnapshotSession(ddlaunch::World own_world, const std::string& d
       options(std::move(own_options)),
       named_directory(directory),
       agent(world.generation, absolute_directory(directory), wire::TrainingKey{checksum_of(options.identity)}),
-      marks(directory, world.generation),
+      marks(directory),
       tls_key(world.source == ddlaunch::WorldSource::kDdlaunch && world.local_world_size < world.world_size
                   ? worker::checkpoint_key()
                   : "") {
@@ -62,12 +62,12 @@ SnapshotSession::SnapshotSession(ddlaunch::World own_world, const std::string& d
 // nodes may have different working directories.
 void SnapshotSession::use_training(std::string directory, wire::TrainingKey training_key) {
     const std::string name = directory == absolute_directory(named_directory) ? named_directory : directory;
-    marks = AgentMemory(concat({name, "\nsnapshots\n", std::to_string(training_key)}), world.generation);
+    marks.set_name(concat({name, "\nsnapshots\n", std::to_string(training_key)}));
     agent = AgentParts(world.generation, std::move(directory), training_key);
 }
 
 void SnapshotSession::put_mark(const wire::SnapshotId& id, std::uint64_t count) const {
-    marks.put_mark({0, world.generation, (id.run << 32U) + count, id.lineage, id.run, id.step});
+    marks.put_mark({world.generation, (id.run << 32U) + count, id.lineage, id.run, id.step});
 }
 
 void publish_snapshot(std::uint64_t step, std::uint64_t taken_at) {

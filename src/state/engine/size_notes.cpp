@@ -18,11 +18,10 @@ void SizeNotes::open(wire::SeriesId series, const ResumeRules& rules) {
 // the two sizes.
 void SizeNotes::ask_for(const NeededSize& size) {
     const auto needs_another_size = [&size](const wire::JobNote& note) {
-        const wire::SizeNote kept = wire::decode_size_note(note.text).value_or(wire::SizeNote());
+        const wire::SizeNote kept = wire::decode_fields<wire::SizeNote>(note.text).value_or(wire::SizeNote());
         return kept.world_size != 0 && kept.world_size != size.world_size && kept.least_nodes == 0;
     };
-    const auto notes = worker::notes_with_prefix(wire::kSizeNotePrefix);
-    if (notes && std::ranges::none_of(*notes, needs_another_size)) {
+    if (std::ranges::none_of(worker::notes_with_prefix(wire::kSizeNotePrefix), needs_another_size)) {
         const std::string cause = size.least_nodes > 0 ? "parts of its snapshot are on none of the present nodes"
                                                        : cause_of_fixed_size(rules_);
         put({false, size.world_size, size.nodes, cause, false, size.least_nodes});

@@ -1,82 +1,88 @@
 #include "state/peers/agent_memory.hpp"
 
-#include <unistd.h>
+#include <poll.h>
 
-#include <array>
 #include <cerrno>
-#include <climits>
-#include <cstdlib>
+#include <filesystem>
+#include <system_error>
 #include <utility>
 
-#include "base/concat.hpp"
-#include "os/unix_socket.hpp"
+#include "base/text.hpp"
+#include "ddlaunch/report.hpp"
+#include "ddlaunch/state.hpp"
+#include "ddlaunch/version.hpp"
 #include "state/format/checksum.hpp"
-#include "wire/worker_message.hpp"
-#include "worker/agent_link.hpp"
+#include "worker/agent_notes.hpp"
 
 namespace ddl::state {
+namespace {
 
-AgentMemory::AgentMemory(const std::string& name, std::uint64_t generation)
-    : AgentMemory(wire::StateRequest{checksum_of(name), generation}) {
-    is_relative_ = !name.empty() && name.front() != '/';
-}
-
-AgentMemory::AgentMemory(const wire::StateRequest& request) : request_(request) {
-    if (const char* const path = std::getenv(wire::kAgentSocketVariable)) {
-        socket_ = path;
+// Returns the text of the note with this key, which is empty if the agent has no such note. Returns nullopt if no agent
+// can be reached.
+std::optional<std::string> text_of_note(std::string key, const WaitLimit& limit) {
+    errno = 0;
+    const os::Fd agent = worker::send_note_request({wire::NoteRequest::Action::kList, {std::move(key)}});
+    if (!agent && (errno == EMFILE || errno == ENFILE)) {
+        throw_with_errno("socket");
     }
+    if (!agent) {
+        return std::nullopt;
+    }
+    os::Fd unused;
+    const auto answer = wire::decode_fields<wire::NoteAnswer>(receive_agent_answer(agent.get(), unused, limit));
+    return answer && !answer->notes.empty() ? answer->notes.front().text : "";
 }
 
-std::optional<Image> AgentMemory::get(const WaitLimit& limit) {
-    os::Fd held = exchange(-1, limit);
-    return held ? std::optional(Image(std::move(held))) : std::nullopt;
+// The process waits for its agent to stop it, so that the launcher's line is the only message, however many ranks there
+// are. A signal that the program handles ends the wait.
+[[noreturn]] void refuse_agent(std::string_view release) {
+    constexpr int kWaitForStopMs = 10'000;
+    const std::string error = wire::library_refusal(ddlaunch::version(), printable(release));
+    if (ddlaunch::do_not_retry(error)) {
+        ::poll(nullptr, 0, kWaitForStopMs);
+    }
+    throw ddlaunch::CheckpointError(error);
 }
 
-void AgentMemory::put(int state, const WaitLimit& limit) {
-    exchange(state, limit);
+std::optional<wire::AgentFacts> facts_of_own_agent() {
+    const std::optional<std::string> text = text_of_note(std::string(wire::kAgentFactsKey), WaitLimit());
+    if (!text) {
+        return std::nullopt;
+    }
+    std::optional<wire::AgentFacts> facts = wire::decode_fields<wire::AgentFacts>(*text);
+    if (!facts || facts->release != ddlaunch::version()) {
+        refuse_agent(facts ? std::string_view(facts->release) : wire::kUnnamedRelease);
+    }
+    return facts;
 }
 
-os::Fd AgentMemory::send_mark(wire::CheckpointMark mark) const {
-    mark.name = request_.name;
-    std::array<char, PATH_MAX> path{};
-    const std::string_view directory = is_relative_ && ::getcwd(path.data(), path.size()) != nullptr ? path.data() : "";
-    const std::string request =
-        concat({wire::kMarkMagic, wire::encode_mark(mark), directory.substr(0, wire::kMaxMarkDirectoryBytes)});
-    os::Fd agent = available() ? worker::connect_to_agent(socket_) : os::Fd();
-    return agent && os::send_whole(agent.get(), request) ? std::move(agent) : os::Fd();
+}  // namespace
+
+AgentMemory::AgentMemory(std::string name) : name_(std::move(name)), agent_(facts_of_own_agent()) {
+}
+
+void AgentMemory::set_name(std::string name) {
+    name_ = std::move(name);
 }
 
 wire::CheckpointMark AgentMemory::get_mark(const WaitLimit& limit) const {
-    const os::Fd agent = send_mark({});
-    os::Fd unused;
-    const std::string answer = agent ? receive_agent_answer(agent.get(), unused, limit) : "";
-    return wire::decode_mark(answer).value_or(wire::CheckpointMark());
+    const auto text = agent_ ? text_of_note(wire::key_of_mark(name_within_job()), limit) : std::nullopt;
+    return wire::decode_mark(text.value_or("")).value_or(wire::CheckpointMark());
 }
 
 void AgentMemory::put_mark(const wire::CheckpointMark& mark) const {
-    static_cast<void>(send_mark(mark));
+    if (agent_) {
+        worker::send_note_request({wire::NoteRequest::Action::kPut, wire::note_of_mark(name_within_job(), mark)});
+    }
 }
 
-os::Fd AgentMemory::exchange(int passed, const WaitLimit& limit) {
-    const os::Fd agent = available() ? worker::connect_to_agent(socket_) : os::Fd();
-    if (available() && !agent && (errno == EMFILE || errno == ENFILE)) {
-        throw_with_errno("socket");
-    }
-    os::Fd held;
-    const bool is_sent = agent && os::send_whole(agent.get(), wire::encode_state_request(request_), passed);
-    const std::string answer = is_sent ? receive_agent_answer(agent.get(), held, limit) : "";
-    switch (static_cast<wire::StateAnswer>(answer.empty() ? '\0' : answer.back())) {
-        case wire::StateAnswer::kDone:
-            return held;
-        case wire::StateAnswer::kOtherRound:
-            throw_checkpoint_error(concat({"generation ", std::to_string(request_.generation),
-                                           " is over: create a new Checkpoints object in each round"}));
-        case wire::StateAnswer::kTooMany:
-            throw_checkpoint_error(concat(
-                {"an agent keeps the states of at most ", std::to_string(wire::kMaxHeldStates), " directories"}));
-    }
-    socket_.clear();
-    return {};
+// The name of a relative directory includes the working directory only if the program has changed that. Nodes may be
+// launched in different directories, and must still arrive at the same name.
+std::uint64_t AgentMemory::name_within_job() const {
+    std::error_code ignored;
+    const bool is_relative = !name_.empty() && name_.front() != '/';
+    const std::string here = is_relative ? std::filesystem::current_path(ignored).string() : "";
+    return checksum_of(here.empty() || here == agent_->working_directory ? name_ : here + '\0' + name_);
 }
 
 }  // namespace ddl::state

@@ -1,42 +1,40 @@
-// AgentMemory is the worker's client for two things that its agent holds across restarts: a saved state
-// (wire/state_request.hpp), and a mark that records how far the job has got (wire/checkpoint_mark.hpp).
+// AgentMemory is the worker's client for the mark that records how far the job has got with one directory
+// (wire/checkpoint_mark.hpp). The agents keep that mark across restarts, as a job note.
 //
-// Checkpoints and SnapshotSession each own one. Every call opens a new connection. All calls except put_mark() block
-// until the agent has answered.
+// Checkpoints and SnapshotSession each create one before they use the agent or the disk in any other way. So its
+// constructor is also where the state layer refuses an agent of another release. Every call opens a new connection, and
+// all calls except put_mark() block until the agent has answered.
 #pragma once
 
 #include <cstdint>
 #include <optional>
 #include <string>
 
-#include "state/memory/image.hpp"
+#include "state/io/io.hpp"
+#include "wire/agent_facts.hpp"
 #include "wire/checkpoint_mark.hpp"
-#include "wire/state_request.hpp"
 
 namespace ddl::state {
 
 class AgentMemory {
 public:
-    AgentMemory(const std::string& name, std::uint64_t generation);
-    explicit AgentMemory(const wire::StateRequest& request);
+    // `name` begins with the directory as the program has given it. If the agent is of another release than this
+    // library, the constructor ends the job, and throws CheckpointError if this process is not stopped soon.
+    explicit AgentMemory(std::string name);
 
-    // Returns false if there is no agent, or if an earlier call has shown that the agent cannot hold states.
+    void set_name(std::string name);
+    // Returns false if there is no agent.
     [[nodiscard]] bool available() const {
-        return !socket_.empty();
+        return agent_.has_value();
     }
-    [[nodiscard]] std::optional<Image> get(const WaitLimit& limit);
-    // Hands a state to the agent. `state` is the descriptor of the file that contains it.
-    void put(int state, const WaitLimit& limit);
     [[nodiscard]] wire::CheckpointMark get_mark(const WaitLimit& limit) const;
     void put_mark(const wire::CheckpointMark& mark) const;
 
 private:
-    [[nodiscard]] os::Fd send_mark(wire::CheckpointMark mark) const;
-    os::Fd exchange(int passed, const WaitLimit& limit);
+    [[nodiscard]] std::uint64_t name_within_job() const;
 
-    std::string socket_;
-    wire::StateRequest request_;
-    bool is_relative_ = false;
+    std::string name_;
+    std::optional<wire::AgentFacts> agent_;
 };
 
 }  // namespace ddl::state

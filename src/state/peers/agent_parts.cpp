@@ -47,7 +47,7 @@ wire::MemoryAdvice AgentParts::memory_advice() const {
     if (!answer || answer->code != wire::PartAnswer::Code::kDone) {
         return {};
     }
-    return wire::decode_memory_advice(answer->text).value_or(wire::MemoryAdvice{answer->value});
+    return wire::decode_memory_advice(answer->text).value_or(wire::MemoryAdvice());
 }
 
 AgentParts::Answer AgentParts::ask(wire::PartAction action, const std::string& name, int passed,
@@ -76,13 +76,12 @@ os::Fd AgentParts::get(const wire::PartName& name) const {
     return ask(wire::PartAction::kGet, wire::to_text(name)).passed;
 }
 
-std::optional<AgentParts::Answer> AgentParts::open_series(wire::SeriesId series) const {
-    std::optional<Answer> answer = exchange(request_for(wire::PartAction::kOpen, {}, series), -1);
-    return answer && answer->code == wire::PartAnswer::Code::kDone ? std::move(answer) : std::nullopt;
+AgentParts::Answer AgentParts::open_series(wire::SeriesId series) const {
+    return ask(wire::PartAction::kOpen, {}, -1, series);
 }
 
-bool AgentParts::commit(const wire::SnapshotId& id, const wire::CommitTerms& terms) const {
-    return exchange(request_for(wire::PartAction::kCommit, wire::to_text(id), wire::to_number(terms)), -1).has_value();
+void AgentParts::commit(const wire::SnapshotId& id, const wire::CommitTerms& terms) const {
+    ask(wire::PartAction::kCommit, wire::to_text(id), -1, wire::to_number(terms));
 }
 
 std::optional<wire::SnapshotId> AgentParts::preserve(const wire::SnapshotId& id) const {
@@ -93,16 +92,11 @@ std::optional<wire::SnapshotId> AgentParts::preserve(const wire::SnapshotId& id)
     return wire::snapshot_in_name(answer->text).value_or(wire::SnapshotId());
 }
 
-// An agent of release 0.3.0 cannot answer this request, and always finishes a write that it has begun. The fallback
-// value therefore makes the other nodes finish their current writes too.
 wire::StopOutlook AgentParts::outlook() const {
-    const std::optional<Answer> answer = exchange(request_for(wire::PartAction::kOutlook, {}, 0), -1);
-    return wire::decode_fields<wire::StopOutlook>(answer ? answer->text : "")
-        .value_or(wire::StopOutlook{.has_no_time_for_newer = true, .has_much_to_lose = true});
+    return wire::decode_fields<wire::StopOutlook>(ask(wire::PartAction::kOutlook).text).value_or(wire::StopOutlook());
 }
 
-// The note is passed in a memory file, and the call does not wait for an answer. An agent of release 0.4.0 expects the
-// note in the request's text, and so ignores this request.
+// The note is passed in a memory file, and the call does not wait for an answer.
 void AgentParts::observe(const wire::PartName& part, const std::string& note) const {
     const os::Fd file(::memfd_create("ddlaunch-check", MFD_CLOEXEC));
     const os::Fd agent = file && os::write_all(file.get(), note) == 0 ? worker::connect_to_agent(socket_) : os::Fd();
@@ -116,7 +110,7 @@ std::string AgentParts::observed(const wire::PartName& part) const {
     const os::Fd file(::memfd_create("ddlaunch-check", MFD_CLOEXEC));
     const auto answer =
         exchange(request_for(wire::PartAction::kObserved, wire::to_text(part.snapshot), part.index), file.get());
-    return answer ? answer->text + os::contents_of_memory_file(file.get(), wire::kMaxObservedBytes) : "";
+    return answer ? os::contents_of_memory_file(file.get(), wire::kMaxObservedBytes) : "";
 }
 
 wire::PartRequest AgentParts::request_for(wire::PartAction action, std::string name, std::uint64_t number) const {

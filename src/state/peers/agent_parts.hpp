@@ -1,8 +1,8 @@
 // AgentParts is the worker's client for the snapshot parts that its agent holds (wire/part_request.hpp).
 //
 // The object can be copied, and any thread may use it. Every call opens a new connection, and blocks until the agent
-// has answered. ask(), hold() and get() throw RoundBroken if the round is over, and CheckpointError if the agent does
-// not answer.
+// has answered. ask(), hold(), get(), open_series(), commit() and outlook() throw RoundBroken if the round is over,
+// and CheckpointError if the agent does not answer.
 #pragma once
 
 #include <cstdint>
@@ -25,9 +25,9 @@ public:
 
     explicit AgentParts(std::uint64_t generation, std::string directory = {}, wire::TrainingKey key = {});
 
-    // Returns whether this worker has an agent that supports snapshots.
+    // Returns whether this worker has an agent.
     [[nodiscard]] bool is_served() const;
-    // Returns how many bytes of memory are available. Without an agent that supports snapshots, the number is huge.
+    // Returns how many bytes of memory are available. Without an agent, the number is huge.
     [[nodiscard]] std::uint64_t memory_room() const;
     // Returns the agent's advice on memory. Unlike memory_room(), its `room` leaves space for the program's peak usage.
     [[nodiscard]] wire::MemoryAdvice memory_advice() const;
@@ -46,16 +46,14 @@ public:
     void hold(const wire::PartName& name, int file) const;
     // Returns the part's file, or an invalid descriptor if the agent does not hold the part.
     [[nodiscard]] os::Fd get(const wire::PartName& name) const;
-    // Opens a training's series of snapshots at the agent. Returns nullopt if the agent refuses, as one of release
-    // 0.3.0 does.
-    [[nodiscard]] std::optional<Answer> open_series(wire::SeriesId series) const;
-    // Tells the agent that the snapshot is committed. Returns false if the agent does not answer, as in release 0.3.0.
-    bool commit(const wire::SnapshotId& id, const wire::CommitTerms& terms) const;
+    // Opens a training's series of snapshots at the agent.
+    Answer open_series(wire::SeriesId series) const;
+    // Tells the agent that the snapshot is committed.
+    void commit(const wire::SnapshotId& id, const wire::CommitTerms& terms) const;
     [[nodiscard]] wire::StopOutlook outlook() const;
 
     // observe() adds a note for the check of resumes, and observed() returns the notes so far. `part` names the
-    // snapshot and the rank that the notes belong to. observe() does not wait for the agent, and an agent of release
-    // 0.3.0 drops the note.
+    // snapshot and the rank that the notes belong to. observe() does not wait for the agent.
     void observe(const wire::PartName& part, const std::string& note) const;
     [[nodiscard]] std::string observed(const wire::PartName& part) const;
 

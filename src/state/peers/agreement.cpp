@@ -21,6 +21,10 @@ std::string load_key(std::int64_t attempt, const char* what, int rank = 0) {
 
 }  // namespace
 
+void throw_damaged_offer(std::size_t rank) {
+    throw_checkpoint_error("the data that rank " + std::to_string(rank) + " has put into the store is damaged");
+}
+
 LoadAgreement::LoadAgreement(const ddlaunch::World& world, const std::optional<ddlaunch::Store>& store,
                              const WaitLimit& limit, std::string call)
     : world_(world), limit_(limit), call_(std::move(call)) {
@@ -29,8 +33,7 @@ LoadAgreement::LoadAgreement(const ddlaunch::World& world, const std::optional<d
     }
 }
 
-std::string LoadAgreement::agree(const std::string& offer, const Planner& planner, const IsAnswer& is_answer,
-                                 const std::function<void()>& before_offer) {
+std::string LoadAgreement::agree(const std::string& offer, const Planner& planner, const IsAnswer& is_answer) {
     if (!store_) {
         return planner({offer}).front();
     }
@@ -42,7 +45,7 @@ std::string LoadAgreement::agree(const std::string& offer, const Planner& planne
             attempt_ = steps.integer();
             idle_ = steps.integer();
         }
-        return world_.rank == 0 ? lead(offer, planner) : follow(offer, is_answer, before_offer);
+        return world_.rank == 0 ? lead(offer, planner) : follow(offer, is_answer);
     } catch (const ddlaunch::StoreError&) {
         limit_.check_round();
         throw;
@@ -107,15 +110,11 @@ std::string LoadAgreement::lead(const std::string& offer, const Planner& planner
     return tasks.front();
 }
 
-std::string LoadAgreement::follow(const std::string& offer, const IsAnswer& is_answer,
-                                  const std::function<void()>& before_offer) {
+std::string LoadAgreement::follow(const std::string& offer, const IsAnswer& is_answer) {
     for (bool is_over = attempt_ == idle_;; is_over = true) {
         if (is_over) {
             worker::StoreSteps steps(*store_, limit_.timeout, call_);
             await(steps, load_key(++attempt_, "open"), "rank 0 to call " + call_ + "()");
-        }
-        if (before_offer) {
-            before_offer();
         }
         worker::StoreSteps steps(*store_, limit_.timeout, call_);
         const std::string key = load_key(attempt_, "task", world_.rank);

@@ -4,8 +4,7 @@
 // Rank 0 numbers the attempts. The store may still hold keys of earlier attempts, because a call can be repeated after
 // a timeout, and torchrun keeps its store across restarts. So each task identifies the offer that it answers, and a
 // rank that receives any other task moves on to the next attempt. A rank that arrives before rank 0 may be waiting in
-// the previous attempt, as ranks of release 0.2.0 always do. Rank 0 therefore first posts an empty task for every rank
-// in that attempt.
+// the previous attempt. Rank 0 therefore first posts an empty task for every rank in that attempt.
 //
 // After each finished attempt, one attempt number is marked as idle and gets no tasks. A rank that reads that number
 // knows that it must wait for rank 0. Each rank deletes its own keys. Four keys remain in the store: the counters
@@ -39,10 +38,9 @@ public:
     LoadAgreement(const ddlaunch::World& world, const std::optional<ddlaunch::Store>& store, const WaitLimit& limit,
                   std::string call);
 
-    // Posts this rank's offer, and returns its task. Only rank 0 runs `planner`. The other ranks call `before_offer`
-    // once rank 0 has arrived, and use `is_answer` to tell their task from a stale one.
-    std::string agree(const std::string& offer, const Planner& planner, const IsAnswer& is_answer,
-                      const std::function<void()>& before_offer = {});
+    // Posts this rank's offer, and returns its task. Only rank 0 runs `planner`. The other ranks use `is_answer` to
+    // tell their task from a stale one.
+    std::string agree(const std::string& offer, const Planner& planner, const IsAnswer& is_answer);
 
     // Returns the number of the attempt. After agree() it is the same on all ranks, and this store never uses it again.
     [[nodiscard]] std::int64_t attempt() const {
@@ -58,8 +56,7 @@ private:
     void wake_early_ranks();
     [[nodiscard]] std::vector<std::string> await_offers(const std::string& own);
     [[nodiscard]] std::string lead(const std::string& offer, const Planner& planner);
-    [[nodiscard]] std::string follow(const std::string& offer, const IsAnswer& is_answer,
-                                     const std::function<void()>& before_offer);
+    [[nodiscard]] std::string follow(const std::string& offer, const IsAnswer& is_answer);
     void await(worker::StoreSteps& steps, const std::string& key, const std::string& awaited);
     [[nodiscard]] std::vector<std::string> keys_from(std::size_t rank, std::int64_t attempt, const char* what) const;
     [[nodiscard]] std::int64_t oldest_to_clear() const;
@@ -71,6 +68,8 @@ private:
     std::int64_t attempt_ = 0;
     std::int64_t idle_ = 0;
 };
+
+[[noreturn]] void throw_damaged_offer(std::size_t rank);
 
 // The functions that serialize the offers and tasks of load() or of resume() for the store.
 template <class Offer, class Task>
@@ -92,8 +91,7 @@ template <class Offer, class Task, class Plan, class Rules>
         for (const std::string& bytes : posted) {
             std::optional<Offer> offer = codec.decode_offer(bytes);
             if (!offer) {
-                throw_checkpoint_error("the data that rank " + std::to_string(offers.size()) +
-                                       " has put into the store is damaged");
+                throw_damaged_offer(offers.size());
             }
             offers.push_back(std::move(*offer));
         }

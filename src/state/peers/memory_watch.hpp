@@ -2,7 +2,7 @@
 //
 // The thread asks once a second while much memory is free, and up to a hundred times a second near a limit
 // (core/snapshots/memory_policy.hpp). The agent samples the program's memory at each request, and so learns its peak
-// usage. PartEviction and KeptState each own a MemoryWatch.
+// usage. PartEviction owns the MemoryWatch.
 #pragma once
 
 #include <functional>

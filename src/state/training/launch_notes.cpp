@@ -3,7 +3,6 @@
 #include <unistd.h>
 
 #include <cerrno>
-#include <map>
 #include <mutex>
 #include <thread>
 
@@ -18,9 +17,6 @@ namespace {
 
 constexpr std::string_view kOpenedNotePrefix = "opened/";
 constexpr std::size_t kRemarkBytesInNote = 3500;
-
-std::mutex notes_of_process_mutex;
-std::map<wire::SeriesId, TrainingNote> notes_of_process;
 
 // Takes a lock that all processes of this launch on this node share, by binding an abstract Unix socket. Only one
 // socket can be bound to a name, and the kernel frees the name when the process dies. The wait ends after 20 s without
@@ -44,7 +40,7 @@ std::string key_of_note(std::string_view kind, wire::SeriesId series) {
 }
 
 std::vector<wire::JobNote> notes_of_series(std::string_view kind, wire::SeriesId series) {
-    return worker::notes_with_prefix(key_of_note(kind, series)).value_or(std::vector<wire::JobNote>());
+    return worker::notes_with_prefix(key_of_note(kind, series));
 }
 
 struct ExitNote {
@@ -63,16 +59,7 @@ struct ExitNote {
 
 LaunchNotes lock_launch_notes(const std::string& agent_socket) {
     LaunchNotes notes{lock_launch(agent_socket)};
-    const auto kept = worker::notes_with_prefix(kOpenedNotePrefix);
-    notes.are_kept_by_agent = kept.has_value();
-    if (!kept) {
-        const std::lock_guard guard(notes_of_process_mutex);
-        for (const auto& [series, note] : notes_of_process) {
-            notes.all.push_back(note);
-        }
-        return notes;
-    }
-    for (const wire::JobNote& note : *kept) {
+    for (const wire::JobNote& note : worker::notes_with_prefix(kOpenedNotePrefix)) {
         if (auto decoded = wire::decode_fields<TrainingNote>(note.text)) {
             notes.all.push_back(std::move(*decoded));
         }
@@ -80,14 +67,8 @@ LaunchNotes lock_launch_notes(const std::string& agent_socket) {
     return notes;
 }
 
-void put_launch_note(const LaunchNotes& notes, std::uint64_t generation, const TrainingNote& note) {
-    if (notes.are_kept_by_agent) {
-        worker::put_note(generation, concat({kOpenedNotePrefix, std::to_string(note.series)}),
-                         wire::encode_fields(note));
-    } else {
-        const std::lock_guard guard(notes_of_process_mutex);
-        notes_of_process[note.series] = note;
-    }
+void put_launch_note(std::uint64_t generation, const TrainingNote& note) {
+    worker::put_note(generation, concat({kOpenedNotePrefix, std::to_string(note.series)}), wire::encode_fields(note));
 }
 
 // A note has a limited size, so the remarks are split over several notes. Their keys sort in the order of the pieces.
@@ -114,8 +95,9 @@ std::optional<std::string> noted_remarks(wire::SeriesId series) {
 }
 
 void note_exit_later(std::uint64_t generation, wire::SeriesId series) {
+    static std::mutex mutex;
     static ExitNote note;
-    const std::lock_guard guard(notes_of_process_mutex);
+    const std::lock_guard guard(mutex);
     note.process = ::getpid();
     note.generation = generation;
     note.series = series;

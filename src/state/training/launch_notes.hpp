@@ -1,8 +1,7 @@
 // Reads and writes the notes in which a launch remembers its trainings (wire/job_note.hpp).
 //
 // NodeStorage uses these functions. A LaunchNotes object holds a lock that excludes the node's other threads and
-// processes, so that trainings which open at the same moment learn of each other. An agent of release 0.3.0 cannot keep
-// notes, so with such an agent they are kept in this process.
+// processes, so that trainings which open at the same moment learn of each other.
 #pragma once
 
 #include <cstdint>
@@ -17,14 +16,13 @@ namespace ddl::state {
 
 struct LaunchNotes {
     os::Fd lock{};
-    bool are_kept_by_agent = false;
     // The notes of all trainings of the launch, as they were when the lock was taken.
     std::vector<TrainingNote> all{};
 };
 
 // Blocks until it has the lock, and then reads the notes.
 [[nodiscard]] LaunchNotes lock_launch_notes(const std::string& agent_socket);
-void put_launch_note(const LaunchNotes& notes, std::uint64_t generation, const TrainingNote& note);
+void put_launch_note(std::uint64_t generation, const TrainingNote& note);
 
 // Leaves a record's remarks (free text from a framework's adapter) with the agents, so that they survive a restart that
 // comes before the record is written to disk.

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cerrno>
 #include <chrono>
+#include <set>
 #include <utility>
 
 #include "base/concat.hpp"
@@ -31,7 +32,7 @@ TrainingLead::TrainingLead(Lifecycle& lifecycle, TrainingStorage& storage, Call 
       storage_(storage),
       generation_(call.generation),
       named_directory_(call.request.directory),
-      legacy_identity_(std::move(call.legacy_identity)),
+      legacy_identities_(std::move(call.legacy_identities)),
       request_(std::move(call.request)) {
     request_.comparable_step = [this](wire::TrainingKey key) {
         return storage_.comparable_step(request_.directory, key);
@@ -55,7 +56,7 @@ TrainingDecision TrainingLead::decide(const std::optional<std::vector<StoredTrai
                         stored.error().message + "; restore or remove that file, or start anew with --resume=never"};
         }
         tracker().add_records_of_other_nodes(*stored, *of_other_nodes);
-        TrainingDecision end = choose_and_claim(std::move(*stored), notes.are_kept_by_agent);
+        TrainingDecision end = choose_and_claim(std::move(*stored));
         if (end.is_finished || !end.error.empty()) {
             return end;
         }
@@ -106,22 +107,24 @@ std::string TrainingLead::directory_before_requeue() const {
 }
 
 // Returns the trainings in the directory, except those that this launch has opened. Snapshots without a record are
-// included if their key is the one that release 0.3.0 would have given to this call.
+// included if their key is one that release 0.3.0 may have given to this call.
 Result<std::vector<StoredTraining>> TrainingLead::read_stored(const std::string& directory) const {
     Result<TrainingsByKey> listing = storage_.list(directory);
     if (!listing) {
         warn_once_per_process("snapshots: " + listing.error().message);
     }
     TrainingsByKey trainings = listing ? std::move(*listing) : TrainingsByKey();
-    std::optional<wire::TrainingKey> legacy_key;
+    std::set<wire::TrainingKey> legacy_keys;
     if (request_.is_byte_interface) {
-        legacy_key = wire::TrainingKey{checksum_of(request_.description.identity)};
-    } else if (!legacy_identity_.empty()) {
-        legacy_key = wire::TrainingKey{checksum_of(legacy_identity_)};
+        legacy_keys.insert(wire::TrainingKey{checksum_of(request_.description.identity)});
     }
-    if (legacy_key && request_.description.named_by == NamedBy::kCommand) {
-        // List this training even if it has no snapshots, since it may have only the program's own checkpoints.
-        trainings.try_emplace(*legacy_key);
+    for (const std::string& identity : legacy_identities_) {
+        const wire::TrainingKey key{checksum_of(identity)};
+        legacy_keys.insert(key);
+        if (request_.description.named_by == NamedBy::kCommand) {
+            // List this training even if it has no snapshots, since it may have only the program's own checkpoints.
+            trainings.try_emplace(key);
+        }
     }
     std::vector<StoredTraining> stored;
     for (const auto& [key, files] : trainings) {
@@ -140,7 +143,7 @@ Result<std::vector<StoredTraining>> TrainingLead::read_stored(const std::string&
             }
             training.record = std::move(*record);
             training.record.history.key = key;
-        } else if (key != legacy_key || (files.parts.empty() && request_.is_byte_interface)) {
+        } else if (!legacy_keys.contains(key) || (files.parts.empty() && request_.is_byte_interface)) {
             continue;
         }
         training.steps = files.steps();
@@ -163,7 +166,7 @@ Result<TrainingRecord> TrainingLead::read_listed_record(const std::string& path)
 
 // Chooses a training and claims it for this launch. Only the claim reveals whether another running job owns the
 // training. In that case the training is marked as running, and the choice is made again.
-TrainingDecision TrainingLead::choose_and_claim(std::vector<StoredTraining> stored, bool has_owners) {
+TrainingDecision TrainingLead::choose_and_claim(std::vector<StoredTraining> stored) {
     for (;;) {
         const TrainingChoice choice = choose_training(stored, tracker().request());
         if (choice.kind == TrainingChoice::Kind::kRefused) {
@@ -177,7 +180,7 @@ TrainingDecision TrainingLead::choose_and_claim(std::vector<StoredTraining> stor
             return {.is_finished = true};
         }
         const wire::TrainingKey key = tracker().key_for(choice, stored, storage_.random_key());
-        if (auto claim = has_owners ? storage_.claim(request_.directory, key, request_.launch) : OwnerClaim()) {
+        if (auto claim = storage_.claim(request_.directory, key, request_.launch)) {
             claim_ = std::move(*claim);
             tracker().accept(choice, stored, key);
             return {};
@@ -260,7 +263,7 @@ void TrainingLead::apply_effects(const LaunchNotes& notes) {
         storage_.remove_finished_record(directory, key);
     }
     for (const TrainingNote& note : effects.notes) {
-        storage_.put_note(notes, note);
+        storage_.put_note(note);
     }
 }
 

@@ -42,7 +42,8 @@ public:
     struct Call {
         ChoiceRequest request{};  // TrainingLead fills in its members `launch` and `comparable_step`.
         std::uint64_t generation = 0;
-        std::string legacy_identity{};  // The identity that release 0.3.0 would have given to this training.
+        // The identities that release 0.3.0 may have given to this training.
+        std::vector<std::string> legacy_identities{};
     };
 
     TrainingLead(Lifecycle& lifecycle, TrainingStorage& storage, Call call);
@@ -76,14 +77,14 @@ private:
     [[nodiscard]] Result<TrainingRecord> read_listed_record(const std::string& path) const;
     [[nodiscard]] std::string directory_before_requeue() const;
     void restart();
-    [[nodiscard]] TrainingDecision choose_and_claim(std::vector<StoredTraining> stored, bool has_owners);
+    [[nodiscard]] TrainingDecision choose_and_claim(std::vector<StoredTraining> stored);
     void apply_effects(const LaunchNotes& notes);
 
     Lifecycle& lifecycle_;
     TrainingStorage& storage_;
     const std::uint64_t generation_;
     const std::string named_directory_;
-    const std::string legacy_identity_;
+    const std::vector<std::string> legacy_identities_;
     ChoiceRequest request_;
     OwnerClaim claim_;
     bool is_record_unwritten_ = false;

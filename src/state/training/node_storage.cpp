@@ -9,26 +9,29 @@
 #include "os/durable_file.hpp"
 #include "state/engine/session.hpp"
 #include "state/training/arguments.hpp"
+#include "worker/agent_notes.hpp"
 
 namespace ddl::state {
 
-// Returns the launch's id, which the first round chooses at random. The id is stored with the agents as a checkpoint
-// mark, because agents of every release pass marks on to later rounds. Older agents drop their oldest marks, so each
-// call stores the mark again.
+// Returns the launch's id, which the first round chooses at random. Each round stores it again, so that the id of the
+// latest round wins if an agent has missed the note and its rank 0 has chosen another.
 wire::LaunchId NodeStorage::launch_id() {
-    const AgentMemory marks("/ddlaunch/launch", generation_);
-    const std::uint64_t known = marks.get_mark({}).training;
-    const wire::LaunchId id{known != 0 ? known : random_word() | 1U};
-    marks.put_mark({.generation = generation_, .sequence = UINT64_MAX, .training = id});
-    return id;
+    const std::string text = worker::note_text(wire::kLaunchNoteKey);
+    std::string_view rest = text;
+    std::uint64_t id = 0;
+    if (!wire::take_field(rest, "", id)) {
+        id = random_word() | 1U;
+    }
+    worker::put_note(generation_, std::string(wire::kLaunchNoteKey), std::to_string(id));
+    return wire::LaunchId{id};
 }
 
 LaunchNotes NodeStorage::lock_notes() {
     return lock_launch_notes(agent_socket_);
 }
 
-void NodeStorage::put_note(const LaunchNotes& notes, const TrainingNote& note) {
-    put_launch_note(notes, generation_, note);
+void NodeStorage::put_note(const TrainingNote& note) {
+    put_launch_note(generation_, note);
 }
 
 void NodeStorage::put_remarks(wire::SeriesId series, const std::string& remarks) {

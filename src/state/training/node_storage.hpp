@@ -16,7 +16,7 @@ public:
 
     wire::LaunchId launch_id() override;
     LaunchNotes lock_notes() override;
-    void put_note(const LaunchNotes& notes, const TrainingNote& note) override;
+    void put_note(const TrainingNote& note) override;
     void put_remarks(wire::SeriesId series, const std::string& remarks) override;
     std::optional<std::string> remarks(wire::SeriesId series) override;
     bool has_exited(wire::SeriesId series) override;

@@ -84,8 +84,8 @@ void warn_of_unused_snapshots(const SnapshotSession& session) {
         }
     }
     if (session.world.source == ddlaunch::WorldSource::kDdlaunch || !advice.empty()) {
-        warn_of_snapshots(concat({"none is taken or loaded from ", directory,
-                                  ": that needs the launcher ddlaunch, 0.3.0 or later", advice}));
+        warn_of_snapshots(
+            concat({"none is taken or loaded from ", directory, ": that needs the launcher ddlaunch", advice}));
     }
 }
 

@@ -14,7 +14,6 @@
 #include "state/peers/exchange.hpp"
 #include "state/training/directory.hpp"
 #include "state/training/record_offer.hpp"
-#include "wire/remedy_length.hpp"
 #include "worker/agent_notes.hpp"
 
 namespace ddl::state {
@@ -23,14 +22,10 @@ DDL_FIELDS(TrainingDecision, key, launch, series, first_directory, is_finished, 
            error, is_on_probation, owner_file)
 
 struct TrainingOffer {
-    // This magic number identifies the protocol. Offers from ranks with a release before 0.5.0 lack it.
-    static constexpr std::uint64_t kProtocol = 0x346C6F636F746F72;
-
     std::uint64_t nonce = 0;
-    std::uint64_t protocol = kProtocol;
     std::vector<OfferedRecord> records{};
 };
-DDL_FIELDS(TrainingOffer, nonce, protocol, records)
+DDL_FIELDS(TrainingOffer, nonce, records)
 
 namespace {
 
@@ -40,24 +35,13 @@ constexpr int kOwnerNodes = 2;
 constexpr int kOfferingNodes = 32;
 constexpr char kRecordInStore[] = "ddlaunch/training-record";
 constexpr std::size_t kMaxCheckLineBytes = 800;
-// Rank 0 sets this key in the store. If the key is missing, rank 0 runs release 0.3.0 of the library.
-constexpr char kProtocolInStore[] = "ddlaunch/snapshot-protocol2";
-
-// Ends the job because `rank` uses another release of the library. That rank gets no answer and keeps waiting, so it
-// changes no files before its launcher stops it.
-[[noreturn]] void refuse_other_library(std::size_t rank) {
-    const std::string error = concat({"snapshots: rank ", std::to_string(rank),
-                                      " has another release of ddlaunch's library: install the same one on all nodes"});
-    ddlaunch::do_not_retry(error);
-    throw ddlaunch::CheckpointError(error);
-}
 
 std::vector<StoredTraining> trainings_in_offers(const std::vector<std::string>& offers) {
     std::vector<StoredTraining> trainings;
     for (std::size_t rank = 0; rank < offers.size(); ++rank) {
         const auto offer = wire::decode_fields<TrainingOffer>(offers[rank]);
-        if (!offer || offer->protocol != TrainingOffer::kProtocol) {
-            refuse_other_library(rank);
+        if (!offer) {
+            throw_damaged_offer(rank);
         }
         add_offered_records(trainings, offer->records);
     }
@@ -85,6 +69,7 @@ TrainingLead::Call describe_call(const SnapshotSession& session, const ProgramFa
         .ignores_other_tasks = are_array_tasks_separate(),
         .call = {.has_loaded_checkpoint = program.has_loaded_checkpoint, .has_outlived_round = world.state_source == 0},
         .is_byte_interface = !program.is_named_by_command,
+        .continues_resumable = program.continues_resumable,
         .digest_of = digest_of_file,
         .names_a_path = names_a_path,
         .digest_of_variable = digest_of_variable};
@@ -92,10 +77,10 @@ TrainingLead::Call describe_call(const SnapshotSession& session, const ProgramFa
         request.origin = origin_of_call(program);
     }
     request.call.profile = profile_of_call(program, request.description, request.directory, world.world_size);
-    return {std::move(request), world.generation, program.legacy_identity};
+    return {std::move(request), world.generation, program.legacy_identities};
 }
 
-std::optional<AgentParts::Answer> open_series(SnapshotSession& session, const TrainingDecision& decision) {
+AgentParts::Answer open_series(SnapshotSession& session, const TrainingDecision& decision) {
     session.use_training(directory_of(decision, session), decision.key);
     return session.agent.open_series(decision.series);
 }
@@ -151,7 +136,7 @@ void TrainingStart::agree(const std::optional<ddlaunch::Store>& store, const Wai
             // Tell the agent rank 0's directory before the other ranks learn the decision. The agent keeps the first
             // directory that it is given, and other ranks of this node may name different ones. It must keep that of
             // rank 0, because the record and the owner file are written there.
-            static_cast<void>(open_series(session_, decision));
+            open_series(session_, decision);
             if (lead_->tracker().is_restart() && has_other_nodes) {
                 decision.owner_file = find_owner_file(session_.agent.directory(), decision.key, decision.launch);
             }
@@ -165,41 +150,29 @@ void TrainingStart::agree(const std::optional<ddlaunch::Store>& store, const Wai
     const auto is_answer = [&nonce](const std::string& answer) {
         return answer.starts_with(nonce);
     };
-    std::optional<ddlaunch::Store> handle = store;
-    if (handle && session_.world.rank == 0) {
-        handle->set(kProtocolInStore, "-", limit.timeout);
-    }
-    const auto check_protocol = [&handle, &limit] {
-        if (!handle->check({kProtocolInStore}, limit.timeout)) {
-            refuse_other_library(0);
-        }
-    };
-    const std::string answer = LoadAgreement(session_.world, store, limit, "resume")
-                                   .agree(wire::encode_fields(offer), decide, is_answer, check_protocol);
+    const std::string answer =
+        LoadAgreement(session_.world, store, limit, "resume").agree(wire::encode_fields(offer), decide, is_answer);
     decision_ = wire::decode_fields<TrainingDecision>(std::string_view(answer).substr(nonce.size()))
-                    .value_or(TrainingDecision{.error = "rank 0 uses another release of ddlaunch's library"});
+                    .value_or(TrainingDecision{.error = "rank 0's decision in the store is damaged"});
 }
 
 // Registers the chosen training with this node's agent, which answers with the directory that the node used for the
 // training in earlier rounds. The first nodes also hand an owner file to their agent.
 void TrainingStart::join_series() {
-    const std::optional<AgentParts::Answer> answer = open_series(session_, decision_);
-    if (!answer) {
-        return;
-    }
-    if (answer->value == wire::kSeriesIsTakenOver) {
-        const std::string error = "snapshots: another job has taken over the training in " + answer->text;
+    const AgentParts::Answer answer = open_series(session_, decision_);
+    if (answer.value == wire::kSeriesIsTakenOver) {
+        const std::string error = "snapshots: another job has taken over the training in " + answer.text;
         ddlaunch::do_not_retry(error);
         throw ddlaunch::CheckpointError(error);
     }
-    session_.use_training(answer->text, decision_.key);
+    session_.use_training(answer.text, decision_.key);
     if (!lead_ && is_first_on_node(session_.world) && !decision_.owner_file.empty()) {
         // Opening the directory makes an NFS client forget the names that it remembers as missing.
-        const os::Fd directory(::open(answer->text.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+        const os::Fd directory(::open(answer.text.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
         session_.shares_directory = ::faccessat(directory.get(), decision_.owner_file.c_str(), F_OK, 0) == 0;
     }
     OwnerClaim claim = lead_ ? lead_->take_claim() : OwnerClaim();
-    const bool is_owner = answer->value == wire::kSeriesIsOwned;
+    const bool is_owner = answer.value == wire::kSeriesIsOwned;
     if (claim.name.empty() && !is_owner && is_first_on_node(session_.world) && session_.world.node < kOwnerNodes) {
         claim = add_owner(session_.agent.directory(), decision_.key, decision_.launch);
     }
@@ -253,20 +226,20 @@ void TrainingStart::on_finish() {
 
 void TrainingStart::report_check(wire::ResumeCheck check, LogLevel level, const UserMessage& verdict) {
     const std::string line = verdict.line();
-    const std::size_t remedy_bytes = line.size() <= kMaxCheckLineBytes ? verdict.remedy.size() : 0;
+    resume_.remedy_bytes = line.size() <= kMaxCheckLineBytes ? verdict.remedy.size() : 0;
     resume_.check = check;
     resume_.detail = line.substr(0, kMaxCheckLineBytes);
     tell_of_snapshots(level, verdict);
-    put_resume_note("latest", remedy_bytes);
+    put_resume_note("latest");
     if (check == wire::ResumeCheck::kDiffered) {
-        put_resume_note("differed", remedy_bytes);
+        put_resume_note("differed");
     }
 }
 
-void TrainingStart::put_resume_note(const char* kind, std::size_t remedy_bytes) const {
+void TrainingStart::put_resume_note(const char* kind) const {
     worker::put_note(session_.world.generation,
                      concat({wire::kResumeNotePrefix, std::to_string(decision_.series), "/", kind}),
-                     wire::encode_with_remedy_length(resume_, remedy_bytes));
+                     wire::encode_fields(resume_));
 }
 
 }  // namespace ddl::state

@@ -53,7 +53,7 @@ public:
 private:
     void agree(const std::optional<ddlaunch::Store>& store, const WaitLimit& limit);
     void join_series();
-    void put_resume_note(const char* kind, std::size_t remedy_bytes = 0) const;
+    void put_resume_note(const char* kind) const;
 
     SnapshotSession& session_;
     NodeStorage storage_;

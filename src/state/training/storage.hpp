@@ -23,7 +23,8 @@ public:
     // The following methods talk to the node's agent. launch_notes.hpp explains the notes that the agent keeps.
     [[nodiscard]] virtual wire::LaunchId launch_id() = 0;
     [[nodiscard]] virtual LaunchNotes lock_notes() = 0;
-    virtual void put_note(const LaunchNotes& notes, const TrainingNote& note) = 0;
+    // Call it only while the result of lock_notes() lives.
+    virtual void put_note(const TrainingNote& note) = 0;
     virtual void put_remarks(wire::SeriesId series, const std::string& remarks) = 0;
     [[nodiscard]] virtual std::optional<std::string> remarks(wire::SeriesId series) = 0;
     [[nodiscard]] virtual bool has_exited(wire::SeriesId series) = 0;

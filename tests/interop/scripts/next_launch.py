@@ -17,7 +17,7 @@ def request(action, key):
     path, generation = os.environ["DDLAUNCH_AGENT_SOCKET"], int(os.environ["DDLAUNCH_GENERATION"])
     with socket.socket(socket.AF_UNIX) as agent:
         agent.connect(path if os.path.exists(path) else "\0" + path)
-        agent.sendall(b"DDLNOTE1" + struct.pack(f"<QQ{len(key)}sQQQ", action, len(key), key, 0, generation, 0))
+        agent.sendall(b"DDLNOTE1" + struct.pack(f"<QQ{len(key)}sQQQQ", action, len(key), key, 0, generation, 0, 0))
         return agent.makefile("rb").read()
 
 

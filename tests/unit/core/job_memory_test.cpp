@@ -2,6 +2,8 @@
 
 #include <gtest/gtest.h>
 
+#include "wire/checkpoint_mark.hpp"
+
 namespace ddl::core {
 namespace {
 
@@ -10,7 +12,7 @@ JobMemory agent_of_launch(std::uint64_t launch, std::uint64_t generation) {
     JobMemory memory;
     EXPECT_FALSE(memory.on_round_opened(generation, launch));
     memory.notes().put({"opened", std::to_string(launch), generation});
-    memory.marks().merge({.name = 1, .generation = generation, .training = launch});
+    memory.notes().put(wire::note_of_mark(1, {.generation = generation, .training = launch}));
     return memory;
 }
 
@@ -19,7 +21,6 @@ void send_all(JobMemory& from, JobMemory& to, JobMemory::Sender sender) {
         for (const wire::JobNote& note : from.notes().with_prefix("")) {
             to.notes().merge(note);
         }
-        to.marks().merge(from.marks().encode());
     }
 }
 
@@ -30,8 +31,10 @@ void join(JobMemory& node, JobMemory& coordinator) {
 
 // Returns the values of the note and the mark.
 std::string contents_of(JobMemory& memory) {
-    const std::vector<wire::JobNote> notes = memory.notes().with_prefix("");
-    return (notes.empty() ? "-" : notes.front().text) + "/" + std::to_string(memory.marks().find(1).training);
+    const std::vector<wire::JobNote> notes = memory.notes().with_prefix("opened");
+    const std::vector<wire::JobNote> marks = memory.notes().with_prefix(wire::key_of_mark(1));
+    const std::uint64_t training = marks.empty() ? 0 : wire::decode_mark(marks.front().text).value().training;
+    return (notes.empty() ? "-" : notes.front().text) + "/" + std::to_string(training);
 }
 
 TEST(JobMemory, ASpareThatJoinsAnotherLaunchForgetsItsOwn) {
@@ -79,7 +82,7 @@ TEST(JobMemory, ACoordinatorThatCountsItsRoundsAnewBeginsANewLaunch) {
 
 TEST(JobMemory, AMarkAloneShowsThatTheRoundsAreCountedAnew) {
     JobMemory coordinator;
-    coordinator.marks().merge({.name = 1, .generation = 3, .training = 10});
+    coordinator.notes().merge(wire::note_of_mark(1, {.generation = 3, .training = 10}));
     EXPECT_TRUE(coordinator.on_round_opened(1, 20));
     EXPECT_EQ(contents_of(coordinator), "-/0");
 }

@@ -3,6 +3,7 @@
 
 #include <gmock/gmock.h>
 
+#include "wire/checkpoint_mark.hpp"
 #include "wire/size_note.hpp"
 
 namespace ddl::core {
@@ -32,6 +33,42 @@ TEST(JobNotes, ForgetsTheOldestBeyondItsLimit) {
     EXPECT_LE(wire::encode_fields(wire::NoteAnswer{notes.with_prefix("")}).size(), JobNotes::kMaxBytes + 8);
     EXPECT_EQ(notes.with_prefix("of/0").size(), 0U);
     EXPECT_EQ(notes.with_prefix("of/10999").size(), 1U);
+}
+
+TEST(JobNotes, TheMarkOfASlowNodeDoesNotReplaceALaterOne) {
+    const wire::JobNote at_load = wire::note_of_mark(1, {.generation = 2, .sequence = 5, .training = 7});
+    const wire::JobNote at_save = wire::note_of_mark(1, {.generation = 2, .sequence = 9, .training = 7, .step = 83});
+    JobNotes first;
+    JobNotes slow;
+    slow.merge(first.put(at_save));
+    EXPECT_FALSE(first.merge(slow.put(at_load)));
+    EXPECT_THAT(first.with_prefix(wire::key_of_mark(1)), ::testing::ElementsAre(at_save));
+    EXPECT_THAT(slow.with_prefix(wire::key_of_mark(1)), ::testing::ElementsAre(at_save));
+    EXPECT_TRUE(first.merge(wire::note_of_mark(1, {.generation = 3, .training = 7}))) << "a later round's";
+}
+
+TEST(JobNotes, OtherNotesDisplaceNeitherMarksNorTheIdOfTheLaunch) {
+    JobNotes notes;
+    notes.put({std::string(wire::kLaunchNoteKey), "5", 1});
+    notes.put(wire::note_of_mark(1, {.generation = 1, .training = 7}));
+    for (int index = 0; !notes.has_forgotten(); ++index) {
+        notes.put({"of/" + std::to_string(index), std::string(3800, 'x'), 2});
+    }
+    EXPECT_EQ(notes.with_prefix(wire::kLaunchNoteKey).size(), 1U);
+    EXPECT_EQ(notes.with_prefix(wire::key_of_mark(1)).size(), 1U);
+}
+
+TEST(JobNotes, MarksDisplaceOnlyOlderMarks) {
+    JobNotes notes;
+    notes.put({std::string(wire::kLaunchNoteKey), "5", 1});
+    notes.put({"of/1", "text", 1});
+    for (std::uint64_t index = 0; index < 50'000; ++index) {
+        notes.put(wire::note_of_mark(UINT64_MAX - index, {.generation = 2, .sequence = index, .training = 7}));
+    }
+    EXPECT_EQ(notes.with_prefix(wire::key_of_mark(UINT64_MAX)).size(), 0U);
+    EXPECT_GT(notes.with_prefix(wire::kMarkNotePrefix).size(), 36'000U);
+    EXPECT_EQ(notes.with_prefix(wire::kLaunchNoteKey).size() + notes.with_prefix("of/").size(), 2U);
+    EXPECT_FALSE(notes.has_forgotten());
 }
 
 TEST(JobNotes, ATrainingThatIsPassedOverAsksForNothingUntilItReturns) {

@@ -378,7 +378,7 @@ TEST_F(SeriesOfNode, RequestsAreDecodedWithTheirNamesAndNumbers) {
     EXPECT_TRUE(std::get<request::Drop>(decode(kDrop, part, {})).is_forced);
     EXPECT_TRUE(std::holds_alternative<request::Damaged>(decode(kHold, part, {})));
     EXPECT_TRUE(std::holds_alternative<request::Damaged>(decode(kGet, "junk", {})));
-    EXPECT_EQ(std::get<request::Observe>(decode(kObserve, wire::to_text(at(1)) + "\nseen", {})).note, "seen");
+    EXPECT_EQ(std::get<request::Observe>(decode(kObserve, wire::to_text(at(1)), {})).part.snapshot, at(1));
 
     const auto keep =
         std::get<request::KeepOnDisk>(decode(kDisk, wire::to_text(at(2)) + "\n" + wire::to_text(at(1)), {}));

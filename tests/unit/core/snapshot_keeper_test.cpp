@@ -408,15 +408,5 @@ TEST_F(Keeper, TheClosingLinePromisesOnlyWhatThisNodeKnows) {
               "of all nodes");
 }
 
-TEST_F(Keeper, ServesALibraryThatSendsNoCommit) {
-    hold(at(1));
-    keeper_.on_leaving(30s, now_);
-    EXPECT_EQ(start(), "1.1 ");
-    hold(at(2));
-    keeper_.flush(at(2), now_ + 10s);
-    end(20s);
-    EXPECT_EQ(run_jobs(), "2.1 2.0 1.0 ");
-}
-
 }  // namespace
 }  // namespace ddl::core

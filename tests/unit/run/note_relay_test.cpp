@@ -5,7 +5,8 @@
 #include <gtest/gtest.h>
 
 #include "run/output/resume_report.hpp"
-#include "wire/remedy_length.hpp"
+#include "unit/net/support.hpp"
+#include "wire/checkpoint_mark.hpp"
 
 namespace ddl::run {
 namespace {
@@ -20,9 +21,16 @@ struct RelayNode {
 
     core::JobMemory memory;
     std::vector<UserMessage> said;
-    NoteRelay relay{"h0",
+    std::vector<wire::JobNote> sent;
+    net::Loop loop;
+    NoteRelay relay{loop,
+                    "h0",
                     memory,
-                    [](core::Party, const control::Message&) {},
+                    [this](core::Party, const control::Message& message) {
+                        const std::string& encoded = std::get<control::Notes>(message.body).encoded;
+                        std::ranges::copy(wire::decode_fields<wire::NoteAnswer>(encoded).value().notes,
+                                          std::back_inserter(sent));
+                    },
                     [] { return false; },
                     [this](LogLevel, const UserMessage& message) { said.push_back(message); },
                     [](const core::SnapshotNeeds&) {},
@@ -30,21 +38,37 @@ struct RelayNode {
                     }};
 };
 
-TEST(NoteRelay, KeepsARemedyApartAndWorksWithOlderReleases) {
+TEST(NoteRelay, KeepsARemedyApart) {
     const UserMessage message{.what = "it broke; badly", .remedy = "mend it; soon"};
-    const wire::NoteRequest request{Action::kWarn, {.text = message.line()}};
-    const std::string encoded = wire::encode_with_remedy_length(request, message.remedy.size());
+    const wire::NoteRequest request{Action::kWarn, {.text = message.line()}, message.remedy.size()};
     RelayNode node;
-    EXPECT_NE(node.relay.on_request(encoded), "");
-    EXPECT_NE(node.relay.on_request(wire::encode_fields(request)), "") << "an older worker sends no length";
-    EXPECT_THAT(node.said, ElementsAre(message, UserMessage{message.line()}));
-    EXPECT_EQ(wire::decode_fields<wire::NoteRequest>(encoded)->note, request.note) << "an older agent reads only this";
+    EXPECT_NE(node.relay.on_request(wire::encode_fields(request)), "");
+    EXPECT_THAT(node.said, ElementsAre(message));
+}
+
+TEST(NoteRelay, OfMarksInQuickSuccessionOnlyTheFirstAndTheLastAreBroadcast) {
+    const auto mark = [](std::uint64_t step) {
+        return wire::note_of_mark(1, {.generation = 1, .sequence = step, .training = 7, .step = step});
+    };
+    RelayNode node;
+    node.relay.on_node_ready(PeerId{5});
+    for (std::uint64_t step = 1; step <= 100; ++step) {
+        node.relay.put(mark(step));
+    }
+    node.relay.put({"other", "goes at once", 1});
+    const wire::JobNote other = node.memory.notes().with_prefix("other").at(0);
+    EXPECT_THAT(node.sent, ElementsAre(mark(1), other));
+    EXPECT_TRUE(net::test::run_until(node.loop, [&node] { return node.sent.size() > 2; }));
+    EXPECT_THAT(node.sent, ElementsAre(mark(1), other, mark(100)));
 }
 
 TEST(NoteRelay, OnlyTheNodeThatHasPrintedAVerdictClosesWithAReminder) {
     const UserMessage verdict{.what = "`weights` differ", .remedy = "go back"};
-    const wire::ResumeNote resume{.step = 50, .check = wire::ResumeCheck::kDiffered, .detail = verdict.line()};
-    const wire::JobNote note{"resume/1/differed", wire::encode_with_remedy_length(resume, verdict.remedy.size()), 2};
+    const wire::ResumeNote resume{.step = 50,
+                                  .check = wire::ResumeCheck::kDiffered,
+                                  .detail = verdict.line(),
+                                  .remedy_bytes = verdict.remedy.size()};
+    const wire::JobNote note{"resume/1/differed", wire::encode_fields(resume), 2};
     RelayNode first;
     RelayNode other;
     EXPECT_NE(first.relay.on_request(wire::encode_fields(wire::NoteRequest{Action::kPut, note})), "");

@@ -7,6 +7,7 @@
 #include <cstdlib>
 #include <map>
 
+#include "ddlaunch/version.hpp"
 #include "os/unix_socket.hpp"
 #include "state/format/checksum.hpp"
 #include "state/format/part_format.hpp"
@@ -57,6 +58,11 @@ private:
         std::string bytes(4096, '\0');
         os::Fd passed;
         bytes.resize(static_cast<std::size_t>(os::receive(connection, bytes.data(), bytes.size(), passed)));
+        if (bytes.starts_with(wire::kNoteMagic)) {
+            const wire::JobNote facts{.text = wire::encode_fields(wire::AgentFacts{ddlaunch::version()})};
+            EXPECT_TRUE(os::send_whole(connection, wire::encode_fields(wire::NoteAnswer{{facts}})));
+            return;
+        }
         const wire::PartRequest request = wire::decode_part_request(bytes).value_or(wire::PartRequest());
         if (request.action == trigger_.load()) {
             begin_to_leave();

@@ -105,8 +105,7 @@ TEST_F(PageTest, MeansAndRatesAreOfTheLatestSections) {
     EXPECT_EQ(read_steps_per_second(*page_, now + 60'000), 0.0);
 }
 
-TEST_F(PageTest, AReleasedLibraryGivesMeansButNoRate) {
-    static_assert(offsetof(ProgressPage, ends) == 15872, "where the page of 0.1.0 ends");
+TEST_F(PageTest, SectionsWithoutTheTimesOfTheirEndsGiveMeansButNoRate) {
     name(1, "load");
     page_->sections[1].count = 2;
     page_->sections[1].times[0] = 10;

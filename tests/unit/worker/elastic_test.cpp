@@ -54,7 +54,11 @@ public:
     template <class T>
     T expect() {
         for (;;) {
-            if (auto message = *reader_.next()) {
+            while (auto message = *reader_.next()) {
+                // A function that throws sends Raised only if it has not yet heard that its round is broken.
+                if (std::holds_alternative<wire::Raised>(*message) && !std::is_same_v<T, wire::Raised>) {
+                    continue;
+                }
                 EXPECT_TRUE(std::holds_alternative<T>(*message)) << message->index();
                 return std::get<T>(*message);
             }
@@ -70,9 +74,6 @@ public:
     void say(const wire::WorkerMessage& message) {
         const std::string bytes = wire::encode(message);
         EXPECT_EQ(::send(worker_.get(), bytes.data(), bytes.size(), MSG_NOSIGNAL), static_cast<ssize_t>(bytes.size()));
-    }
-    void turn_away_another() {
-        ::close(::accept(listener_.get(), nullptr, nullptr));
     }
     void hang_up() {
         worker_.reset();
@@ -131,7 +132,7 @@ private:
     bool aborted_ = false;
 };
 
-TEST_F(RunElastic, AProcessInDoubtFailsIfAnOlderAgentHangsUp) {
+TEST_F(RunElastic, AProcessInDoubtFailsIfItsAgentHangsUp) {
     std::promise<void> entered;
     std::thread agent([&] {
         agent_.accept();
@@ -298,7 +299,7 @@ TEST_F(RunElastic, NoAbortIsCalledOnceTheFunctionHasLeft) {
     std::thread agent([this] {
         agent_.accept();
         static_cast<void>(agent_.expect<wire::WorkerHello>());
-        agent_.turn_away_another();  // as an agent does that knows no Raised
+        EXPECT_EQ(agent_.expect<wire::Raised>().error, "step failed");
         agent_.say(wire::RoundBroken{5, "why"});
         static_cast<void>(agent_.expect<wire::Released>());
         agent_.say(place(1, 6, 1));
