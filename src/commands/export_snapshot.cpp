@@ -152,8 +152,7 @@ private:
 Result<ExportSummary> export_snapshot(const std::string& directory, const wire::SnapshotId& id,
                                       const std::string& output) {
     if (!id.has(wire::SnapshotId::kHasPieces)) {
-        return fail(
-            "it has no named tensors; take the snapshots with Training or resumable, of ddlaunch 0.4.0 or later");
+        return fail("it has no named tensors; take the snapshots with Training, of ddlaunch 0.4.0 or later");
     }
     std::error_code ignored;  // An error can be ignored here, because writing the file below will report it.
     const std::filesystem::file_status present = std::filesystem::symlink_status(output, ignored);

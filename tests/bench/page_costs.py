@@ -27,7 +27,7 @@ def stalls_part(state, sharded, megatron):
                 state, and the `memcpy` took {megatron['One memcpy']}."""),
             table(["State", "Wait under ddlaunch", "For comparison"], [
                 ["64 plain tensors", state["ddlaunch, 64 tensors"], f"PyTorch's `async_save`: {state['`async_save`']}"],
-                ["A model with Adam, copied while the next step runs", state["ddlaunch, `resumable` with Adam"],
+                ["A model with Adam, copied while the next step runs", state["ddlaunch, a loop with Adam"],
                  f"`async_save` that copies in a thread: {state['`async_save` with Adam, staged by a thread']}"],
                 ["A model of 1,164 tensors under DDP", state["ddlaunch, 1,164 tensors under DDP"], ""],
                 ["Trainers with sharded state", f"{stalls[0].shown_value} to {stalls[-1]}", ""],

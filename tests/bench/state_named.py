@@ -1,7 +1,7 @@
 """The worker of state.py for as many tensors as a Llama of 8B has with AdamW: `BYTES_PER_RANK TURNS DDP|FSDP2`.
 
 Rank 0 prints each turn's stall and a warm memcpy's time, all as one line of JSON. It uses only
-resumable(), so PYTHONPATH may name an older package for a comparison.
+Training, so PYTHONPATH may name an older package for a comparison.
 """
 import ctypes
 import json
@@ -39,14 +39,18 @@ def measure(model):
     optimizer.step()
     optimizer.zero_grad()
     source, target = b"x" * SIZE, ctypes.create_string_buffer(SIZE)
+    training = ddlaunch.Training("ddlaunch-snapshots", step=0, model=model, optimizer=optimizer)
+    optimizer.step()  # A snapshot follows only a step that the Training has seen.
     samples, began = [], time.perf_counter()
-    for _ in ddlaunch.resumable(range(COLD_TURNS + TURNS), model, optimizer):
+    for _ in range(COLD_TURNS + TURNS):
+        training.step_done()
         computing = timed(time.sleep, COMPUTING_SECONDS)
         optimizer.step()
         stall = time.perf_counter() - began - computing
         settle(asked[0])
         samples.append((ddlaunch.all_reduce(stall, "max"), timed(ctypes.memmove, target, source, SIZE)))
         began = time.perf_counter()
+    training.finish()
     return samples[COLD_TURNS:]
 
 

@@ -57,7 +57,7 @@ class Training:
         self._began = time.perf_counter()
 
 
-def with_resumable(training, steps):
+def with_ddlaunch(training, steps):
     asked = []
 
     def always_due(snapshots, step, due=ddlaunch.Snapshots.due):
@@ -65,8 +65,12 @@ def with_resumable(training, steps):
         return due(snapshots, step) or True
 
     ddlaunch.Snapshots.due = always_due
-    for _ in ddlaunch.resumable(steps, training.model, training.optimizer):
+    snapshots = ddlaunch.Training("ddlaunch-snapshots", step=0, model=training.model, optimizer=training.optimizer)
+    training.optimizer.step()  # A snapshot follows only a step that the Training has seen.
+    for _ in steps:
+        snapshots.step_done()
         training.end_turn(lambda: settle(asked[0]))
+    snapshots.finish()
 
 
 def with_async_save(training, steps, in_thread):
@@ -89,4 +93,4 @@ def measure(way, **options):
 
 if __name__ == "__main__":
     print(json.dumps({"stager": measure(with_async_save, in_thread=False),
-                      "thread": measure(with_async_save, in_thread=True), "resumable": measure(with_resumable)}))
+                      "thread": measure(with_async_save, in_thread=True), "ddlaunch": measure(with_ddlaunch)}))

@@ -19,7 +19,7 @@ from pages import all_pages
 
 HERE = Path(__file__).parent
 LIMIT_S = 120
-HAS_CHECK = re.compile(r"\bTraining\b|open_training|resumable\(|--snapshots|ddlaunch\.(train|fit)\(|"
+HAS_CHECK = re.compile(r"\bTraining\b|open_training|--snapshots|ddlaunch\.(train|fit)\(|"
                        r"\b(ddl_)?(own|replicated|shard)\(")
 KEEPS_STATE = re.compile(rf"{HAS_CHECK.pattern}|\b(Snapshots|Checkpoints)\b|ddl_\w*(snapshots|checkpoints)")
 NOT_REHEARSED = {"megatron.md": "the line needs Megatron's script and eight ranks; test_megatron.py kills such jobs"}

@@ -1,6 +1,6 @@
 """Which training a launch continues, who owns it, the ways back, and `ddlaunch snapshots`.
 
-The program is described as under resumable(), but needs no PyTorch."""
+The program is described as under a trainer, by its model, but needs no PyTorch."""
 import functools
 import json
 import os

@@ -6,7 +6,7 @@ endforeach()
 
 # These import PyTorch in several processes at once, on all cores.
 foreach(name comparison core_shares ddp_script doors elastic_ddp frameworks jax kubernetes libtorch libtorch_training
-             numa_binding own_master_port preloaded_programs ray released_snapshots results resumable resumable_faults
+             numa_binding own_master_port preloaded_programs ray released_snapshots results ported_loop training_faults
              store_clients store_tls tools torch_culprits torch_faults torch_nccl torch_state trainer_snapshots
              overlapped_copies slow_ranks world lightning_snapshots sharded_trainer trainer_fine_tuning
              unchanged_trainers torch_blame python_histories finished_calls private_names model_parallel torchtitan
@@ -14,13 +14,13 @@ foreach(name comparison core_shares ddp_script doors elastic_ddp frameworks jax 
   set_tests_properties(interop/${name} PROPERTIES PROCESSORS 4)
 endforeach()
 # In --release, these may take most of their stage's time.
-foreach(name comparison doors kubernetes resumable resumable_faults slow_ranks torch_faults trainer_snapshots
+foreach(name comparison doors kubernetes training training_faults slow_ranks torch_faults trainer_snapshots
              lightning_snapshots sharded_trainer trainer_fine_tuning unchanged_trainers python_histories
              private_names model_parallel torchtitan megatron)
   set_tests_properties(interop/${name} PROPERTIES TIMEOUT 3600)
 endforeach()
 # The longest start first.
-set_tests_properties(interop/kubernetes interop/resumable interop/resumable_faults PROPERTIES COST 2000)
+set_tests_properties(interop/kubernetes interop/training interop/training_faults PROPERTIES COST 2000)
 set_tests_properties(interop/comparison interop/frameworks interop/libtorch interop/unchanged_trainers PROPERTIES COST 50)
 
 add_executable(store_client store_client.cpp)

@@ -20,8 +20,7 @@ PIPELINES = [*(f"pipeline-zero{stage}-{precision}" for stage in (0, 1) for preci
 EXPERTS = [*(f"experts-zero{stage}-{precision}" for stage in (0, 1, 2) for precision in PRECISIONS),
            "experts-zero1-bf16-fp32_gradients", "experts-zero2-bf16-offload", "experts-zero2-fp32-spread-top2",
            "experts-zero1-fp32-jitter-residual"]
-TRAINERS = ["resumable-zero1-fp32", "lightning-zero1", "lightning-zero2", "trainer-zero0-fp32", "trainer-zero1-fp32",
-            "trainer-zero2-bf16"]
+TRAINERS = ["lightning-zero1", "lightning-zero2", "trainer-zero0-fp32", "trainer-zero1-fp32", "trainer-zero2-bf16"]
 
 
 def environment(python):
@@ -55,17 +54,3 @@ def test_other_set_ups_are_refused_with_their_cause(run, ddlaunch, finetuning_py
     assert len(lines) == 2 and "`training_data`" in job.err, job.describe()
     for line in lines:
         assert [name for name, cause in causes.items() if cause not in line["errors"].get(name, "")] == [], line
-
-
-RESUMABLE_PIPELINE = """
-import ddlaunch
-from model_parallel_engines import make_pipeline
-for _ in ddlaunch.resumable(range(1), make_pipeline(["zero0"])):
-    pass
-"""
-
-
-def test_resumable_refuses_a_pipeline(run, ddlaunch, deepspeed_python, tmp_path):
-    (tmp_path / "train.py").write_text(RESUMABLE_PIPELINE)
-    env = {**environment(deepspeed_python), "PYTHONPATH": f"{python_package()}:{SCRIPTS}"}
-    assert "with a pipeline" in run(agent(ddlaunch, ["train.py"]), env=env).expect(67, 120).err

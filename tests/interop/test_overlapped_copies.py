@@ -1,4 +1,4 @@
-"""resumable() copies large tensors while the next step computes, and never resumes from one that changed meanwhile."""
+"""Training copies large tensors while the next step computes, and never resumes from one that changed meanwhile."""
 import json
 from pathlib import Path
 

@@ -24,15 +24,11 @@ def train(step):
     model(torch.randn(4, 2)).square().mean().backward()
     optimizer.step()
     optimizer.zero_grad()
-if sys.argv[1] == "Training":
-    training = ddlaunch.Training("snapshots", model=model, optimizer=optimizer)
-    for step in range(training.step, 4):
-        train(step)
-        training.step_done()
-    training.finish()
-else:
-    for step in ddlaunch.resumable(range(4), model, optimizer, directory="snapshots"):
-        train(step)
+training = ddlaunch.Training("snapshots", model=model, optimizer=optimizer)
+for step in range(training.step, 4):
+    train(step)
+    training.step_done()
+training.finish()
 print(f"{step} {model[1].weight.tolist()}\\n", end="")
 """
 BATCHES = """
@@ -75,7 +71,7 @@ def assert_one_line(job, renamed):
 
 
 def test_all_ranks_train_on_if_one_lacks_a_name(launch, tmp_path):
-    job = launch(["loop.py", "Training"], f"{TORCH} 1", ranks=2)
+    job = launch(["loop.py"], f"{TORCH} 1", ranks=2)
     assert_one_line(job, TORCH)
     first, second = job.out.splitlines()
     assert first == second and first.startswith("3 ") and not (tmp_path / "snapshots").exists()
@@ -88,9 +84,8 @@ def test_a_programs_own_module_is_not_taken_for_a_framework(run, trainer_python,
 
 
 @release
-@pytest.mark.parametrize("call", ["Training", "resumable"])
-def test_an_unfinished_training_starts_anew_only_on_request(launch, call):
-    program = ["loop.py", call]
+def test_an_unfinished_training_starts_anew_only_on_request(launch):
+    program = ["loop.py"]
     expected = launch(program, "").out
     launch(program, "", LEAVE_AT="3", TRAINING_EVERY_STEP="1")
     assert "--resume=never" in launch(program, TORCH, status=67).err

@@ -4,11 +4,12 @@ import json
 import os
 import re
 import signal
+import subprocess
 from pathlib import Path
 
 import pytest
 from harness.elastic import Job, Log
-from harness.fixtures import python_package
+from harness.fixtures import PYTHON, python_package
 from harness.launching import agent
 from harness.repeats import in_release
 from harness.simulated_gpu import on_nccl
@@ -25,27 +26,84 @@ def env(deepspeed_python):
 
 
 @pytest.fixture
-def training(request, resumed, kind):
-    python = request.getfixturevalue("trainer_python" if kind == "accelerate" else "deepspeed_python")
-    return resumed(python, [SCRIPTS / "training_train.py", kind])
+def training(request, resumed, python, kind):
+    return resumed(request.getfixturevalue(python), [SCRIPTS / "training_train.py", kind])
 
 
 @RELEASE
-@pytest.mark.parametrize("kind", ["ddp", "accelerate", "zero1", "zero2", "zero3"])
+@pytest.mark.parametrize(("python", "kind"), [
+    ("trainer_python", "accelerate"), ("deepspeed_python", "zero1"), ("deepspeed_python", "zero3"),
+    *(("older_python", kind) for kind in ("ddp", "fsdp", "zero1", "zero2", "zero3"))])
 def test_the_same_bits_after_faults(training):
+    """test_training_faults.py has DDP, FSDP2 and ZeRO-2 with the newest PyTorch."""
     training.survives_faults(3, steps_put_off=1)
 
 
 @RELEASE
-@pytest.mark.parametrize("kind", ["ddp", "uneven", "zero1"])
-def test_a_planned_stop_loses_no_step(training):
-    training.survives_sigterm()
+@pytest.mark.parametrize("python", ["deepspeed_python"])
+@pytest.mark.parametrize(("kind", "stop"), [("ddp", "sigterm"), ("uneven", "sigterm"), ("zero1", "sigterm"),
+                                            ("fsdp", "drain")])
+def test_a_planned_stop_loses_no_step(training, stop):
+    getattr(training, f"survives_{stop}")()
+
+
+@RELEASE
+def test_partitions_load_only_at_their_world_size_and_in_their_training(run, ddlaunch, env):
+    def launch(ranks, *arguments, fail_after=0, exit_code=0):
+        command = agent(ddlaunch, [SCRIPTS / "training_partitions.py", *arguments], workers_here=ranks)
+        job = run(command, env={**env, "FAIL_AFTER": str(fail_after)}).expect(7 if fail_after else exit_code, 120)
+        return [json.loads(line) for line in job.out.splitlines()]
+
+    whole = launch(2)
+    launch(2, fail_after=10)
+    assert launch(2, "--other-setting", fail_after=1)[0]["step"] == 1
+    rest = launch(2, fail_after=12)
+    assert rest[0]["step"] >= 9 and rest == whole[-len(rest):]
+    assert launch(1, exit_code=67) == []
+
+
+OWN_READER = """
+import os, time, torch, ddlaunch
+model = torch.nn.Linear(1, 1)
+optimizer = torch.optim.SGD(model.parameters(), 0.001)
+rows = iter(torch.arange(1000.0).split(1))
+training = ddlaunch.Training("snapshots", model=model, optimizer=optimizer, stall_budget=1e-9)
+for step in range(training.step, 1000):
+    model(next(rows)).backward()
+    optimizer.step()
+    optimizer.zero_grad()
+    print(step, flush=True)
+    time.sleep(0.1 * ("SLOW" in os.environ))
+    training.step_done()
+"""
+
+
+def test_a_resume_after_a_planned_stop_reports_lost_data_and_strict_fails(run, ddlaunch, deepspeed_python, tmp_path):
+    (tmp_path / "train.py").write_text(OWN_READER)
+    env = {"PYTHONPATH": python_package(), "PYTHON_EXEC": deepspeed_python}
+    first = run([ddlaunch, "train.py"], env={**env, "SLOW": "1"})
+    first.wait_for_text("\n3\n", 120, "out")
+    first.signal(signal.SIGTERM)
+    first.wait(60)
+    strict = run([ddlaunch, "--strict", "--max-restarts=3", "train.py"], env=env).expect(67, 120)
+    assert len(strict.out.split()) == 2 and "`model.weight`" in strict.err
+    job = run([ddlaunch, "--redirects=3", "--log-dir=logs", "--result-file=result", "train.py"], env=env).expect(0, 120)
+    (resume,) = json.loads((tmp_path / "result").read_text())["resumes"]
+    assert (resume["check"], resume["step"]) == ("differed", len(first.out.split()))
+    assert job.err.count(resume["text"]) == 1 and f"step {resume['step']} differs" in job.err.splitlines()[-1]
+
+
+def test_without_ddlaunch_nothing_more_is_imported():
+    code = ("import sys, ddlaunch; training = ddlaunch.Training('', model=object()); training.step_done(); "
+            "assert training.step == 1 and not {'torch', 'ddlaunch.pytorch.training.loop'} & set(sys.modules)")
+    subprocess.run([PYTHON, "-c", code], env={"PYTHONPATH": python_package()}, check=True)
 
 
 @pytest.mark.parametrize("python", ["trainer_python", in_release("older_python")])
 def test_loops_of_many_shapes_resume_from_each_of_their_snapshots(request, run, env, python):
-    cases = run([request.getfixturevalue(python), SCRIPTS / "training_cases.py"], env=env)
-    outcomes = json.loads(cases.expect(0, 120).out)
+    cases = run([request.getfixturevalue(python), SCRIPTS / "training_cases.py"],
+                env={**env, "GLOO_SOCKET_IFNAME": "lo"})
+    outcomes = json.loads(cases.expect(0, 120).out.splitlines()[-1])  # older Gloo prints a line
     assert outcomes and not any(outcomes.values()), "\n".join(filter(None, outcomes.values()))
 
 
@@ -220,10 +278,9 @@ def test_trainings_in_a_row_survive_a_fault_in_one_and_a_fault_behind_the_last(l
     assert [path.suffix for path in tmp_path.glob("snapshots/*")] == [".finished"] * 3
 
 
-@pytest.mark.parametrize(("method", "ranks", "more"),
-                         [("fork", 2, {}), in_release("fork", 1, {"RESUMABLE": "1"}), in_release("spawn", 1, {})])
-def test_each_child_process_gets_its_own_fold(launch, run, env, method, ranks, more):
-    job = launch("children", restarts=1, ranks=ranks, START_METHOD=method, **more)
+@pytest.mark.parametrize(("method", "ranks"), [("fork", 2), in_release("spawn", 1)])
+def test_each_child_process_gets_its_own_fold(launch, run, env, method, ranks):
+    job = launch("children", restarts=1, ranks=ranks, START_METHOD=method)
     assert told(job, "fold").count(1) in (6, 7), job.err
     plain = run([env["PYTHON_EXEC"], SCRIPTS / "training_faults.py", "children"], env={**env, "START_METHOD": "fork"})
     assert told(job, "result") == told(plain, "result")

@@ -16,6 +16,7 @@ PRIVATE = re.compile(r"(?<!\w)_[A-Za-z]\w*")
 UNCHECKED = {
     "Python's own": "_current_frames _getframe _io _local _Unpickler",
     "parts of texts and paths": "_extra_state _mask _per_second _snapshots _tensors _optim_states",
+    "only read from stored pickles, and never looked up": "_reconstruct _rebuild_parameter",
     "only used with earlier releases": "_LRScheduler _shutdown_backend",
     "only compared with the program's names": "_dataloader _inner_training_loop _push_from_checkpoint",
     "only for a warning, or to tell trainings apart":

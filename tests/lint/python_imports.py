@@ -11,9 +11,9 @@ from pathlib import Path
 import tree
 
 PACKAGE = Path("src/python/ddlaunch")
-LEVELS = {"data": 0, "state": 1, "training": 2, "compat": 3, "trainers": 4}  # the folders in ddlaunch/pytorch
-COMPAT = "ddlaunch.pytorch.compat"
-ENTRIES = {f"{COMPAT}.resumable.entry": "ddlaunch", f"{COMPAT}.release_0_3": "ddlaunch.pytorch.trainers.start"}
+# The folders in ddlaunch/pytorch.
+LEVELS = {"data": 0, "state": 1, "stored_formats": 2, "training": 3, "trainers": 4}
+STORED_FORMATS = "ddlaunch.pytorch.stored_formats"
 
 
 def module_of(name: Path) -> str:
@@ -36,8 +36,8 @@ def is_against_the_layers(importer: str, imported: str) -> bool:
     return own != other and own in LEVELS and other in LEVELS and LEVELS[other] >= LEVELS[own]
 
 
-def bypasses_the_entries(importer: str, imported: str) -> bool:
-    return imported.startswith(COMPAT) and not importer.startswith(COMPAT) and ENTRIES.get(imported) != importer
+def bypasses_the_entry(importer: str, imported: str) -> bool:
+    return imported.startswith(f"{STORED_FORMATS}.") and not importer.startswith(STORED_FORMATS)
 
 
 def main() -> None:
@@ -50,8 +50,8 @@ def main() -> None:
         for imported in graph[module]:
             if is_against_the_layers(module, imported):
                 findings.append(f"{name}:1: {imported} is not in a lower layer; see src/python/README.md")
-            elif bypasses_the_entries(module, imported):
-                findings.append(f"{name}:1: {imported} is no entry to compat/ from here; see src/python/README.md")
+            elif bypasses_the_entry(module, imported):
+                findings.append(f"{name}:1: {imported} is no entry to stored_formats/; see src/python/README.md")
     try:
         graphlib.TopologicalSorter(graph).prepare()
     except graphlib.CycleError as error:

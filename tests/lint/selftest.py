@@ -60,10 +60,9 @@ class PythonImports(unittest.TestCase):
         self.assertEqual(self.findings({"pytorch/training/a": "from ..state.b import f"}), "clean\n")
         self.assertIn("lower layer", self.findings({"pytorch/state/b": "from ..training.a import f"}))
 
-    def test_compat_has_one_entry(self):
-        self.assertEqual(self.findings({"pytorch/trainers/start": "from ..compat.release_0_3 import f"}), "clean\n")
-        self.assertIn("no entry", self.findings({"pytorch/trainers/start": "from ..compat.release_0_3.a import f"}))
-        self.assertIn("no entry", self.findings({"pytorch/trainers/a": "from ..compat.release_0_3 import f"}))
+    def test_the_stored_formats_have_one_entry(self):
+        self.assertEqual(self.findings({"pytorch/trainers/a": "from ..stored_formats import f"}), "clean\n")
+        self.assertIn("no entry", self.findings({"pytorch/trainers/a": "from ..stored_formats.b import f"}))
 
 
 class PrivateNames(unittest.TestCase):

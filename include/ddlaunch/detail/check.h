@@ -47,9 +47,8 @@ DDL_API ddl_status ddl_check_reach(ddl_snapshots* snapshots, ddl_check_point poi
  * the resume is not reported as exact, because the value may change later steps. */
 DDL_API ddl_status ddl_check_observe(ddl_snapshots* snapshots, const char* name, const char* type, const void* data,
                                      size_t bytes);
-/* Records a reason (`clause`) why the resume may not be exact. The check then reports the resume as exact only if
- * `steps` whole steps agree with the original run. Pass 0 steps if state is known to be lost. */
-DDL_API void ddl_check_doubt(ddl_snapshots* snapshots, const char* clause, int steps);
+/* Records a reason (`clause`) why the resume may not be exact. The check then never reports it as exact. */
+DDL_API void ddl_check_doubt(ddl_snapshots* snapshots, const char* clause);
 /* Sets the text that the check's report gives as the likely cause if the steps differ and no state is known to be
  * lost. */
 DDL_API void ddl_check_suggest_cause(ddl_snapshots* snapshots, const char* clause);

@@ -15,10 +15,6 @@ from ._sampler import Sampler
 from ._snapshots import Snapshot, Snapshots
 from ._state import Checkpoint, Checkpoints
 from ._world import Store, World
-from .pytorch.compat.resumable.entry import (
-    enumerate as enumerate,  # not in __all__, so that only an import by name replaces Python's
-)
-from .pytorch.compat.resumable.entry import resumable
 from .pytorch.fields import Fields
 from .pytorch.trainers.entry import fit, train
 from .pytorch.training.entry import Training
@@ -26,8 +22,8 @@ from .pytorch.training.entry import Training
 __all__ = [
     "Checkpoint", "Checkpoints", "Error", "Fields", "Round", "Sampler", "Snapshot", "Snapshots", "Store", "Timeout",
     "Training", "World", "all_gather", "all_reduce", "barrier", "broadcast", "checkpoint_requested", "do_not_retry",
-    "exclude_this_node", "expect_heartbeats", "fit", "heartbeat", "report_error", "resumable", "run_elastic", "section",
-    "train", "version",
+    "exclude_this_node", "expect_heartbeats", "fit", "heartbeat", "report_error", "run_elastic", "section", "train",
+    "version",
 ]
 __version__ = version()
 cmake_prefix_path = _installed_prefix()  # for CMAKE_PREFIX_PATH, and after `pip install` for PKG_CONFIG_PATH too

@@ -42,8 +42,8 @@ ddl_status ddl_check_observe(ddl_snapshots* snapshots, const char* name, const c
     });
 }
 
-void ddl_check_doubt(ddl_snapshots* snapshots, const char* clause, int steps) {
-    c::status_of(snapshots, [&] { snapshots->training->check().add_doubt({clause, steps}); });
+void ddl_check_doubt(ddl_snapshots* snapshots, const char* clause) {
+    c::status_of(snapshots, [&] { snapshots->training->check().add_doubt(clause); });
 }
 
 void ddl_check_suggest_cause(ddl_snapshots* snapshots, const char* clause) {

@@ -101,7 +101,7 @@ struct __attribute__((visibility("hidden"))) Training::State {
         } catch (const std::exception& error) {
             // The program's save function may have failed. That must not stop the training, so it only keeps the resume
             // from being reported as exact.
-            training->check().add_doubt({error.what()});
+            training->check().add_doubt(error.what());
         }
         training->reach(point, tensors_to_check(listing));
     }

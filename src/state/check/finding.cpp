@@ -29,10 +29,8 @@ public:
             }
         }
         find_unloaded_tensor();
-        for (const Doubt& doubt : evidence.doubts) {
-            if (doubt.settling_steps == 0 || doubt.settling_steps > steps_) {
-                doubts_ = joined_clauses(doubts_, ", and ", doubt.clause);
-            }
+        for (const std::string& doubt : evidence.doubts) {
+            doubts_ = joined_clauses(doubts_, ", and ", doubt);
         }
     }
 
@@ -199,7 +197,7 @@ private:
     std::string latent_;
     // Describes the first tensor that differed from its saved value right after the load. It is empty if none did.
     std::string unloaded_;
-    // The clauses of the doubts that the repeated steps have not removed, joined into one text.
+    // The clauses of the doubts, joined into one text.
     std::string doubts_;
     // The number of whole steps that were compared.
     int steps_ = 0;

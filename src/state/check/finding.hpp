@@ -12,18 +12,11 @@
 
 namespace ddl::state {
 
-// A reason why the resume may be wrong even if the samples of both runs agree.
-struct Doubt {
-    std::string clause;
-    // The number of agreeing steps that remove the doubt. If it is 0, state is known to be lost and the doubt always
-    // stays.
-    int settling_steps = 0;
-};
-
 struct ResumeEvidence {
     std::vector<Sample> earlier{};   // The samples of the run that took the snapshot.
     std::vector<Sample> repeated{};  // The samples of this run, in the order in which they were taken.
-    std::vector<Doubt> doubts{};
+    // The reasons why the resume may be wrong even if the samples of both runs agree.
+    std::vector<std::string> doubts{};
     std::string obstacle{};         // why no step was compared, if the caller knows
     std::string suggested_cause{};  // the caller's guess, which is shown if the steps differ and nothing else says why
     // The words that locate a difference in a message, such as " on rank 3". They are empty if there is only one rank.

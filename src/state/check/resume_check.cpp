@@ -100,11 +100,10 @@ void ResumeCheck::observe(std::span<const CheckedTensor> value) {
     record(std::move(samples), Moment::kFirstInputs, Moment::kSecondInputs);
 }
 
-void ResumeCheck::add_doubt(Doubt doubt) {
+void ResumeCheck::add_doubt(std::string clause) {
     constexpr std::size_t kMaxDoubts = 8;
-    if (evidence_.doubts.size() < kMaxDoubts &&
-        std::ranges::count(evidence_.doubts, doubt.clause, &Doubt::clause) == 0) {
-        evidence_.doubts.push_back(std::move(doubt));
+    if (evidence_.doubts.size() < kMaxDoubts && std::ranges::count(evidence_.doubts, clause) == 0) {
+        evidence_.doubts.push_back(std::move(clause));
     }
 }
 

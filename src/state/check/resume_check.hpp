@@ -48,7 +48,7 @@ public:
     [[nodiscard]] bool wants(SamplePoint point) const;
     void reach(SamplePoint point, std::span<const CheckedTensor> state);
     void observe(std::span<const CheckedTensor> value);
-    void add_doubt(Doubt doubt);
+    void add_doubt(std::string clause);
     void suggest_cause(std::string clause) {
         evidence_.suggested_cause = std::move(clause);
     }

@@ -150,8 +150,16 @@ private:
     [[nodiscard]] bool is_requeued(const StoredTraining& one) const {
         return is_of_earlier_attempt(one) && has_same_arguments(one);
     }
+    // Whether this call may take over a training of resumable(). Only that function and the trainers have stored a
+    // digest of their model's shapes, and the trainers' records have remarks.
+    [[nodiscard]] bool takes_over_resumable(const StoredTraining& one) const {
+        constexpr std::size_t kDigestLength = 16;
+        const std::string& model = one.record.description.model;
+        return request_.continues_resumable && model != now_.model && model.size() == kDigestLength &&
+               one.record.remarks.empty();
+    }
     [[nodiscard]] bool has_same_model(const StoredTraining& one) const {
-        return one.record.description.model == now_.model;
+        return one.record.description.model == now_.model || takes_over_resumable(one);
     }
     [[nodiscard]] bool fits_this_job(const StoredTraining& one) const {
         return has_same_model(one) && (is_own_task(one) || now_.array_task.empty());
@@ -175,6 +183,10 @@ private:
         }
         if (profile.distinctions.empty()) {
             add_stored_siblings(profile, one.record);
+        }
+        // The port to Training changes the traits. They are still needed to tell the training from its siblings.
+        if (profile.distinctions.empty() && takes_over_resumable(one)) {
+            return {};
         }
         const auto take_from_call = [this, &profile](Trait trait) {
             const auto index = static_cast<std::size_t>(trait);

@@ -56,6 +56,9 @@ struct ChoiceRequest {
     // Whether the program uses the low-level class Snapshots. That class reports no traits, and the program may open
     // the same training more than once in a round.
     bool is_byte_interface = false;
+    // Whether the call can load the snapshots that Python's resumable() has stored up to release 0.6.0. Their records
+    // describe the model in another way, so only the load shows whether it is the same.
+    bool continues_resumable = false;
     // The number of similar trainings that this round has opened before this call. Records of release 0.4.0 have no
     // profile, so they are matched by comparing this number with their Description::call.
     std::uint64_t call_number_of_0_4 = 0;

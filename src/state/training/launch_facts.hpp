@@ -26,7 +26,8 @@ struct ProgramFacts {
     std::string model{};
     std::string checkpoint{};
     bool has_loaded_checkpoint = false;
-    std::string legacy_identity{};  // the identity that release 0.3.0 would have used
+    std::vector<std::string> legacy_identities{};  // the identities that release 0.3.0 may have used
+    bool continues_resumable = false;              // See ChoiceRequest.
     std::map<Trait, std::string> traits{};
     // The names of the environment variables that the program's own code has read.
     std::set<std::string> variables{};

@@ -1,4 +1,4 @@
-"""ddlaunch.Batches and the passes of resumable(), without a launcher.
+"""ddlaunch.Batches, without a launcher.
 
 Prints {case: "" or its traceback} as JSON. Arguments select the cases whose names contain them.
 """
@@ -22,7 +22,6 @@ import torch
 from accelerate import skip_first_batches
 from data_loaders import Augmented, draw
 from ddlaunch import _lines
-from ddlaunch.pytorch.compat.resumable import loop_pass
 from ddlaunch.pytorch.data import random_state, replay
 from ddlaunch.pytorch.data.batches import Batches
 from ddlaunch.pytorch.data.loader import Loader
@@ -260,51 +259,10 @@ def what_cannot_be_carried_over_says_so_first():
                          (loaders.distributed(range(8), 1, 0, 2, sampler=Reversed), "Reversed"), ([1, 2], "list")):
         data = Batches(loader)
         assert word in data.fixed_size_cause
-        assert (loop_pass.fixed_size_cause(loader) is None) == (word != "stream")
         batches = iter(data)
         next(batches)
         with refused(word):
             Batches(loader).load_resized(data.state_dict())
-
-
-def resized_loop(make, old_size, fetches, size):
-    """Returns what each rank gets under resumable() after a resize."""
-    new_process(0, old_size)
-    old = loop_pass.LoopPass(make(0, old_size), None)
-    saved = old.capture(list(itertools.islice(old.begin(), fetches))[-1])
-    rests = []
-    for rank in range(size):
-        new_process(rank, size)
-        random_state.branch_generator(torch.default_generator, fetches, rank)
-        batches = loop_pass.LoopPass(make(rank, size), None).resume(stored(saved), old_size, size)
-        rests.append([int(batch) for batch in batches])
-    return rests
-
-
-@case
-def resumable_also_resizes_what_only_has_a_length():
-    assert resized_loop(lambda rank, size: range(rank, 12, size), 3, 3, 2) == [[6, 8, 10], [7, 9, 11]]
-    first, second = resized_loop(lambda *_: DataLoader(range(30), shuffle=True), 1, 3, 2)
-    assert len(first) == len(second) == 28 and first != second
-    rests = resized_loop(functools.partial(loaders.distributed, range(11), 1), 3, 2, 2)
-    assert sorted(rests[0] + rests[1]) == sorted(list(DistributedSampler(range(11), 1, 0, seed=4))[3:])
-    with refused("world size 2"):
-        resized_loop(lambda *_: DataLoader(loaders.Stream()), 2, 3, 1)
-
-
-@case
-def a_position_of_release_0_3_loads():
-    def make():
-        return DataLoader(range(9), shuffle=True, generator=torch.Generator().manual_seed(1))
-
-    loader = make()
-    list(loader)
-    start = {"random": {"python": random.getstate(), "torch": torch.get_rng_state(),
-                        "numpy": np.random.get_state(legacy=False)},
-             "had_workers": True, "iteration": None, "sources": [loader.generator.get_state()] * 6}
-    batches = list(loader)
-    saved = {"index": 5, "item": batches[5], "length": 9, "start": start, "state": None}
-    assert list(loop_pass.LoopPass(make(), None).resume(saved, 1, 1)) == batches[5:]
 
 
 @case

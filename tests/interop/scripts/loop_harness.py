@@ -18,9 +18,8 @@ from ddlaunch import _lines, _pieces
 from ddlaunch._buffers import Sink
 from ddlaunch._library import RawLifecycleOrder
 from ddlaunch.pytorch import check as _check
-from ddlaunch.pytorch.compat.resumable import steps
-from ddlaunch.pytorch.compat.resumable.progress import Progress
 from ddlaunch.pytorch.state import named
+from ddlaunch.pytorch.stored_formats import resumable_loops
 from ddlaunch.pytorch.training import session, timing
 from ddlaunch.pytorch.training import loop as named_loop
 from torch import nn
@@ -105,7 +104,7 @@ class Library:
     ddl_snapshots_use_pieces = ddl_snapshots_explain_fixed_size = ddl_snapshot_check = lambda *_: 0
 
     def ddl_snapshots_agree_on_fit(_handle, misfit):  # noqa: N805
-        assert misfit is None, misfit
+        assert misfit is None, misfit.decode()
         return 0
 
     def ddl_snapshots_set_pieces(_handle, part, section, table, count):  # noqa: N805
@@ -152,8 +151,8 @@ class Check:
         self.seen[name] = ctypes.string_at(data, size)
         return 0
 
-    def ddl_check_doubt(self, _handle, clause, steps):
-        self.doubts.append((clause.decode(), steps))
+    def ddl_check_doubt(self, _handle, clause):
+        self.doubts.append(clause.decode())
 
     def ddl_check_suggest_cause(self, _handle, clause):
         self.suggested_cause = clause.decode()
@@ -178,8 +177,7 @@ class Check:
         if self.repeated:
             pairs = list(zip(Snapshots.newest.observed, self.repeated, strict=False))
             differing = {name.decode() for before, now in pairs for name, _ in before.items() ^ now.items()}
-            doubts = [clause for clause, steps in self.doubts if differing or not 0 < steps < len(pairs)]
-            verdicts.append("; ".join([*sorted(differing), *doubts]))
+            verdicts.append("; ".join([*sorted(differing), *self.doubts]))
         return 0
 
 
@@ -187,7 +185,7 @@ def run(loop, snapshot=None, launched=True):
     """What the loop has logged, its snapshots, and what ddlaunch has said."""
     for one in (taken, log, finished, lines, verdicts):
         one.clear()
-    Snapshots.newest, Progress.has_begun = snapshot, False
+    Snapshots.newest = snapshot
     _check.library = Check()
     _lines.warn_once.cache_clear()
     os.environ.update(RANK="0", WORLD_SIZE="1", DDLAUNCH_GENERATION="1")
@@ -272,7 +270,7 @@ def outcome(function):
 def main():
     gc.freeze()  # each Training searches the other objects for those that are not named
     session.open_training, session.Lifecycle = Snapshots, Lifecycle
-    for module in (named_loop, steps, timing):
+    for module in (named_loop, resumable_loops, timing):
         module.all_reduce = lambda values, *_: values
     named.all_reduce = named.broadcast = lambda value, _how: value
     _lines.library = _pieces.library = Library

@@ -1,4 +1,4 @@
-"""DeepSpeed's experts under Trainer, Lightning and resumable(), for model_parallel_rounds.py."""
+"""DeepSpeed's experts under Trainer and Lightning, for model_parallel_rounds.py."""
 import cpu_sharding
 import ddlaunch
 import lightning.pytorch as pl
@@ -6,7 +6,7 @@ import lightning_strategies
 import step_log
 import torch.distributed as dist
 import transformers
-from model_parallel_engines import BATCH_SIZE, MICRO_BATCHES, Mixture, Texts, make_loader, make_mixture
+from model_parallel_engines import BATCH_SIZE, MICRO_BATCHES, Mixture, Texts
 from model_parallel_rounds import note, play
 from torch.utils.data import DataLoader
 
@@ -69,18 +69,8 @@ def with_lightning(name, has_snapshots):
         trainer.fit(model, loader)
 
 
-def with_resumable(name, has_snapshots):
-    engine = make_mixture(name.split("-"))
-    batches, steps = list(make_loader(dist.get_world_size(), step_log.RANK)), range(step_log.STEPS)
-    for step in ddlaunch.resumable(steps, engine, directory=name, identity=name) if has_snapshots else steps:
-        for batch in batches[:MICRO_BATCHES]:
-            engine.backward(engine(*batch))
-            engine.step()
-        note(step + 1, engine)
-
-
 def train(name, has_snapshots):
-    loops = {"trainer": with_trainer, "lightning": with_lightning, "resumable": with_resumable}
+    loops = {"trainer": with_trainer, "lightning": with_lightning}
     loops[name.partition("-")[0]](name, has_snapshots)
 
 

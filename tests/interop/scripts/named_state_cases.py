@@ -18,8 +18,8 @@ from unittest import mock
 import ddlaunch
 import numpy as np
 import torch
-from ddlaunch.pytorch.compat.release_0_3.state import LoopState
 from ddlaunch.pytorch.state import NamedState, get_state, has_state, unpickling
+from ddlaunch.pytorch.stored_formats.release_0_3 import loops
 from host_kernels import HostKernels
 from release_0_3_parts import write_state
 from torch import nn
@@ -790,7 +790,10 @@ def load(case, state, snapshots, snapshot, name):
         return
     saved, after_a_step, peak = pickle.loads(Path(f"{name}.{0 if is_new else RANK}").read_bytes())
     for _ in range(2):
-        state.load(snapshot)
+        if isinstance(case, OfRelease03):
+            loops.load(loops.LoopObjects(state, case.objects).read(snapshot), snapshot, RANK)
+        else:
+            state.load(snapshot)
         assert peak_of_gpu() <= 1.1 * peak, (peak_of_gpu(), peak)
         loaded = case.observe()
         assert loaded == (case.expected_on_new_rank(saved, fresh, loaded) if is_new else saved)
@@ -809,7 +812,7 @@ def run(name):
         gc.collect()
         torch.cuda.reset_peak_memory_stats()
     is_old = isinstance(case, OfRelease03)
-    state = LoopState(case.objects) if is_old else NamedState(case.objects, case.frozen)
+    state = NamedState(case.objects, case.frozen)
     snapshots = ddlaunch.Snapshots(name, identity=name, any_world_size=state.fixed_size_cause is None)
     if IS_LOADING or not is_old:
         state.attach(snapshots)

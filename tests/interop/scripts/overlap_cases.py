@@ -1,6 +1,6 @@
 """Trainings that touch their state while a snapshot is being copied. The arguments are a device and names of cases.
 
-The first round takes a snapshot before each step of each case, and then fails. The second resumes each case, and prints
+The first round takes snapshots between the steps of each case, and then fails. The second resumes each case, and prints
 a line of JSON: the step, whether the state is what it was then, and how many tensors the last snapshot copied later.
 """
 import contextlib
@@ -15,7 +15,6 @@ import ddlaunch
 import step_log
 import torch
 from ddlaunch import _snapshots
-from ddlaunch.pytorch.compat.resumable.progress import Progress
 from host_kernels import HostKernels
 from torch import nn
 
@@ -217,21 +216,23 @@ def release_copies():
 class Spy:
     """Sees the tensors that are copied later."""
 
-    later, holds, snapshots = [0, 0], False, None  # `later` counts those of the own and of the replicated part
+    later, holds = [0, 0], False  # `later` counts those of the own and of the replicated part
     held_copies = 0  # how many copies the simulated GPU has held in earlier cases
 
 
 def write_memory_async(part, buffers, write=_snapshots.PartWriter.write_memory_async):
     write(part, buffers)
     Spy.later[part._part] += len(buffers)
-    Spy.snapshots = part._snapshots
     if Spy.holds:
         hold_file().touch()
 
 
 def steps_of(case):
-    Progress.has_begun = False
-    return ddlaunch.resumable(range(100), case.model, *case.optimizers, directory=type(case).__name__)
+    """Leaving the loop drops the Training, which then completes its last snapshot."""
+    training = ddlaunch.Training(type(case).__name__, model=case.model, optimizers=case.optimizers)
+    for step in range(training.step, 100):
+        yield step
+        training.step_done()
 
 
 def first_round(case, record):
@@ -249,7 +250,6 @@ def first_round(case, record):
         digests.append(case.digest())
         Spy.later, Spy.holds = [0, 0], case.holds_last_copy and step + 1 == LAST_STEP
     Spy.holds = False
-    Spy.snapshots.wait()
     record.write_text(json.dumps([digests, Spy.later]))
 
 

@@ -2,8 +2,8 @@
 from typing import Any
 
 import torch
-from ddlaunch.pytorch.compat.release_0_3.payload import _SIZES, _Pickler
 from ddlaunch.pytorch.state.tensors import ADDRESSABLE, device_type, is_addressable, span_of
+from ddlaunch.pytorch.stored_formats.release_0_3.payload import _SIZES, _Pickler
 
 
 @torch.no_grad()

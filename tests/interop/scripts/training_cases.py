@@ -6,6 +6,7 @@ import gc
 import math
 import random
 import types
+import unittest
 import weakref
 from unittest import mock
 
@@ -235,6 +236,34 @@ def a_call_for_each_micro_batch(model, optimizer):
 
 
 @exact(4)
+def accumulation_across_epochs(model, optimizer):
+    batches = Batches(DataLoader(Noisy(), 2, shuffle=True))
+    training = Training("", model=model, optimizer=optimizer, data=batches)
+    for _ in range(batches.epoch, 4):
+        for batch in batches:
+            train(model, optimizer, batch, ends_step=training.step % 5 == 4)
+            training.step_done()
+    training.finish()
+
+
+@case
+def uneven_inputs_are_refused():
+    def loop(model, optimizer):
+        ddp = torch.nn.parallel.DistributedDataParallel(model)
+        training = Training("", model=ddp, optimizer=optimizer)
+        with ddp.join():
+            train(ddp, optimizer, ROWS)
+            training.step_done()
+
+    torch.distributed.init_process_group("gloo", store=torch.distributed.HashStore(), rank=0, world_size=1)
+    try:
+        with unittest.TestCase().assertRaisesRegex(ddlaunch.Error, r"join\(\)"):
+            run(loop)
+    finally:
+        torch.distributed.destroy_process_group()
+
+
+@exact(4)
 def updates_by_hand(model, _optimizer):
     training = Training("", model=model)
     for _ in range(training.step, 3):
@@ -415,6 +444,38 @@ def random_numbers_that_were_shifted_before_the_loop_are_reported():
     loop = six_steps(between=lambda: torch.rand(1))
     run(loop, run(loop)[1][1])
     assert "random" in verdicts[0], verdicts
+
+
+@case
+def a_resume_names_the_tensor_or_the_rate_that_differs():
+    def counting(model, optimizer, sets_rate):
+        training = Training("", model=model, optimizer=optimizer)
+        for count, _ in enumerate(range(training.step, 6), 1):
+            optimizer.param_groups[0]["lr"] = count / 8 if sets_rate else 0.1
+            train(model, optimizer, ROWS if sets_rate else ROWS[count])
+            training.step_done()
+        training.finish()
+
+    for sets_rate, words in ((False, "model.0.weight"), (True, "learning rate")):
+        loop = functools.partial(counting, sets_rate=sets_rate)
+        run(loop, run(loop)[1][2])
+        assert words in verdicts[0], verdicts
+
+
+@case
+def workers_that_draw_other_numbers_are_seen_without_a_second_step():
+    def loop(model, optimizer):
+        batches = Batches(DataLoader(Noisy(), 2, num_workers=1, worker_init_fn=lambda _: random.seed()))
+        training = Training("", model=model, optimizer=optimizer, data=batches)
+        for batch in batches:
+            train(model, optimizer, batch)
+            training.step_done()
+        training.finish()
+
+    point = run(loop)[1][1]
+    del point.observed[1:]
+    run(loop, point)
+    assert "batch 0" in verdicts[0], verdicts
 
 
 @case

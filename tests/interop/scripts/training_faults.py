@@ -95,26 +95,17 @@ def late_draw():
 def fold_in_a_child(fold):
     model, optimizer = make_state(0)
     batches = ddlaunch.Batches(torch.utils.data.DataLoader(torch.arange(12.0).reshape(6, 2) + fold))
-
-    def step(number, batch):
-        if (fold, number) == (1, 4) and step_log.RANK == 0:
-            die_once("in a child")
-        model(batch).square().sum().backward()
-        optimizer.step()
-        optimizer.zero_grad()
-        tell(fold=fold)
-
-    if "RESUMABLE" in os.environ:
-        for _, loader in ddlaunch.resumable(range(1), model, optimizer, loader=batches.loader):
-            for batch in loader:
-                step(int(batch[0, 0] - fold) // 2, batch)
-    else:
-        training = ddlaunch.Training("snapshots", model=model, optimizer=optimizer, data=batches)
-        for _ in range(batches.epoch, 1):
-            for batch in batches:
-                step(training.step, batch)
-                training.step_done()
-        training.finish()
+    training = ddlaunch.Training("snapshots", model=model, optimizer=optimizer, data=batches)
+    for _ in range(batches.epoch, 1):
+        for batch in batches:
+            if (fold, training.step) == (1, 4) and step_log.RANK == 0:
+                die_once("in a child")
+            model(batch).square().sum().backward()
+            optimizer.step()
+            optimizer.zero_grad()
+            tell(fold=fold)
+            training.step_done()
+    training.finish()
     tell(result=step_log.digest(model.parameters()))
 
 

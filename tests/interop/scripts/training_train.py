@@ -1,25 +1,60 @@
-"""Trainings as in resumable_train.py, with named state. It takes ddp, uneven, accelerate, or zero and a stage."""
+"""Small trainings for harness/resumed.py. The argument is ddp, fsdp, uneven, accelerate, or zero and a stage."""
 import math
 import os
+import random
 import sys
 
 import ddlaunch
+import numpy
+import ordered_gathers
 import step_log
 import torch
 import torch.distributed as dist
-from resumable_train import (
-    BATCH_SIZE,
-    MICRO_BATCHES,
-    STEPS_PER_EPOCH,
-    Noisy,
-    make_engine,
-    make_loader,
-    make_model,
-    shards,
-)
-from torch.utils.data import DataLoader
+from torch import nn
+from torch.utils.data import DataLoader, DistributedSampler
 
+STEPS_PER_EPOCH, MICRO_BATCHES, BATCH_SIZE = 6, 2, 4
 EPOCHS = step_log.STEPS // STEPS_PER_EPOCH
+
+
+class Noisy(torch.utils.data.Dataset):
+    def __len__(self):
+        return STEPS_PER_EPOCH * MICRO_BATCHES * BATCH_SIZE * dist.get_world_size()
+
+    def __getitem__(self, index):
+        return torch.arange(8.0).mul(index).sin() + torch.rand(8) * random.random() * numpy.random.rand()
+
+
+def make_model(width=288):
+    """At this width, the square layers and their shards are copied while the next step computes."""
+    torch.manual_seed(0)
+    model = nn.Sequential(nn.Linear(8, width), nn.BatchNorm1d(width), nn.Dropout(0.3), nn.Linear(width, width),
+                          nn.Linear(width, width), nn.Linear(width, 8))
+    model[3].weight.requires_grad = False
+    for seed in (torch.manual_seed, random.seed, numpy.random.seed):
+        seed(1 + step_log.RANK)
+    return model
+
+
+def make_loader():
+    return DataLoader(Noisy(), BATCH_SIZE, sampler=DistributedSampler(Noisy()))
+
+
+def make_engine(stage):
+    import deepspeed
+    deepspeed.ops.__compatible_ops__["deepspeed_shm_comm"] = False  # compiling it would take a minute
+    ordered_gathers.install()
+    model = make_model(width=16).to(torch.bfloat16 if stage == 2 else torch.float32)
+    config = {"train_micro_batch_size_per_gpu": BATCH_SIZE, "gradient_accumulation_steps": MICRO_BATCHES,
+              "bf16": {"enabled": stage == 2}, "scheduler": {"type": "WarmupLR", "params": {"warmup_max_lr": 0.01}},
+              "zero_optimization": {"stage": stage, "reduce_bucket_size": 1000, "allgather_bucket_size": 1000,
+                                    "stage3_param_persistence_threshold": 20}}
+    optimizer = torch.optim.AdamW([one for one in model.parameters() if one.requires_grad])
+    return deepspeed.initialize(model=model, optimizer=optimizer, config=config)[0]
+
+
+def shards(model):
+    return [getattr(one, "ds_tensor", one) for one in (*model.parameters(), *model.buffers())]
 
 
 def ddp():
@@ -47,6 +82,27 @@ def ddp():
         scheduler.step()
     training.finish()
     step_log.note("end", training.best, *shards(model))
+
+
+def fsdp():
+    from torch.distributed.fsdp import fully_shard
+    model = make_model()
+    for module in (model[0], model[4], model):
+        fully_shard(module)
+    optimizer = torch.optim.AdamW(model.parameters(), 0.01)
+    scheduler = torch.optim.lr_scheduler.CosineAnnealingLR(optimizer, step_log.STEPS)
+    training = ddlaunch.Training(model=model, optimizer=optimizer, scheduler=scheduler, **step_log.OPTIONS)
+    for step in range(training.step, step_log.STEPS):
+        for _ in range(MICRO_BATCHES):
+            batch = torch.rand(BATCH_SIZE, 8)
+            (model(batch) - batch).square().mean().backward()
+        optimizer.step()
+        optimizer.zero_grad()
+        scheduler.step()
+        step_log.note(step + 1, *model.state_dict().values())
+        training.step_done()
+    training.finish()
+    step_log.note("end", *model.state_dict().values())
 
 
 def uneven():
@@ -108,6 +164,8 @@ def zero(stage):
             if (index + 1) % MICRO_BATCHES == 0:
                 step_log.note(engine.global_steps, training.step, loss, *shards(engine))
             training.step_done()
+        if epoch == 0:
+            engine.module[1].eval()
     training.finish()
     step_log.note("end", *shards(engine))
 
@@ -115,5 +173,6 @@ def zero(stage):
 if __name__ == "__main__":
     os.environ.update(DS_ACCELERATOR="cpu")
     dist.init_process_group("gloo")
-    {"ddp": ddp, "uneven": uneven, "accelerate": accelerate}.get(sys.argv[1], lambda: zero(int(sys.argv[1][-1])))()
+    kinds = {"ddp": ddp, "fsdp": fsdp, "uneven": uneven, "accelerate": accelerate}
+    kinds.get(sys.argv[1], lambda: zero(int(sys.argv[1][-1])))()
     dist.destroy_process_group()

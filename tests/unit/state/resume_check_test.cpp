@@ -111,16 +111,15 @@ TEST(Finding, IsNeverExactWithoutAChangeOrBesideADoubt) {
     ResumeEvidence unchanged;
     add(unchanged, "weights", {0, 0}, {0, 0});
     EXPECT_EQ(judge_resume(unchanged).kind, Kind::kNoEvidence);
-    for (const int steps : {0, 1, 2}) {
-        ResumeEvidence evidence = with_weights();
-        evidence.doubts = {{"something is lost", steps}};
-        EXPECT_EQ(line_of(evidence).starts_with("was exact"), steps == 1);
-    }
+    ResumeEvidence evidence = with_weights();
+    EXPECT_TRUE(line_of(evidence).starts_with("was exact"));
+    evidence.doubts = {"something is lost"};
+    EXPECT_FALSE(line_of(evidence).starts_with("was exact"));
 }
 
 TEST(Finding, SaysWhatTheStepsShowedAndWhatIsLost) {
     const auto line_with_loss = [](ResumeEvidence evidence) {
-        evidence.doubts = {{"`history` is lost"}};
+        evidence.doubts = {"`history` is lost"};
         return line_of(evidence);
     };
     EXPECT_EQ(line_with_loss(with_weights()),
@@ -189,7 +188,7 @@ TEST(Finding, AChangedLatentValueLeavesAgreeingStepsInDoubt) {
     add(evidence, "the seed", {1}, {2}, "LATENT", Moment::kSecondInputs);
     EXPECT_THAT(line_of(evidence), HasSubstr("is only partly confirmed"));
     EXPECT_EQ(judge_resume(evidence).doubts, "the seed is not what it was, so later steps may differ");
-    evidence.doubts.push_back({"the sampler is not named"});
+    evidence.doubts.emplace_back("the sampler is not named");
     EXPECT_EQ(judge_resume(evidence).doubts, "the sampler is not named");
 }
 

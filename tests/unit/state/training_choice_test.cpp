@@ -114,6 +114,22 @@ TEST_F(TrainingChoiceTest, AnotherModelIsNeverLoaded) {
     EXPECT_EQ(choice.kind, ChoiceKind::kRefused);
 }
 
+TEST_F(TrainingChoiceTest, APortedLoopTakesOverOnlyATrainingOfResumable) {
+    then().model = "124c7d580b88139e";
+    now.model = "0123456789abcdef";
+    now.files.front().digest = "ported";
+    EXPECT_EQ(choose({ModeKind::kLatest}), 0U);
+    request.continues_resumable = true;
+    EXPECT_EQ(choose(), 0U);
+    EXPECT_THAT(said, HasSubstr("--resume=500"));
+    EXPECT_EQ(choose({ModeKind::kLatest}), 1U);
+    stored.front().record.remarks = "{}";
+    EXPECT_EQ(choose({ModeKind::kLatest}), 0U) << "a trainer's record";
+    stored.front().record.remarks.clear();
+    then().model = "named state";
+    EXPECT_EQ(choose({ModeKind::kLatest}), 0U) << "a record of C++";
+}
+
 TEST_F(TrainingChoiceTest, ARequeueNeedsOnlyTheSameArguments) {
     now.job = then().job = "7";
     now.files.front().digest = "edited";

@@ -98,12 +98,9 @@ class ResumeCheck:
         for clause in doubts:
             self.doubt(clause)
 
-    def doubt(self, clause: str, steps: int = 0) -> None:
-        """Records `clause` as a reason why the resume cannot be reported as exact.
-
-        If `steps` is above 0, the reason is dropped once that many repeated steps match the original run.
-        """
-        library.ddl_check_doubt(self._snapshots._handle, _encoded(clause), steps)
+    def doubt(self, clause: str) -> None:
+        """Records `clause` as a reason why the resume cannot be reported as exact."""
+        library.ddl_check_doubt(self._snapshots._handle, _encoded(clause))
 
     def suggest_cause(self, clause: str) -> None:
         """Records `clause` as a likely cause, to be printed if the repeated steps differ from the original run.

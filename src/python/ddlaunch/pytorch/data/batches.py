@@ -18,10 +18,10 @@ from .kept_iterators import Flaw, KeptIterators, find_used_iterator
 from .loader import Loader, is_of_datasets
 from .position import Layout, Pass, Position, describe, index_of, skipping
 from .read_ahead import READS_AHEAD, ReadAhead
-from .skipping import StandIn, serve_accelerate
+from .skipping import serve_accelerate
 
 
-class Batches(StandIn):
+class Batches:
     """Wraps `loader` so that its position can be saved and restored. Each pass (iteration) over it is one epoch.
 
         data = ddlaunch.Batches(loader)
@@ -87,7 +87,7 @@ class Batches(StandIn):
             raise TypeError(f"Batches needs a loader or another iterable, not a {type(loader).__name__}")
         self.loader, self._epoch, self._read_ahead = loader, epoch or 0, ReadAhead()
         self._counts_from_zero = epoch is None
-        serve_accelerate()
+        serve_accelerate(Batches)
 
     @property
     def epoch(self) -> int:
@@ -279,7 +279,9 @@ class Batches(StandIn):
         fetches = ended.fetches - (self._resumed["batch"] if self._resumed else 0)
         # A pass that ends after one batch is normally only a look at the data. A resumed pass may really train on just
         # one batch, so it counts as a look only if the run before the restart made more looks than this process has.
+        # A position with a fetched batch does not know those looks, so a pass from it is a look until a step has ended.
         may_be_look = not self._resumed or self._looks < self._expected_looks
+        may_be_look = may_be_look or ("fetched" in (self._resumed or ()) and not self._read_ahead.steps)
         is_look = not is_complete and (fetches == 0 or (fetches == 1 and may_be_look))
         if "sampler" in ended.start:
             _move_sampler(Loader(self.loader), ended, 0 if is_look else None)
@@ -293,7 +295,7 @@ class Batches(StandIn):
 
     def _between_passes(self) -> Position:
         loader = Loader(self.loader)
-        position = Position(batch=0, start=start.capture(loader, None), layout=describe(loader))
+        position = Position(batch=0, start=start.capture(loader), layout=describe(loader))
         keeper = own_state.keeper(loader)
         # For torchdata and `datasets`, state_dict() describes the previous pass. A new pass does not depend on that, so
         # it is not saved.
@@ -314,7 +316,7 @@ class Batches(StandIn):
                 loader.sampler.seek(position["start"]["sampler"])
             return
         with random_state.preserved():
-            start.rewind(loader, position["start"], None)
+            start.rewind(loader, position["start"])
         if position.get("loader") is not None:
             own_state.load(loader, position["loader"])
 

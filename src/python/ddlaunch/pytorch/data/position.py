@@ -13,8 +13,6 @@ import os
 from collections.abc import Iterable, Iterator
 from typing import Any, TypedDict
 
-import torch
-
 from ..._library import Error
 from . import own_state, random_state, start
 from .division import Division, Order, samples_in
@@ -62,6 +60,9 @@ class Position(TypedDict, total=False):
     repeated: int  # How many fetches before `batch` the state in `loader` was taken. A resume repeats these fetches.
     # Whether the last batch has exhausted the iterable data set, whose state may then describe the next pass.
     has_stream_ended: bool
+    # Batches that were fetched after `batch` and not yet used. All other keys then describe the loader after those
+    # fetches. Only the positions that stored_formats/ converts have this key.
+    fetched: list[Any]
 
 
 def describe(loader: Loader) -> Layout:
@@ -108,9 +109,8 @@ class Pass:
     `depth` is the largest value of `unused` that the caller will pass to position().
     """
 
-    def __init__(self, loader: Loader, device: torch.device | None = None, depth: int = 0,
-                 uses_own_state: bool = True) -> None:
-        self._loader, self._device, self._depth = loader, device, depth
+    def __init__(self, loader: Loader, depth: int = 0, uses_own_state: bool = True) -> None:
+        self._loader, self._depth = loader, depth
         self._keeper = own_state.keeper(loader) if uses_own_state else None
         self._repeated = 0
         if self._keeper is not None and self._keeper is loader.accelerate:
@@ -121,7 +121,8 @@ class Pass:
         self._before: dict[int, Any] = {}
         self._states: dict[int, Any] = {}
         self._fingerprints: dict[int, Fingerprint] = {}
-        self._saved = Position()  # The position that resume() was given.
+        self._saved = Position()  # The position to which resume() has moved the loader.
+        self._fetched: list[Any] = []  # The batches of Position.fetched that the caller has not received yet.
         self.start = PassStart()
         self.layout = Layout()
         self.fetches = 0  # The number of fetches so far, including a last one that raised StopIteration.
@@ -166,7 +167,7 @@ class Pass:
         return last is not None and last.shares_array_with(Fingerprint(value))
 
     def note_start(self) -> None:
-        self.start = start.capture(self._loader, self._device)
+        self.start = start.capture(self._loader)
         self.layout = {**describe(self._loader), **self.layout}
 
     def begin(self, batches: Iterator[Any] | None = None) -> None:
@@ -185,6 +186,8 @@ class Pass:
     def __next__(self) -> Any:
         number = self.fetches
         self.fetches += 1
+        if self._fetched:
+            return self._fetched.pop(0)
         self._prepare_fetch(number)
         try:
             batch = next(self._batches)
@@ -196,6 +199,8 @@ class Pass:
 
     def position(self, unused: int = 0) -> Position:
         """Returns the position before the last `unused` fetches."""
+        if self._fetched:
+            return {**self._saved, "batch": self.fetches, "fetched": list(self._fetched)}
         batch = self.fetches - unused
         position = Position(batch=batch, start=self.start, layout=self.layout.copy(), before=dict(self._before),
                             digests=self._digests(batch), generators=self._loader.generators.capture(),
@@ -209,7 +214,8 @@ class Pass:
 
     def resume(self, position: Position) -> None:
         """Moves to `position`, by the loader's own state or by a replay. Changes the global random state."""
-        self._saved, self.start = position, position["start"]
+        fetched = list(position.get("fetched", ()))
+        self._saved, self.start = {**position, "batch": position["batch"] + len(fetched)}, position["start"]
         self.layout = position.get("layout", Layout()).copy()
         if self._has_other_indices():
             # The loader's own state is useless here: it counts the batches of its own sampler, which this pass
@@ -221,7 +227,7 @@ class Pass:
             tries_replay = "random" in self.start and not own_state.is_complete(self._loader)
             if not tries_replay or not self._replay(Shortcut.OWN_STATE) or self._difference:
                 self._load_own_state()
-        self.fetches = position["batch"]
+        self.fetches, self._fetched = position["batch"], fetched
         self._loader.generators.restore(position.get("generators", {}))
 
     def _prepare_fetch(self, number: int) -> None:
@@ -229,7 +235,7 @@ class Pass:
             self._restore_random_state(number)
         else:
             generators = self._loader.generators.capture()
-            self._before[number] = {**random_state.capture(self._device), "generators": generators}
+            self._before[number] = {**random_state.capture(), "generators": generators}
         if number == 0:
             division = Division.of(self._loader)
             if "order" not in self.layout and division and division.knows_the_order():
@@ -242,7 +248,7 @@ class Pass:
                 del kept[old]
 
     def _restore_random_state(self, number: int) -> None:
-        random_state.restore(self._before[number], self._device)
+        random_state.restore(self._before[number])
         self._loader.generators.restore(self._before[number].get("generators", {}))
 
     def _digests(self, batch: int) -> dict[int, str]:
@@ -255,7 +261,7 @@ class Pass:
     def _rewind(self) -> None:
         self._batches, self._fingerprints, self._difference = iter(()), {}, ""
         self._before = dict(self._saved.get("before", {}))
-        start.rewind(self._loader, self.start, self._device)
+        start.rewind(self._loader, self.start)
         if "random" not in self.start:
             self.note_start()
         self.layout = {**describe(self._loader), **self.layout}

@@ -4,7 +4,6 @@ from __future__ import annotations
 import copy
 from typing import Any, TypedDict
 
-import torch
 from torch.utils.data import DistributedSampler
 
 from . import random_state, workers
@@ -29,9 +28,8 @@ class PassStart(TypedDict, total=False):
     is_prepared: bool
 
 
-def capture(loader: Loader, device: torch.device | None) -> PassStart:
-    start = PassStart(random=random_state.capture(device), generators=loader.generators.capture(),
-                      epochs=epochs(loader))
+def capture(loader: Loader) -> PassStart:
+    start = PassStart(random=random_state.capture(), generators=loader.generators.capture(), epochs=epochs(loader))
     start["states"] = {path: copy.deepcopy(part.state_dict()) for path, part in stateful_parts(loader).items()}
     if loader.sampler:
         start["sampler"] = loader.sampler.position
@@ -44,7 +42,7 @@ def capture(loader: Loader, device: torch.device | None) -> PassStart:
     return start
 
 
-def rewind(loader: Loader, start: PassStart, device: torch.device | None) -> None:
+def rewind(loader: Loader, start: PassStart) -> None:
     for path, epoch in epochs(loader).items():
         if (wanted := start.get("epochs", {}).get(path, epoch)) != epoch:
             _set_epoch(loader.parts[path], wanted)
@@ -61,7 +59,7 @@ def rewind(loader: Loader, start: PassStart, device: torch.device | None) -> Non
         loader.sampler.seek(start["sampler"])
     loader.generators.restore(start.get("generators", {}))
     if "random" in start:
-        random_state.restore(start["random"], device)
+        random_state.restore(start["random"])
 
 
 def epochs(loader: Loader) -> dict[str, int]:

@@ -1,7 +1,7 @@
 """Detects objects that a training loop changes in place, such as a reader, a meter or a dict with a counter.
 
-Snapshots do not restore such objects, so resumable() and the trainer adapters report them to the user. They find the
-objects by comparing summaries, made by outline(), which reach down to the members of an object's members.
+Snapshots do not restore such objects, so the trainer adapters report them to the user. They find the objects by
+comparing summaries, made by outline(), which reach down to the members of an object's members.
 """
 from __future__ import annotations
 

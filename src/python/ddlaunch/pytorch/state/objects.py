@@ -85,10 +85,6 @@ class Generator(Holder):
     def load(self, entries: dict[str, Any]) -> None:
         set_state(self.value, entries[""])
 
-    def branch(self, step: int, rank: int) -> None:
-        """Reseeds the generator from its current state, `step` and `rank`, so that this rank gets its own stream."""
-        random_state.branch_generator(self.value, step, rank)
-
 
 class BareTensor(Holder):
     """Saves and loads a single tensor or NumPy array, which the program changes in place."""

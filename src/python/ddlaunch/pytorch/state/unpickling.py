@@ -54,6 +54,14 @@ class Permits:
     def __init__(self, allows_anything: bool = False, known: Iterable[Global] = ()) -> None:
         self.allows_anything, self._known = allows_anything, set(map(str, known)) - _PLAIN
 
+    @staticmethod
+    def union(several: Iterable[Permits]) -> Permits:
+        joined = Permits()
+        for one in several:
+            joined.allows_anything |= one.allows_anything
+            joined._known |= one._known
+        return joined
+
     def allows(self, name: Global) -> bool:
         return str(name) in _PLAIN or self.is_of_the_program(name)
 
@@ -74,10 +82,10 @@ def unpickle(data: bytes, permits: Permits, **replacements: Callable[..., Any]) 
     def serialized(saved: bytes) -> Any:
         return torch.load(io.BytesIO(saved), weights_only=not permits.allows_anything)
 
-    return _Unpickler(data, permits, {"serialized": serialized, **replacements}).load()
+    return Unpickler(data, permits, {"serialized": serialized, **replacements}).load()
 
 
-class _Unpickler(pickle._Unpickler):
+class Unpickler(pickle._Unpickler):
     """An unpickler that enforces Permits. It derives from the pure-Python unpickler to intercept the BUILD opcode.
 
     The C unpickler would let a file set attributes on any allowed object, such as a function's default arguments.

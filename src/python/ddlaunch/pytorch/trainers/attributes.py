@@ -25,6 +25,7 @@ from ..state.changes import has_changed, outline
 from ..state.holder import Holder, Section
 from ..state.model import has_flat_parameters
 from ..state.objects import get_state, has_state, set_state
+from ..stored_formats import attribute_records
 from . import process, values
 from .layers import Layer
 from .owners import Owners, Place
@@ -136,7 +137,7 @@ class Attributes(Holder):
         return True
 
     def load(self, entries: dict[str, Any]) -> None:
-        records = entries.get("", entries).values()  # ddlaunch 0.5 and earlier wrote an entry for each attribute
+        records = attribute_records(entries)
         self._loaded = {Place(parent, key): _Saved(Form(form), *fields) for parent, key, form, *fields in records}
 
     def begin(self, is_resized: bool, had_ended: bool, closed: Collection[str]) -> list[str]:

@@ -15,7 +15,7 @@ from ..._lifecycle import Lifecycle, open_training
 from ..._lines import say
 from ..._pieces import use_pieces
 from ..._snapshots import Fact, Snapshot
-from ..compat import release_0_3
+from .. import stored_formats
 from ..fresh_state import of_global_generators
 from ..state.tensors import shape_of
 from ..traits import of_tensors
@@ -78,7 +78,7 @@ class Opening:
         use_pieces(self.snapshots)
         self._remarks: Remarks | None = None  # This is None on all ranks but rank 0.
         # The training's record in the format of ddlaunch 0.3, if it has one. Only rank 0 reads it.
-        self._legacy: release_0_3.OldRecord | None = None
+        self._legacy: stored_formats.OldRecord | None = None
         self._list_checkpoints, choice = call.list_checkpoints, None
         if own_rank() == 0:
             start = self._choose_start(call, named)
@@ -102,10 +102,10 @@ class Opening:
             self._legacy.remove()
         return snapshot
 
-    def converted(self, snapshot: Snapshot | None, device: torch.device) -> release_0_3.OldSnapshot | None:
+    def converted(self, snapshot: Snapshot | None, device: torch.device) -> stored_formats.OldSnapshot | None:
         """Returns a reader that converts a snapshot of ddlaunch 0.3, or None if `snapshot` is not in that format."""
         is_old = snapshot and not snapshot.has_pieces
-        return release_0_3.OldSnapshot(snapshot, device, self.directory) if snapshot and is_old else None
+        return stored_formats.OldSnapshot(snapshot, device, self.directory) if snapshot and is_old else None
 
     def note(self, foreign: dict[str, int] | None = None, **notes: Any) -> None:
         self.notes.update(notes)
@@ -136,7 +136,7 @@ class Opening:
         if named:
             snapshots._describe(Fact.CHECKPOINT, chosen_by_user or "")
         folder = os.path.join(call.output, INSIDE)
-        legacy = release_0_3.find_training(folder, call.subjects, chosen_by_user)
+        legacy = stored_formats.find_training(folder, call.subjects, chosen_by_user)
         if legacy:
             snapshots._describe(Fact.LEGACY_IDENTITY, legacy.identity)
         choice = snapshots._choose(ARRIVAL_SECONDS)

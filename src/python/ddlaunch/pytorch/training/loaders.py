@@ -91,7 +91,8 @@ class Loaders:
         check.batch_digest = lambda: "".join(one._pass.last_digest() for one in wrapped if one._pass)
         _mention_unnamed_workers(named)
 
-    def on_loaded(self) -> None:
+    def on_loaded(self, restorers: Iterable[Callable[[], None]]) -> None:
+        """`restorers` set further loaded state again, whenever the random state is restored."""
         for loader in self._bare:
             loader.watch_next_iterator()
         for batches in self._wrapped:
@@ -99,6 +100,7 @@ class Loaders:
             if batches._has_read_ahead:
                 self._check.doubt(READS_AHEAD.cause)
         self._restorers = [functools.partial(random_state.restore, random_state.capture(self._device), self._device)]
+        self._restorers += restorers
         for generator in self._generators:
             state = random_state.get_state(generator)
             self._restorers.append(functools.partial(random_state.set_state, generator, state))

@@ -5,6 +5,7 @@ from __future__ import annotations
 import atexit
 import dataclasses
 import os
+import sys
 from typing import Any
 
 from ..._collectives import all_reduce
@@ -14,9 +15,12 @@ from ..._lines import say, warn, warn_once
 from ..._snapshots import Fact, is_debugging
 from ..refusal import refuse
 from ..state import NamedState, Unsupported
-from .loaders import Loaders, loaders_in
-from .session import MAX_ITERATIONS_WITHOUT_STEP, Options, Resume, Session, say_that_snapshots_stay
+from .loaders import Loaders
+from .session import Options, Resume, Session
 from .timing import Timing
+
+# A loop is reported after this many iterations without an optimizer step. No gradient accumulation is that long.
+MAX_ITERATIONS_WITHOUT_STEP = 2000
 
 
 @dataclasses.dataclass
@@ -38,9 +42,7 @@ class NamedLoop:
             state = NamedState(objects, frozen_weights)
         except Unsupported as error:
             refuse("Training", str(error))
-        # Pass a constant as the model's description rather than the tensors' shapes. A changed shape then does not look
-        # like a different training, but fails the load with an error that names the tensor.
-        self._session = Session(state, options, "named state", loaders_in(objects))
+        self._session = Session(state, objects, options)
         self._loaders = Loaders(objects, state, self._session.check)
         self._timing = Timing(self._session, self._loaders)
         self._options, self._pid = options, os.getpid()
@@ -124,7 +126,7 @@ class NamedLoop:
     def _load(self, start: Resume, is_elastic: bool) -> None:
         self._loaded_step = start.snapshot.step
         self._session.load(start)
-        self._loaders.on_loaded()
+        self._loaders.on_loaded(start.old_loop.restorers if start.old_loop else ())
         # Restore how the ends of steps were detected. The resume check needs the repeated steps to end at the same
         # calls as before, even if the first iterations make no optimizer update.
         self._session.optimizer_watch.has_ever_stepped = start.values.get("sees_steps", False)
@@ -158,7 +160,7 @@ class NamedLoop:
 
     def _check_that_a_step_fits(self) -> None:
         self._check_that_it_is_open()
-        self._session.refuse_uneven_steps("Training")
+        self._session.refuse_uneven_steps()
         if self._is_finished:
             self._is_finished = False
             self._session.lifecycle.on_step()
@@ -176,4 +178,11 @@ class NamedLoop:
         self._session.take(label, values, expects_step, lambda: {"optimizer_steps": watch.steps_made()})
 
     def _say_that_snapshots_stay(self) -> None:
-        say_that_snapshots_stay(self._options.directory)
+        """Tells the user that the snapshots of an unfinished loop are kept.
+
+        A `break` or sys.exit() may mean only that this job's time is up, and not that the training is over.
+        """
+        # Say nothing after an uncaught exception, which sets sys.last_value. The job's failure report then says more.
+        if not hasattr(sys, "last_value"):
+            say(f"the loop was left before its end, so its snapshots stay in {self._options.directory}, and the same "
+                "command goes on from them; --resume=never starts anew")

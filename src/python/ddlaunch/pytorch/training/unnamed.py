@@ -54,8 +54,6 @@ class UnnamedObjects:
 
     def __init__(self, state: NamedState, check: ResumeCheck) -> None:
         self.doubts: list[str] = []
-        # The ids of all optimizers, schedulers and scalers found, whether saved or not, and of the reported modules.
-        self.found_ids: set[int] = set()
         self._state, self._check, self._steps = state, check, 0
         self._held_ids: set[int] = set()
         # Each unsaved object that has not changed yet, with the result of _mark_of() from when it was found.
@@ -91,7 +89,6 @@ class UnnamedObjects:
         self._first_marks = unchanged
 
     def _report(self, one: Any) -> None:
-        self.found_ids.add(id(one))
         if (clause := _clause_for(one)) not in self.doubts:
             self.doubts.append(clause)
             self._check.doubt(clause)
@@ -100,8 +97,7 @@ class UnnamedObjects:
 
     def _search(self) -> None:
         found = [one for one in instances_of(Optimizer, _SCALER, *_SCHEDULERS) if core_of(one) is one]
-        self.found_ids = set(map(id, found))
-        if self.found_ids <= {id(core_of(holder.value)) for holder in self._state.holders}:
+        if set(map(id, found)) <= {id(core_of(holder.value)) for holder in self._state.holders}:
             return
         self._held_ids = set(_held_by(self._state))
         child_ids = {id(child) for one in found for child in vars(one).get("_schedulers", ())}

@@ -1,12 +1,13 @@
 """Reads one part of a snapshot in the format of release 0.3.0, which has no table of named tensors.
 
 A part holds the sizes of two pickles, the pickles, and then the tensors' memory. The first pickle describes the
-tensors. The second is the state, with an index in place of each tensor. Unpickling them can run arbitrary code.
+tensors. The second is the state, with an index in place of each tensor.
 """
 from __future__ import annotations
 
 import ctypes
 import hashlib
+import importlib
 import io
 import pickle
 import struct
@@ -15,25 +16,37 @@ from typing import Any
 
 import torch
 
+from ...._pieces import Misfit
 from ...._snapshots import PartReader
+from ...state import rebuilding
+from ...state.loader import ALLOWING
 from ...state.shards import wrap_shard
 from ...state.tensors import ADDRESSABLE, is_dtensor, is_strided
+from ...state.unpickling import Global, Permits, Unpickler, unpickle
 
 _MODULE_IN_RELEASE_0_3 = "ddlaunch._tensors"
 _SIZES = struct.Struct("<QQ")
+# These stand in for the functions that NumPy's own pickles call, which would let a file write to an array's internals.
+_NUMPY_FUNCTIONS: dict[str, Any] = {
+    "_reconstruct": lambda *_: importlib.import_module("numpy").empty(0),
+    "ndarray": None,
+    "dtype": lambda name, *_: rebuilding.numpy_dtype(name),
+    "scalar": rebuilding.numpy_scalar,
+}
 
 
-def read_state(part: PartReader, device: torch.device | None = None,
+def read_state(part: PartReader, permits: Permits, device: torch.device | None = None,
                on_host: Callable[[Any], Any] | None = None) -> Any:
     """Returns the state that is saved in `part`, with its tensors copied into newly allocated memory.
 
     Tensors that were saved from an accelerator go to `device`, or else to the current device. `on_host` is a function
     that takes the state and returns the members whose tensors stay on the host, because the caller copies them itself.
+    Raises Misfit if the state needs a class or function that `permits` does not allow.
     """
     table_size, state_size = _SIZES.unpack_from(part.data)
     state_start = _SIZES.size + table_size
-    shapes, views = pickle.loads(part.data[_SIZES.size:state_start])
-    pickled = part.data[state_start:state_start + state_size]
+    shapes, views = unpickle(bytes(part.data[_SIZES.size:state_start]), Permits())
+    pickled = bytes(part.data[state_start:state_start + state_size])
     places = [device if device and device.type == kind else torch.device(kind) for _, kind, _ in shapes]
     blocks = []
     for number, (dtype, kind, size) in enumerate(shapes):
@@ -43,27 +56,53 @@ def read_state(part: PartReader, device: torch.device | None = None,
     part.read_memory(state_start + state_size, memory)
     staying = set()
     if on_host:
-        selected = _Pickler(on_host(_unpickle(pickled, blocks, views)), without_memo=False)
+        selected = _Pickler(on_host(_unpickle(pickled, permits, blocks, views)), without_memo=False)
         staying = {one.untyped_storage().data_ptr() for one in selected.tensors}
     blocks = [one if one.data_ptr() in staying else one.to(places[number]) for number, one in enumerate(blocks)]
-    return _unpickle(pickled, blocks, views)
+    return _unpickle(pickled, permits, blocks, views)
 
 
-def _unpickle(pickled: memoryview, blocks: list[torch.Tensor], views: Any) -> Any:
+def _unpickle(pickled: bytes, permits: Permits, blocks: list[torch.Tensor], views: Any) -> Any:
     tensors = [blocks[block].as_strided(shape, stride, offset).detach().requires_grad_(requires_grad)
                for block, offset, shape, stride, requires_grad in views]
-
-    class Unpickler(pickle.Unpickler):
-        def find_class(self, module: str, name: str) -> Any:
-            module = __name__ if module == _MODULE_IN_RELEASE_0_3 else module
-            is_tensor = (module, name) == (__name__, _tensor.__name__)
-            return tensors.__getitem__ if is_tensor else super().find_class(module, name)
-
     try:
-        return Unpickler(io.BytesIO(pickled)).load()
+        return _Unpickler(pickled, permits, {"_tensor": tensors.__getitem__, "_dtensor": _dtensor}).load()
     finally:
-        # The local class refers to this list until the garbage collector runs, so release the tensors now.
+        # The unpickler refers to this list until the garbage collector runs, so release the tensors now.
         tensors.clear()
+
+
+class _Unpickler(Unpickler):
+    """Also accepts what release 0.3.0 pickled in other ways: tensors, parameters, dtypes and NumPy's plain arrays."""
+
+    def find_class(self, module: str, name: str) -> Any:
+        if module in (_MODULE_IN_RELEASE_0_3, __name__) and name in self._replacements:
+            return self._replacements[name]
+        if module.partition(".")[0] == "numpy" and name in _NUMPY_FUNCTIONS and not self._permits.allows_anything:
+            return _NUMPY_FUNCTIONS[name]
+        if module == "torch" and isinstance(vars(torch).get(name), torch.dtype):
+            return rebuilding.torch_constant(name)
+        if (module, name) == ("torch._utils", "_rebuild_parameter"):
+            return lambda data, requires_grad, _hooks: torch.nn.Parameter(data, requires_grad)
+        if not self._permits.allows(Global(module, name)):
+            raise Misfit(f"loading it would call {module}.{name}; if you trust the snapshot, {ALLOWING}")
+        return super().find_class(module, name)
+
+    def _set_state(self: Any) -> None:
+        target, state = self.stack[-2:]
+        if self._permits.allows_anything or type(target).__module__ not in ("numpy", "numpy.dtypes"):
+            self._set_attributes()
+            return
+        numpy = importlib.import_module("numpy")
+        # A plain dtype is complete without its state, since its name has said everything but the usual byte order.
+        if isinstance(target, numpy.dtype) and state[1] != ">" and not target.hasobject and not any(state[2:5]):
+            self.stack.pop()
+        elif type(target) is numpy.ndarray and not target.size and len(state) == 5 and not state[2].hasobject:
+            self.load_build()
+        else:
+            raise Misfit("it has a NumPy array that holds more than plain numbers")
+
+    dispatch = {**Unpickler.dispatch, pickle.BUILD[0]: _set_state}  # type: ignore[dict-item]
 
 
 def digest(state: Any) -> str | None:

@@ -9,12 +9,11 @@ from __future__ import annotations
 import contextlib
 import dataclasses
 import glob
-import hashlib
 import json
 import os
 import re
 import sys
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
 import torch
@@ -22,11 +21,6 @@ import torch
 from ...._lifecycle import digest
 from ...._lines import warn
 
-_PLACEMENT_FLAG = re.compile(r"--?((local|node)?.?rank|world.?size|master.?(addr|port)|dist.?url|resume[\w-]*)(=|$)")
-_OUTPUT_FLAG = re.compile(r"--?(o|(\w+[-_])?(out|output|log|results?|metrics|report|history|stats)"
-                          r"([-_]?(file|path|json))?)(=|$)")
-_NUMERIC_SETTING = re.compile(rb"""(\w+)(?: *=|["']\] *=|["'] *:) *(-?\.?\d[\w.-]*)""")
-_SETTINGS_FILE = (".py", ".json", ".yaml", ".yml", ".toml")
 _TRAINER_SETTING = re.compile(r"learning_rate|weight_decay|adam_.*|optim.*|lr_scheduler_.*|warmup_.*|max_grad_norm|"
                               r"max_steps|num_train_epochs|seed|data_seed|[bf]p?16|label_smoothing_factor|neftune_.*")
 _LIGHTNING_SETTINGS = ("max_epochs", "max_steps", "gradient_clip_val", "precision", "limit_train_batches")
@@ -52,36 +46,36 @@ class OldRecord:
             os.remove(self.path)
 
 
-def find(folder: str, describe: Callable[[], Request], call: int = 0,
-         checkpoint: str | None = None) -> OldRecord | None:
+def find(folder: str, describe: Callable[[], Request], call: int, checkpoint: str | None) -> OldRecord | None:
     """Returns the record in `folder` of the unfinished training that release 0.3.0 would have resumed, or None.
 
     `call` is the number of trainings that this process has run before the current one.
     """
-    paths = glob.glob(os.path.join(glob.escape(folder), "training-*.json"))
+    paths = _paths(folder, "json")
     request = describe() if paths else None
     for path in paths:
-        try:
-            with open(path) as file:
-                kept = json.load(file)
+        with _ignoring_damage(path):
+            kept = _read(path)
             asked, world_size = kept["request"], kept["round"]["world_size"]
             if not request or (asked["description"], asked["call"]) != (request.description, call):
                 continue
             is_alike = asked["batch"] == request.batch or world_size != int(os.environ.get("WORLD_SIZE", "1"))
             if is_alike and not kept["is_finished"] and checkpoint in (None, asked["path"]):
-                return OldRecord(path, kept["identity"], kept["foreign"], kept["notes"], world_size)
-        except (OSError, ValueError, TypeError, KeyError):
-            warn(f"ignoring {path}, which is damaged")
+                return _record(path, kept)
     return None
 
 
-def loop_request(model: str, objects: list[Any]) -> Request:
-    modules = [one for one in objects if isinstance(one, torch.nn.Module)]
-    layers = [type(layer).__name__ for one in modules for layer in one.modules()]
-    defaults = [getattr(getattr(one, "optimizer", one), "defaults", {}) for one in objects]
-    numbers = [_plain_values({name: value for name, value in one.items() if not isinstance(value, bool)})
-               for one in defaults if isinstance(one, dict)]
-    return Request(digest(f"{_command()} {model}"), digest(layers, numbers))
+def latest(folder: str, despite_later_trainings: bool) -> OldRecord | None:
+    """Returns the record in `folder` that release 0.3.0 has used last, whatever its program was, or None.
+
+    Without `despite_later_trainings`, it returns None if a later release has used the folder since.
+    """
+    paths = _paths(folder, "json") + ([] if despite_later_trainings else _paths(folder, "record"))
+    path = max(paths, key=os.path.getmtime, default="")
+    if path.endswith(".json"):
+        with _ignoring_damage(path):
+            return _record(path, _read(path))
+    return None
 
 
 def trainer_request(trainer: Any) -> Request:
@@ -103,25 +97,25 @@ def lightning_request(trainer: Any, model: Any, data: Any) -> Request:
     return Request(description, repr((getattr(data, "batch_size", None), trainer.accumulate_grad_batches)))
 
 
-def _command() -> str:
-    """Returns a text that identifies the command: the script and its arguments, without flags such as --rank.
+def _paths(folder: str, suffix: str) -> list[str]:
+    return glob.glob(os.path.join(glob.escape(folder), f"training-*.{suffix}"))
 
-    It includes digests of the numeric settings in the script, and of the contents of the settings files that it names.
-    """
-    words, is_value = [], False
-    for word in [os.path.relpath(sys.argv[0] or "."), *sys.argv[1:]]:
-        flag = _PLACEMENT_FLAG.match(word)
-        if not flag and (word.startswith("-") or not is_value):
-            words.append(word)
-            path = word.rpartition("=")[2]
-            is_output = _OUTPUT_FLAG.match(word if "=" in word else "".join(words[-2:-1]))
-            if path.endswith(_SETTINGS_FILE) and not is_output and os.path.isfile(path):
-                with open(path, "rb") as file:
-                    text = re.sub(rb"(?m)(^|\s)#.*", b"", file.read(1 << 20))
-                settings = _NUMERIC_SETTING.findall(text) if path.endswith(".py") else text.split()
-                words.append(hashlib.sha256(repr(settings).encode()).hexdigest())
-        is_value = bool(flag) and "=" not in word
-    return repr(words)
+
+def _read(path: str) -> Any:
+    with open(path) as file:
+        return json.load(file)
+
+
+def _record(path: str, kept: Any) -> OldRecord:
+    return OldRecord(path, kept["identity"], kept["foreign"], kept["notes"], kept["round"]["world_size"])
+
+
+@contextlib.contextmanager
+def _ignoring_damage(path: str) -> Iterator[None]:
+    try:
+        yield
+    except (OSError, ValueError, TypeError, KeyError):
+        warn(f"ignoring {path}, which is damaged")
 
 
 def _plain_values(values: Mapping[str, Any]) -> list[Any]:

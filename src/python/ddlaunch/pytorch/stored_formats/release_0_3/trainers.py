@@ -15,6 +15,7 @@ from ...state import NamedState
 from ...state.holder import LAYOUT
 from ...state.model import Model
 from ...state.optimizer import Optimizer
+from ...state.unpickling import Permits
 from . import positions, records
 from .payload import read_state
 
@@ -38,8 +39,9 @@ class OldSnapshot:
     """
 
     def __init__(self, snapshot: Snapshot, device: torch.device, directory: str) -> None:
-        self.values = values = read_state(snapshot.own, device, on_host=lambda part: part["model"])
-        replicated = read_state(snapshot.replicated, device, on_host=lambda part: part)
+        permits = Permits(allows_anything=True)
+        self.values = values = read_state(snapshot.own, permits, device, on_host=lambda part: part["model"])
+        replicated = read_state(snapshot.replicated, permits, device, on_host=lambda part: part)
         self._model, self._optimizers = values.pop("model"), values.pop("optimizers")
         self._model.update(replicated["parameters"])
         for number, optimizer in enumerate(self._optimizers):

@@ -16,7 +16,8 @@ from ...data.start import PassStart
 
 def loop_position(loader: Loader, saved: dict[str, Any]) -> Position:
     """Returns the loader's position just after the batch that resumable() of release 0.3.0 stored in `saved`."""
-    old, begin = saved["start"], PassStart()
+    # A loader with its own state has no saved start. An empty start would mean that the program skips batches.
+    old, begin = saved["start"], PassStart(epochs={})
     if old:
         begin = _start(loader, old["random"], _sources(loader.outer), old["sources"])
         if old["had_workers"]:

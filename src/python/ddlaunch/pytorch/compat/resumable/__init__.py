@@ -1,1 +1,0 @@
-"""Implements resumable(), which saves and restores a training loop's position and variables automatically."""

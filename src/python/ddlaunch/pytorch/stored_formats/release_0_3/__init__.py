@@ -1,0 +1,1 @@
+"""Finds and reads the snapshots that release 0.3.0 wrote."""
