@@ -6,6 +6,7 @@ ddl_pytest(docs ${CMAKE_CURRENT_SOURCE_DIR}/test_outputs.py)
 ddl_pytest(docs ${CMAKE_CURRENT_SOURCE_DIR}/test_pages.py)
 ddl_pytest(docs ${CMAKE_CURRENT_SOURCE_DIR}/test_programs.py)
 ddl_pytest(docs ${CMAKE_CURRENT_SOURCE_DIR}/test_rehearsals.py)
+ddl_pytest(docs ${CMAKE_CURRENT_SOURCE_DIR}/test_released_manual.py)
 ddl_pytest(docs ${CMAKE_CURRENT_SOURCE_DIR}/test_report.py)
 set_property(TEST docs/examples APPEND PROPERTY ENVIRONMENT
   "STAND_IN_NVML_DIR=$<TARGET_FILE_DIR:stand_in_nvml>;CXX=${CMAKE_CXX_COMPILER}")

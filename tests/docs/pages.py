@@ -24,9 +24,9 @@ class Block:
 
 
 class Page:
-    def __init__(self, path: Path):
+    def __init__(self, path: Path, text: str | None = None):
         self.path = path
-        text = path.read_text(encoding="utf-8")
+        text = path.read_text(encoding="utf-8") if text is None else text
         self.prose = FENCED.sub("", text)
         self.blocks = []
         for found in FENCED.finditer(text):

@@ -1,4 +1,5 @@
-"""Runs the manual's commands as they are printed, on hosts made of namespaces, and compiles its C++.
+"""Runs the manual's commands as they are printed, on hosts made of namespaces, and compiles its C++. It does the same
+for the examples of the last release's manual that have changed since.
 
 A fixture `with_NAME` provides what a block asks for by `with=NAME`. Its value starts a command and returns the
 processes, one for each node on which the reader would type it.
@@ -22,14 +23,16 @@ from harness.machine import Machine
 from harness.namespaces import run_checked
 from harness.waiting import wait_until
 from pages import ROOT, all_pages
+from released_manual import released_blocks, released_commands
 
 LIMIT_S = 300  # Ray starts a dozen Pythons on each node
 BUILD_LIMIT_S = 900  # the compilers of one session get one share of a busy machine
 IN_RELEASE_TIER = {"ray", "pdb", "debugpy", "nsys", "uv", "apptainer"}  # these are slow, or need a download
+COMMANDS = [(page, block) for page in all_pages() for block in page.blocks if block.language == "sh"]
 EXAMPLES = [pytest.param(page, block, id=block.where,
                          marks=pytest.mark.tier("release" if "slow" in block.options
                                                 or block.options.get("with") in IN_RELEASE_TIER else "full"))
-            for page in all_pages() for block in page.blocks if block.language == "sh" and "by" not in block.options]
+            for page, block in COMMANDS + released_commands() if "by" not in block.options]
 
 # What the C++ examples leave to the reader.
 READERS_CODE = """
@@ -290,8 +293,8 @@ def test_commands(page, block, folder, request):
 
 def test_cpp_compiles():
     """Each block is the body of a function. One file for all of them reads the headers once."""
-    blocks = [block for page in all_pages() for block in page.blocks
-              if block.language == "cpp" and "by" not in block.options]
+    blocks = [block for page in all_pages() for block in page.blocks] + released_blocks()
+    blocks = [block for block in blocks if block.language == "cpp" and "by" not in block.options]
     include = re.compile(r"^#include.*\n", re.MULTILINE)
     source = "".join(line for block in blocks for line in include.findall(block.text)) + READERS_CODE
     for number, block in enumerate(blocks):
