@@ -4,16 +4,16 @@
 # The matrix in .github/workflows/tests.yml repeats release_stages.
 
 full_stages=(tests asan)
-release_stages=(launcher upgrades torchrun pytorch faults resumable trainers finetuning unchanged parallel histories
+release_stages=(launcher upgrades torchrun pytorch faults training trainers finetuning unchanged parallel histories
                 platforms searches asan-units asan-jobs tsan fuzz oldest compilers aarch64 packages)
 
 # These stages run the pytest cases of the release tier, in the files whose CTest names match.
 declare -A files_of_stage=(
-    [upgrades]='integration/(abi|released_.*)|interop/released_snapshots'
+    [upgrades]='integration/released_files|interop/released_snapshots'
     [torchrun]='interop/(comparison|doors|generated_lines|tools|torchrun_streams)'
     [pytorch]='interop/(ddp_script|elastic_ddp|frameworks|jax|libtorch.*|own_master_port|preloaded_programs|store_.*)'
-    [faults]='interop/(results|resumable_faults|slow_ranks|torch_.*)'
-    [resumable]='interop/resumable|interop/generated_resumes|interop/generated_gpu_states'
+    [faults]='interop/(results|training_faults|slow_ranks|torch_.*)'
+    [training]='interop/training|interop/ported_loop|interop/generated_resumes|interop/generated_gpu_states'
     [trainers]='interop/trainer_snapshots|interop/trainer_state'
     [finetuning]='interop/trainer_fine_tuning|interop/sharded_trainer|interop/lightning_snapshots'
     [unchanged]='interop/unchanged_trainers|interop/private_names'

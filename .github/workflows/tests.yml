@@ -56,7 +56,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        stage: [launcher, upgrades, torchrun, pytorch, faults, resumable, trainers, finetuning, unchanged, parallel,
+        stage: [launcher, upgrades, torchrun, pytorch, faults, training, trainers, finetuning, unchanged, parallel,
                 histories, platforms, searches, asan-units, asan-jobs, tsan, fuzz, oldest, compilers, aarch64, packages]
     uses: ./.github/workflows/tier.yml
     with:

@@ -74,9 +74,9 @@ jobs:
           if [ "$TIER" = newest ]; then exec ./tests/newest; fi
           if [ "$TIER" != default ]; then set -- "--$TIER"; fi
           ./tests/run "$@" ${STAGE:+"--stage=$STAGE"}
-      # Of the release stages, only `upgrades` saves its cache, because the releases that it compiles never change.
+      # The release stages start from the cache of --full, and save none of their own.
       - uses: actions/cache/save@v4
-        if: ${{ !cancelled() && steps.cache.outputs.cache-hit != 'true' && inputs.tier != 'newest' && (inputs.stage == '' || inputs.stage == 'upgrades') }}
+        if: ${{ !cancelled() && steps.cache.outputs.cache-hit != 'true' && inputs.tier != 'newest' && inputs.stage == '' }}
         with:
           path: /tmp/ccache
           key: ${{ steps.cache.outputs.cache-primary-key }}

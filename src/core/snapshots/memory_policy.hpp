@@ -20,7 +20,7 @@
 namespace ddl::core {
 
 // Returns the bytes that are free now under the tightest limit, less a tenth of that limit. This is the budget for
-// state that cannot be moved to disk, such as the state that a worker passes to keep().
+// state that cannot be moved to disk.
 [[nodiscard]] std::uint64_t present_memory_room(std::span<const MemoryLimit> limits);
 
 class MemoryPolicy {
