@@ -207,7 +207,9 @@ void Node::on_link_interrupted(const std::string& why) {
 void Node::on_coordinator_said(const wire::Message& message) {
     wire::JobConfig& terms = settings_.coordinator.terms;
     const auto* refused = std::get_if<wire::Refused>(&message);
-    // If the probe has found this job at the port, the other release explains a refusal better than the taken port.
+    // A node that could not bind the port normally answers a refusal by reporting that the port is taken. But once the
+    // probe has ended, the port's holder counts as a node of this job. If that node has the same job id or runs another
+    // release, its own reason for the refusal is reported, because that tells the user what to change.
     const bool is_for_release = refused != nullptr && refused->release != wire::own_release() && terms.max_nodes > 1;
     const bool has_own_id = refused != nullptr && terms.job_id_typed && refused->job_id == terms.job_id;
     const bool is_by_own_job = (has_own_id || is_for_release) && !probe_;

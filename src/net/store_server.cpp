@@ -285,9 +285,8 @@ core::StoreReaction StoreServer::react_to(Id id, Client& client, std::string_vie
         if (wire::classify_first_bytes(bytes) == wire::FirstBytes::kTls) {
             client.cipher = open_tls(wire::Cipher::End::kServer, options_.tls_key, kStoreIdentity);
         } else if (options_.requires_tls) {
-            return send_away(
-                id, wire::kOnlyTlsHere,
-                "it does not speak TLS, which needs PyTorch 2.16, or ddlaunch's worker library 0.2 or newer");
+            return send_away(id, wire::kOnlyTlsHere,
+                             "it does not speak TLS, which needs PyTorch 2.16, or ddlaunch's worker library");
         }
     }
     if (sessions_.table().bytes() > client.limits.store_bytes) {

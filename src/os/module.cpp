@@ -28,8 +28,9 @@ std::map<std::string, std::string>& kept_modules() {
 Result<SharedLibrary> open_module(const std::string& file) {
     const std::string kept = path_as_kept(file);
     if (kept != file) {
-        // The packages bundle a module's libraries in its folder, where a module below /proc cannot find them. Loading
-        // the module's successor brings them in, and the kept module then finds them by their names.
+        // A packaged module finds the libraries that it needs relative to its own path, which fails for a path in
+        // /proc. So first load the file that is now at the module's original path, only to get those libraries into
+        // the process. The dynamic linker then reuses them for the kept module, since their names are the same.
         static_cast<void>(SharedLibrary::open(file));
     }
     return SharedLibrary::open(kept);

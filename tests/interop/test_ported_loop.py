@@ -1,5 +1,6 @@
 """A loop that was ported from resumable() to Training continues the snapshot that resumable() has stored."""
 import json
+import os
 import shutil
 from pathlib import Path
 
@@ -13,6 +14,7 @@ pytestmark = pytest.mark.release_only
 
 SCRIPTS = Path(__file__).resolve().parent / "scripts"
 RECORDED_STEP = 6
+KEY_OF_OTHER_RUN = "5c5b90c34e376d0b"  # This is the XXH64 hash of that run's identity.
 ENV = {"OMP_NUM_THREADS": "1", "PYTHONDONTWRITEBYTECODE": "1"}
 
 
@@ -72,6 +74,40 @@ def test_a_forgotten_object_ends_the_job_and_leaves_the_snapshot(launch, recorde
     (folder / "with_resumable.py").write_text(ported)
     job = launch("--resume=latest")
     assert steps_in(folder) == steps_in(recorded)[RECORDED_STEP:], job.describe()
+
+
+def add_newer_run_of_release_0_3(folder):
+    """Adds a run with other settings and a later step, and returns its record. Its snapshot has only a name."""
+    snapshots = folder / "ddlaunch-snapshots"
+    (own,) = snapshots.glob("*.json")
+    record = json.loads(own.read_text())
+    record["identity"] = "0123456789abcdef"
+    record["request"].update(description="another command", batch="another learning rate")
+    other = snapshots / "training-1111111111111111.json"
+    other.write_text(json.dumps(record))
+    os.utime(own, (0, 0))
+    (snapshots / f"run1-gen1-step100-of1-7-{KEY_OF_OTHER_RUN}-85bd8b19e8af-288874a87bb1.rank0").touch()
+    return other
+
+
+@pytest.mark.parametrize("release", [RELEASE_0_3])
+def test_of_two_old_runs_the_one_with_the_same_settings_is_continued(launch, recorded, folder):
+    other = add_newer_run_of_release_0_3(folder)
+    with open(folder / "with_resumable.py", "a") as script:
+        script.write("a_number_that_the_port_has_added = 1\n")
+    job = launch("--resume=latest")
+    assert steps_in(folder) == steps_in(recorded)[RECORDED_STEP:], job.describe()
+    assert list(other.parent.glob("*.json")) == [other]
+
+
+@pytest.mark.tier("release")
+@pytest.mark.parametrize("release", [RELEASE_0_3])
+def test_of_two_old_runs_the_advice_names_the_step_of_the_one_with_the_same_settings(launch, recorded, folder):
+    other = add_newer_run_of_release_0_3(folder)
+    assert f"--resume={RECORDED_STEP}" in launch(exit_code=3, STOP_IN_STEP="1").err
+    job = launch(f"--resume={RECORDED_STEP}")
+    assert steps_in(folder) == steps_in(recorded)[RECORDED_STEP:], job.describe()
+    assert other.exists()
 
 
 def test_loops_of_many_shapes_continue_each_of_their_old_snapshots(run, trainer_python):

@@ -64,7 +64,8 @@ private:
             return {};
         }
         if (!text) {
-            return fail("--config_file: " + text.error().message + "; expected what `accelerate config` writes");
+            const std::string origin = named ? "--config_file: " : "Accelerate's default config file: ";
+            return fail(origin + text.error().message + "; expected what `accelerate config` writes");
         }
         Result<AccelerateConfig> config = read_accelerate_config(*text, path, facts_.yaml);
         if (!config) {

@@ -249,8 +249,9 @@ void WorkerChannel::answer_part_request(int fd, const wire::PartRequest& request
     drop(fd);
 }
 
-// Has the job ended, and leaves the connection open without an answer. The worker then waits until it is stopped. If
-// the connection were closed, the worker would take it that it has no agent, and train from the start.
+// Ends the job with a verdict that names both releases. The connection stays open and gets no answer, so the worker
+// waits until it is stopped. If it were closed, the worker would conclude that it has no agent, and train from the
+// start.
 void WorkerChannel::refuse_library(Worker& worker, std::string_view release) {
     worker.is_refused = true;
     sink_(

@@ -26,6 +26,7 @@ from ddlaunch.pytorch.stored_formats.release_0_3 import loops, payload, position
 from loop_harness import Noisy, Part, case, main, note, run, train
 from release_0_3_parts import write_state
 from torch import nn
+from torch.optim.swa_utils import AveragedModel
 from torch.utils.data import DataLoader
 
 EPOCHS = 2
@@ -70,12 +71,13 @@ class OldLoop:
         return {"random": random_state.capture(), "had_workers": epoch > 0, "iteration": None, "sources": sources}
 
     def _write_0_3(self, values):
-        model, *others = self._named.values()
-        own = [({}, *get_modes(model), None), *(one.state_dict() for one in others)]
+        models = [one for one in self._named.values() if isinstance(one, nn.Module)]
+        others = [one for one in self._named.values() if one not in models]
+        own = [*(({}, *get_modes(one), None) for one in models), *(one.state_dict() for one in others)]
         values["random"].update(python=random.getstate(), numpy=numpy.random.get_state(legacy=False))
         with self._snapshots.taking(self._step) as snapshot:
             snapshot.has_pieces = False
-            write_state(snapshot.replicated, [model.state_dict(), *[None] * len(others)])
+            write_state(snapshot.replicated, [*(one.state_dict() for one in models), *[None] * len(others)])
             write_state(snapshot.own, {**values, "state": own})
 
 
@@ -234,6 +236,73 @@ def what_the_port_has_not_named_gets_a_message():
         assert "refused: resumable() has stored a position" in said_after(without("data"), is_of_0_3)
         assert "`self.begun` = 2 " in said_after(without("program"), is_of_0_3)
         assert "`self.sums` = " in said_after(lambda named: {**named, "sums": torch.zeros(3)}, is_of_0_3)
+
+
+@case
+def tensors_that_the_top_of_an_epoch_changes_are_changed_once():
+    def begin_epoch(model, average):
+        average.update_parameters(model)
+        model[0].weight.data.mul_(0.5)
+
+    def old(model, optimizer, is_of_0_3):
+        average = AveragedModel(model)
+        loop = OldLoop({"model": model, "model_2": average, "optimizer": optimizer}, shuffled(), dict, is_of_0_3)
+        for epoch in range(EPOCHS):
+            begin_epoch(model, average)
+            for batch in loop.batches(epoch):
+                train(model, optimizer, batch, average.n_averaged.item(), average.module[0].weight.tolist())
+
+    def ported(model, optimizer):
+        average, batches = AveragedModel(model), Batches(shuffled())
+        training = Training("", model=model, swa=average, optimizer=optimizer, data=batches)
+        for _ in range(batches.epoch, EPOCHS):
+            if batches.index == 0:
+                begin_epoch(model, average)
+            for batch in batches:
+                train(model, optimizer, batch, average.n_averaged.item(), average.module[0].weight.tolist())
+                training.step_done()
+        training.finish()
+
+    for is_of_0_3 in (False, True):
+        expected, points, _ = run(functools.partial(old, is_of_0_3=is_of_0_3))
+        for point in points:
+            assert run(ported, point)[0] == expected[point.logged:], (is_of_0_3, point.step)
+
+
+@case
+def the_advice_on_a_variable_brings_it_back():
+    def old(model, optimizer):
+        variables = {"step": 7, "best": 1, "self.loss": 2, "self.stats.seen": 3}
+        OldLoop({"model": model, "optimizer": optimizer}, None, lambda: variables, is_of_0_3=False).take(0, None)
+
+    def as_advised(model, optimizer):
+        counters, self = {"step": 1}, types.SimpleNamespace(loss=0, stats=types.SimpleNamespace(seen=0))
+        training = Training("", model=model, optimizer=optimizer, best=0, own_self=Fields(self, "loss"),
+                            stats=Fields(self.stats, "seen"), own_step=Fields(counters, "step"))
+        assert (counters["step"], training.best, self.loss, self.stats.seen) == (7, 1, 2, 3)
+
+    (point,) = run(old)[1]
+    said = run(lambda model, optimizer: Training("", model=model, optimizer=optimizer), point)[2]
+    assert ('give Training best=best, own_self=ddlaunch.Fields(self, "loss"), stats=ddlaunch.Fields(self.stats, '
+            '"seen"), own_step=ddlaunch.Fields(a dict or object that holds it, "step")') in said, said
+    assert "not restored" not in run(as_advised, point)[2]
+
+
+@case
+def a_loop_that_counts_steps_from_1_has_no_checkpoint():
+    def loop(model, optimizer):
+        training = Training("", model=model, optimizer=optimizer, step=1)
+        for _ in range(training.step, 3):
+            train(model, optimizer, ROWS)
+            training.step_done()
+        training.finish()
+
+    def after_a_checkpoint(model, optimizer):
+        train(model, optimizer, ROWS)
+        loop(model, optimizer)
+
+    assert run(loop)[2] == ""
+    assert "the program's checkpoint" in run(after_a_checkpoint)[2]
 
 
 @case

@@ -279,8 +279,9 @@ class Batches:
         fetches = ended.fetches - (self._resumed["batch"] if self._resumed else 0)
         # A pass that ends after one batch is normally only a look at the data. A resumed pass may really train on just
         # one batch, so it counts as a look only if the run before the restart made more looks than this process has.
-        # A position with a fetched batch does not know those looks, so a pass from it is a look until a step has ended.
         may_be_look = not self._resumed or self._looks < self._expected_looks
+        # Only the snapshots of resumable() hold a fetched batch, and they do not record the number of looks. After such
+        # a snapshot, a pass of one batch counts as a look if the program has not yet called step_done().
         may_be_look = may_be_look or ("fetched" in (self._resumed or ()) and not self._read_ahead.steps)
         is_look = not is_complete and (fetches == 0 or (fetches == 1 and may_be_look))
         if "sampler" in ended.start:

@@ -242,6 +242,17 @@ class NamedState:
         `allows_new`, objects, parameters and buffers that the snapshot lacks keep their values, and a warning lists
         them.
         """
+        self._load(snapshot, only, allows_new, functools.partial(agree_on_fit, self._snapshots))
+
+    def load_again(self, snapshot: Snapshot, only: Collection[str], allows_new: bool) -> None:
+        """Repeats an earlier load() without asking the other ranks. Raises Misfit if the state no longer fits."""
+        self._load(snapshot, only, allows_new, _raise_misfit)
+
+    def close(self) -> None:
+        self._overlap.close()
+
+    def _load(self, snapshot: Snapshot, only: Collection[str] | None, allows_new: bool,
+              judge_fit: Callable[[str | None], None]) -> None:
         loads, new, misfit = [], [], None
         try:
             new = self._new_holders(snapshot) if allows_new else []
@@ -250,7 +261,7 @@ class NamedState:
         except Misfit as error:
             misfit = str(error)
         try:
-            agree_on_fit(self._snapshots, misfit)
+            judge_fit(misfit)
             if allows_new and not self._has_mentioned_new_state:
                 self._mention_new_state(new)
             _prepare(loads)
@@ -261,9 +272,6 @@ class NamedState:
             self._set_saved_names({})
             for holder in self.holders:
                 holder.dummy_steps.made.clear()
-
-    def close(self) -> None:
-        self._overlap.close()
 
     def _inspect(self, is_loading: bool = False) -> list[FlatState]:
         return [_flatten(holder, holder.capture_before_training, is_loading) for holder in self.holders]
@@ -385,6 +393,11 @@ class NamedState:
 def _flatten(holder: Holder, capture: Callable[[], dict[str, Any]], is_loading: bool = False) -> FlatState:
     with holder.dummy_steps.undone(keeps_state=is_loading):
         return FlatState(holder, capture())
+
+
+def _raise_misfit(misfit: str | None) -> None:
+    if misfit:
+        raise Misfit(misfit)
 
 
 def _prepare(loads: list[RecordLoad]) -> None:

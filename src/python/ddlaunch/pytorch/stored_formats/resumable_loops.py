@@ -13,8 +13,8 @@ from __future__ import annotations
 import collections
 import contextlib
 import copy
-import functools
 import glob
+import inspect
 import os
 import re
 import reprlib
@@ -22,6 +22,7 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 import torch
+from torch.utils.data import DataLoader
 
 from ..._collectives import all_reduce
 from ..._lines import quoted_names, say, some_names, warn
@@ -34,8 +35,9 @@ from ..data.seeding import Seeding
 from ..fields import Fields
 from ..state import NamedState
 from ..state.holder import Holder
-from ..state.objects import Generator, Stateful
+from ..state.objects import Generator
 from ..state.records import read_records
+from ..training.entry import Training
 from ..traits import is_array
 from .release_0_3 import loops, records
 from .release_0_3.payload import digest
@@ -61,29 +63,46 @@ class LoopSearch:
     def __init__(self, snapshots: Snapshots, directory: str, identity: str | None, state: NamedState,
                  objects: dict[str, Any]) -> None:
         self._snapshots, self._directory = snapshots, directory
-        self._record: records.OldRecord | None = None
+        self._offered: records.LoopRecord | None = None
         snapshots._describe(Fact.CONTINUES_RESUMABLE, "")
-        self._old_steps = _steps_without_record(directory) if os.environ.get("RANK", "0") == "0" else []
-        if not self._old_steps:
+        self._choice = os.environ.get("DDLAUNCH_RESUME", "auto")
+        self._steps = _steps_without_record(directory) if os.environ.get("RANK", "0") == "0" else {}
+        self._likeliest: list[records.LoopRecord] = []  # These trainings have snapshots, and resemble this one most.
+        if not self._steps:
             return
+        old_objects = loops.LoopObjects(state, objects)
+        models = [f"{old_objects.describe(_world_size())} {form}" for form in _FORMS]
         if identity is not None:
-            model = loops.LoopObjects(state, objects).describe(_world_size())
-            for form in _FORMS:
-                snapshots._describe(Fact.LEGACY_IDENTITY, identity_text(f"{identity} {model} {form}"))
+            for model in models:
+                snapshots._describe(Fact.LEGACY_IDENTITY, identity_text(f"{identity} {model}"))
             return
-        choice = os.environ.get("DDLAUNCH_RESUME", "auto")
-        if choice == "latest" or choice.isdigit():
-            self._record = records.latest(directory, despite_later_trainings=choice.isdigit())
-        if self._record:
-            snapshots._describe(Fact.LEGACY_IDENTITY, self._record.identity)
+        found = records.of_loops(directory, models, old_objects.values)
+        self._likeliest = [one for one in found if one.likeness == found[0].likeness and one.key in self._steps]
+        self._offered = self._choose(found)
+        if self._offered:
+            snapshots._describe(Fact.LEGACY_IDENTITY, self._offered.record.identity)
 
     def on_resumed(self, has_snapshot: bool) -> None:
-        if self._record and self._snapshots._choose().is_of_release_0_3:
-            self._record.remove()
-        if self._old_steps and not has_snapshot:
-            step = max(self._old_steps)
-            warn(f"not using the snapshot of step {step} that release 0.3.0 has left in {self._directory}; to continue "
-                 f"from it, give Training the objects and the identity that resumable() had, and pass --resume={step}")
+        if self._offered and self._snapshots._choose().is_of_release_0_3:
+            self._offered.record.remove()
+            self._likeliest = [one for one in self._likeliest if one is not self._offered]
+        # A launch with --resume=latest that has found another snapshot may have meant this one too.
+        if self._likeliest and (not has_snapshot or self._choice == "latest"):
+            self._warn_of_unused(max(self._steps[self._likeliest[0].key]))
+        elif self._steps and not has_snapshot:
+            self._warn_of_unused(max(map(max, self._steps.values())))
+
+    def _choose(self, found: list[records.LoopRecord]) -> records.LoopRecord | None:
+        if self._choice.isdigit():
+            return next((one for one in found if int(self._choice) in self._steps.get(one.key, ())), None)
+        if self._choice == "latest" and self._likeliest:
+            best = self._likeliest[0]
+            return None if records.has_later_training(self._directory, best) else best
+        return None
+
+    def _warn_of_unused(self, step: int) -> None:
+        warn(f"not using the snapshot of step {step} that release 0.3.0 has left in {self._directory}; to continue "
+             f"from it, give Training the objects and the identity that resumable() had, and pass --resume={step}")
 
 
 class LoopSnapshot:
@@ -115,8 +134,14 @@ class LoopSnapshot:
             doubts.append(f"the snapshot does not bring back {some_names(lost)}")
         self.values = {**saved, "step": snapshot.step, "optimizer_steps": snapshot.step, "unnamed": doubts,
                        "is_finished": self._is_finished, "sees_steps": bool(state.optimizers)}
-        # These functions set a part of the loaded state once more. Call them when the loop's pass continues.
+        # These functions load the state once more. Call them when the loop's pass continues.
         self.restorers: list[Callable[[], None]] = []
+        self._allows_new = False
+
+    @property
+    def still_needs_other_ranks(self) -> bool:
+        """Whether `restorers` will read the parts of other ranks, which they serve only until mark_loaded()."""
+        return bool(self.restorers) and self._snapshot.world_size != _world_size()
 
     def can_be_checked(self) -> bool:
         """Whether the check of a resume will find its earlier samples, which are stored under the tensors' names.
@@ -137,6 +162,7 @@ class LoopSnapshot:
             misfit = str(error)
         agree_on_fit(snapshots, misfit)
         self._announce()
+        self._allows_new = allows_new
         if self._snapshot.has_pieces:
             with self._under_old_names():
                 self._state.load(self._snapshot, allows_new=allows_new)
@@ -185,7 +211,8 @@ class LoopSnapshot:
         places = {}
         for name, owner in self._objects.items():
             for field in owner.state_dict() if isinstance(owner, Fields) else [name]:
-                candidates = (f"{name}.{field}", f"self.{name}.{field}", field, f"self.{field}")
+                of_owner = [one for one in self._variables if _owner_and_field(one) == (name, field)]
+                candidates = (*sorted(of_owner, key=len), field, f"self.{field}")
                 variable = next((one for one in candidates if one in self._variables), None)
                 if variable and (isinstance(owner, Fields) or _can_hold(owner, self._variables[variable])):
                     places[name, field] = variable
@@ -218,8 +245,8 @@ class LoopSnapshot:
         say(f"continuing the loop that resumable() has stored: training.step is {self._snapshot.step}{place}")
         if self._unnamed:
             values = ", ".join(f"`{name}` = {reprlib.repr(self._variables[name])}" for name in self._unnamed)
-            warn(f"the loop's variables {values} are not restored; to keep a variable, give it to Training under "
-                 "the same name")
+            keywords = ", ".join(map(_keyword_for, self._unnamed))
+            warn(f"the loop's variables {values} are not restored; to keep them, give Training {keywords}")
         if self._differing:
             warn(f"new ranks begin with the initial values of {some_names(self._differing)}, which differed by rank")
         if self._position["passes"] > 1:
@@ -269,31 +296,60 @@ class LoopSnapshot:
         else:
             batches.load_resized(state)
         if index_of(position) == 0:
-            self._prepare_to_undo_top_of_epoch()
+            self.restorers = [self._undo_top_of_epoch]
 
-    def _prepare_to_undo_top_of_epoch(self) -> None:
-        """Fills `restorers` for the variables, the optimizers' settings, and small objects such as schedulers.
+    def _undo_top_of_epoch(self) -> None:
+        """Loads the snapshot again, except for loaders and random generators, which have been taken care of.
 
         The code at the top of the epoch had run before the snapshot. At the epoch's first batch it runs again even if
-        the loop guards it with `if batches.index == 0:`, and a scheduler would then make its step twice.
+        the loop guards it with `if batches.index == 0:`, so a scheduler or an average of the weights would advance
+        twice. Reading the snapshot again needs no memory for a copy of the state.
         """
-        self.restorers = [self._assign_variables]
-        for group in (group for optimizer in self._state.optimizers for group in optimizer.param_groups):
-            settings = {key: one for key, one in group.items() if isinstance(one, (int, float, tuple))}
-            self.restorers.append(functools.partial(group.update, settings))
-        for holder in self._state.holders:
-            if isinstance(holder, Stateful) and holder.is_inspected and not holder.first_tensors:
-                self.restorers.append(functools.partial(_load_copy, holder, copy.deepcopy(holder.capture())))
+        holders = [one for one in self._state.holders
+                   if not isinstance(one, Generator) and not isinstance(one.value, (Batches, DataLoader))]
+        if self._snapshot.has_pieces:
+            with self._under_old_names():
+                self._state.load_again(self._snapshot, {one.name for one in holders}, self._allows_new)
+        else:
+            found = loops.LoopObjects(self._state, self._objects).read(self._snapshot)
+            loops.load({one: entries for one, entries in found.items() if one in holders}, self._snapshot, self._rank)
+        self._assign_variables()
 
 
-def _steps_without_record(directory: str) -> list[int]:
-    """Returns the steps of the snapshots of release 0.3.0 in the directory that no later release has continued."""
-    folder, steps = glob.escape(directory), []
+def _steps_without_record(directory: str) -> dict[int, set[int]]:
+    """Returns, by their trainings' keys, the steps of release 0.3.0's snapshots that no later release has continued."""
+    folder = glob.escape(directory)
+    steps: dict[int, set[int]] = {}
     for path in glob.glob(os.path.join(folder, "run*")):
         match = _FILE_OF_RELEASE_0_3.match(os.path.basename(path))
         if match and not glob.glob(os.path.join(folder, f"training-{match[2]:0>16}.*")):
-            steps.append(int(match[1]))
+            steps.setdefault(int(match[2], 16), set()).add(int(match[1]))
     return steps
+
+
+def _owner_and_field(variable: str) -> tuple[str, str]:
+    """Splits a variable such as `self.stats.best` into a keyword for its owner, which may be "", and its field."""
+    owner, field = f".{variable}".split(".")[-2:]
+    return _free_name(owner), field
+
+
+def _keyword_for(variable: str) -> str:
+    """Returns the argument of Training that brings back `variable`."""
+    name, field = _owner_and_field(variable)
+    if name:
+        return f'{name}=ddlaunch.Fields({variable.rpartition(".")[0]}, "{field}")'
+    if _is_reserved(field):
+        return f'{_free_name(field)}=ddlaunch.Fields(a dict or object that holds it, "{field}")'
+    return f"{field}={field}"
+
+
+def _is_reserved(name: str) -> bool:
+    """Whether Training gives the keyword `name` a meaning of its own, or refuses it."""
+    return name.startswith("_") or hasattr(Training, name) or name in inspect.signature(Training.__init__).parameters
+
+
+def _free_name(name: str) -> str:
+    return f"own_{name}" if _is_reserved(name) else name
 
 
 def _merged(statements: list[dict[str, Any]]) -> dict[str, Any]:
@@ -316,10 +372,6 @@ def _first_part(name: str) -> str:
 def _rename(holder: Holder, name: str) -> None:
     holder.first_tensors = {name + key[len(holder.name):]: one for key, one in holder.first_tensors.items()}
     holder.name = name
-
-
-def _load_copy(holder: Holder, entries: dict[str, Any]) -> None:
-    holder.load(copy.deepcopy(entries))
 
 
 def _can_hold(live: Any, saved: Any) -> bool:

@@ -99,8 +99,9 @@ class Loaders:
             batches._on_first_fetch = functools.partial(self._suggest_cause, batches)
             if batches._has_read_ahead:
                 self._check.doubt(READS_AHEAD.cause)
-        self._restorers = [functools.partial(random_state.restore, random_state.capture(self._device), self._device)]
-        self._restorers += restorers
+        # The random state comes last, since loading an object may draw random numbers.
+        self._restorers = [*restorers,
+                           functools.partial(random_state.restore, random_state.capture(self._device), self._device)]
         for generator in self._generators:
             state = random_state.get_state(generator)
             self._restorers.append(functools.partial(random_state.set_state, generator, state))

@@ -73,10 +73,11 @@ class NamedLoop:
         start, self._is_finished = found if order.loads else None, bool(order.is_finished)
         if start:
             self._load(start, is_elastic)
-        elif made or own_step not in (None, 0, NamedLoop._finished_step):
+        elif made or self._is_step_of_checkpoint(own_step):
             self._checkpoint_step = own_step or made
             self._loaders.on_own_checkpoint(self._checkpoint_step)
-        session.snapshots.mark_loaded()
+        if not (start and start.old_loop and start.old_loop.still_needs_other_ranks):
+            session.snapshots.mark_loaded()  # Otherwise the first step has that effect.
         session.end_step()
         if order.takes_snapshot:
             self._take(own_step or 0, own_step or 0, expects_step=False)
@@ -122,6 +123,11 @@ class NamedLoop:
         del self._session, self._loaders, self._timing
         if self._is_finished or isinstance(self._options.place, Round):
             atexit.unregister(self._say_that_snapshots_stay)
+
+    def _is_step_of_checkpoint(self, own_step: int | None) -> bool:
+        if own_step == 1 and not self._session.optimizer_watch.steps_made():
+            return False  # The loop counts its steps from 1.
+        return own_step not in (None, 0, NamedLoop._finished_step)
 
     def _load(self, start: Resume, is_elastic: bool) -> None:
         self._loaded_step = start.snapshot.step

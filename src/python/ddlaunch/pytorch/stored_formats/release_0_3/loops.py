@@ -47,7 +47,7 @@ class LoopObjects:
         self._optimizers = [one for one in rest if isinstance(one, torch.optim.Optimizer)]
         others = [one for one in rest if not isinstance(one, (torch.nn.Module, torch.optim.Optimizer))]
         self._modules = self._engines + [wrappers[-1] for wrappers in self._models]
-        self._values = self._modules + self._optimizers + others
+        self.values = self._modules + self._optimizers + others
 
     def describe(self, world_size: int) -> str:
         """Returns the text with which release 0.3.0 described the objects.
@@ -56,7 +56,7 @@ class LoopObjects:
         """
         named = [pair for module in self._modules for pair in module.named_parameters()]
         shapes = [(name, shape_of(one), one.dtype) for name, one in named]
-        return f"{[type(one).__name__ for one in self._values]} {self._is_plain(world_size)} {shapes}"
+        return f"{[type(one).__name__ for one in self.values]} {self._is_plain(world_size)} {shapes}"
 
     def read(self, snapshot: Snapshot) -> dict[Holder, dict[str, Any]]:
         """Returns the saved entries of each object's holder. Raises Misfit if the objects are not the saved ones.
@@ -67,12 +67,12 @@ class LoopObjects:
         copying = len(self._modules) + len(self._optimizers)
         own = read_state(snapshot.own, permits, device, on_host=lambda part: part["state"][:copying])["state"]
         replicated = read_state(snapshot.replicated, permits, device, on_host=lambda part: part)
-        if len(own) != len(self._values):
-            raise Misfit(f"resumable() was given {len(own)} objects, but Training has {len(self._values)} with a "
+        if len(own) != len(self.values):
+            raise Misfit(f"resumable() was given {len(own)} objects, but Training has {len(self.values)} with a "
                          "state_dict(); name the same objects, and add others only after the next snapshot")
         holders = {id(core_of(holder.value)): holder for holder in self._state.holders}
         found = {}
-        for number, value in enumerate(self._values):
+        for number, value in enumerate(self.values):
             if holder := holders.get(id(core_of(value))):
                 found[holder] = _checked_entries(holder, replicated[number], own[number])
         return found

@@ -9,9 +9,11 @@ from __future__ import annotations
 import contextlib
 import dataclasses
 import glob
+import hashlib
 import json
 import os
 import re
+import struct
 import sys
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any
@@ -21,9 +23,16 @@ import torch
 from ...._lifecycle import digest
 from ...._lines import warn
 
+_PLACEMENT_FLAG = re.compile(r"--?((local|node)?.?rank|world.?size|master.?(addr|port)|dist.?url|resume[\w-]*)(=|$)")
+_OUTPUT_FLAG = re.compile(r"--?(o|(\w+[-_])?(out|output|log|results?|metrics|report|history|stats)"
+                          r"([-_]?(file|path|json))?)(=|$)")
+_NUMERIC_SETTING = re.compile(rb"""(\w+)(?: *=|["']\] *=|["'] *:) *(-?\.?\d[\w.-]*)""")
+_SETTINGS_FILE = (".py", ".json", ".yaml", ".yml", ".toml")
 _TRAINER_SETTING = re.compile(r"learning_rate|weight_decay|adam_.*|optim.*|lr_scheduler_.*|warmup_.*|max_grad_norm|"
                               r"max_steps|num_train_epochs|seed|data_seed|[bf]p?16|label_smoothing_factor|neftune_.*")
 _LIGHTNING_SETTINGS = ("max_epochs", "max_steps", "gradient_clip_val", "precision", "limit_train_batches")
+_XXH64_PRIMES = (0x9E3779B185EBCA87, 0xC2B2AE3D27D4EB4F, 0x165667B19E3779F9, 0x85EBCA77C2B2AE63, 0x27D4EB2F165667C5)
+_WORD = 1 << 64
 
 
 @dataclasses.dataclass
@@ -46,6 +55,14 @@ class OldRecord:
             os.remove(self.path)
 
 
+@dataclasses.dataclass
+class LoopRecord:
+    record: OldRecord
+    key: int  # The names of the training's snapshot files contain this number.
+    likeness: tuple[bool, bool]  # Whether this launch has the same command, and whether it has the same settings.
+    used_at: float
+
+
 def find(folder: str, describe: Callable[[], Request], call: int, checkpoint: str | None) -> OldRecord | None:
     """Returns the record in `folder` of the unfinished training that release 0.3.0 would have resumed, or None.
 
@@ -65,17 +82,25 @@ def find(folder: str, describe: Callable[[], Request], call: int, checkpoint: st
     return None
 
 
-def latest(folder: str, despite_later_trainings: bool) -> OldRecord | None:
-    """Returns the record in `folder` that release 0.3.0 has used last, whatever its program was, or None.
+def of_loops(folder: str, models: list[str], objects: list[Any]) -> list[LoopRecord]:
+    """Returns the records in `folder`, sorted by their likeness to this launch and then from newest to oldest.
 
-    Without `despite_later_trainings`, it returns None if a later release has used the folder since.
+    `models` has the texts with which that release may have described `objects`. No record needs to match fully, since
+    the description covers the numbers in the script, which its port to Training may have changed.
     """
-    paths = _paths(folder, "json") + ([] if despite_later_trainings else _paths(folder, "record"))
-    path = max(paths, key=os.path.getmtime, default="")
-    if path.endswith(".json"):
+    command, settings, found = _command(), _loop_settings(objects), []
+    descriptions = {digest(f"{command} {model}") for model in models}
+    for path in _paths(folder, "json"):
         with _ignoring_damage(path):
-            return _record(path, _read(path))
-    return None
+            kept = _read(path)
+            likeness = (kept["request"]["description"] in descriptions, kept["request"]["batch"] == settings)
+            found.append(LoopRecord(_record(path, kept), _key_of(kept["identity"]), likeness, os.path.getmtime(path)))
+    return sorted(found, key=lambda one: (one.likeness, one.used_at), reverse=True)
+
+
+def has_later_training(folder: str, record: LoopRecord) -> bool:
+    """Whether a later release has used `folder` since release 0.3.0 wrote `record`."""
+    return any(os.path.getmtime(path) > record.used_at for path in _paths(folder, "record"))
 
 
 def trainer_request(trainer: Any) -> Request:
@@ -97,6 +122,52 @@ def lightning_request(trainer: Any, model: Any, data: Any) -> Request:
     return Request(description, repr((getattr(data, "batch_size", None), trainer.accumulate_grad_batches)))
 
 
+def _loop_settings(objects: list[Any]) -> str:
+    modules = [one for one in objects if isinstance(one, torch.nn.Module)]
+    layers = [type(layer).__name__ for one in modules for layer in one.modules()]
+    defaults = [getattr(getattr(one, "optimizer", one), "defaults", {}) for one in objects]
+    numbers = [_plain_values({name: value for name, value in one.items() if not isinstance(value, bool)})
+               for one in defaults if isinstance(one, dict)]
+    return digest(layers, numbers)
+
+
+def _command() -> str:
+    """Returns a text that identifies the command: the script and its arguments, without flags such as --rank.
+
+    It includes digests of the numeric settings in the script, and of the contents of the settings files that it names.
+    """
+    words, is_value = [], False
+    for word in [os.path.relpath(sys.argv[0] or "."), *sys.argv[1:]]:
+        flag = _PLACEMENT_FLAG.match(word)
+        if not flag and (word.startswith("-") or not is_value):
+            words.append(word)
+            path = word.rpartition("=")[2]
+            is_output = _OUTPUT_FLAG.match(word if "=" in word else "".join(words[-2:-1]))
+            if path.endswith(_SETTINGS_FILE) and not is_output and os.path.isfile(path):
+                with open(path, "rb") as file:
+                    text = re.sub(rb"(?m)(^|\s)#.*", b"", file.read(1 << 20))
+                settings = _NUMERIC_SETTING.findall(text) if path.endswith(".py") else text.split()
+                words.append(hashlib.sha256(repr(settings).encode()).hexdigest())
+        is_value = bool(flag) and "=" not in word
+    return repr(words)
+
+
+def _key_of(identity: str) -> int:
+    """Returns the XXH64 hash of an identity of 16 characters, as the library computes it for a training's key."""
+    def rotated(word: int, bits: int) -> int:
+        word %= _WORD
+        return (word << bits | word >> 64 - bits) % _WORD
+
+    first, second, third, fourth, fifth = _XXH64_PRIMES
+    key = fifth + len(identity)
+    for word in struct.unpack("<2Q", identity.encode()):
+        key = rotated(key ^ rotated(word * second, 31) * first, 27) * first + fourth
+    for shift, factor in ((33, second), (29, third), (32, 1)):
+        key %= _WORD
+        key = (key ^ key >> shift) * factor
+    return key
+
+
 def _paths(folder: str, suffix: str) -> list[str]:
     return glob.glob(os.path.join(glob.escape(folder), f"training-*.{suffix}"))
 
@@ -114,7 +185,7 @@ def _record(path: str, kept: Any) -> OldRecord:
 def _ignoring_damage(path: str) -> Iterator[None]:
     try:
         yield
-    except (OSError, ValueError, TypeError, KeyError):
+    except (OSError, ValueError, TypeError, KeyError, AttributeError, struct.error):
         warn(f"ignoring {path}, which is damaged")
 
 
