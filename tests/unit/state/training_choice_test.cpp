@@ -64,6 +64,16 @@ TEST_F(TrainingChoiceTest, ContinuesInSilenceIfNothingHasChanged) {
     EXPECT_EQ(said, "");
 }
 
+// Release 0.4.0 stored no traits, and numbered the equal trainings of a program instead.
+TEST_F(TrainingChoiceTest, StagesWithoutTraitsAreToldApartByTheirNumbers) {
+    add({7}).record.description.call = 1;
+    EXPECT_EQ(choose(), 1U);
+    request.call_number_of_0_4 = 1;
+    EXPECT_EQ(choose(), 2U);
+    request.call_number_of_0_4 = 2;
+    EXPECT_EQ(choose(), 0U);
+}
+
 TEST_F(TrainingChoiceTest, NamesWhatDiffersAndTheWayToGoOn) {
     now.files.back() = {"other/net.py", "net", "c"};
     EXPECT_EQ(choose(), 0U);
