@@ -50,7 +50,7 @@ def is_tested(page, block):
         return any(block.options["file"] in one.text for one in run_here)
     if "output" in block.options:
         return page.blocks[page.blocks.index(block) - 1] in run_here
-    is_illustration = block.language in ("text", "json", "mermaid") and not COMMAND.search(block.text)
+    is_illustration = block.language in ("text", "json", "mermaid", "diff") and not COMMAND.search(block.text)
     return not block.options and (block.language == "cpp" or is_illustration)
 
 
