@@ -14,7 +14,6 @@ import collections
 import contextlib
 import copy
 import glob
-import inspect
 import os
 import re
 import reprlib
@@ -37,7 +36,6 @@ from ..state import NamedState
 from ..state.holder import Holder
 from ..state.objects import Generator
 from ..state.records import read_records
-from ..training.entry import Training
 from ..traits import is_array
 from .release_0_3 import loops, records
 from .release_0_3.payload import digest
@@ -112,8 +110,9 @@ class LoopSnapshot:
     """
 
     def __init__(self, snapshot: Snapshot, saved: dict[str, Any], state: NamedState, objects: dict[str, Any],
-                 rank: int) -> None:
+                 rank: int, free_name: Callable[[str], str]) -> None:
         self._snapshot, self._state, self._objects, self._rank = snapshot, state, objects, rank
+        self._free_name = free_name
         self._is_new_rank, self._position = rank >= snapshot.world_size, saved["position"]
         # Releases up to 0.4.0 did not mark the last snapshot. In a loop over steps, `number` is always the step.
         is_past_data = not self._position["data"] and 0 < self._position["number"] != snapshot.step
@@ -211,7 +210,7 @@ class LoopSnapshot:
         places = {}
         for name, owner in self._objects.items():
             for field in owner.state_dict() if isinstance(owner, Fields) else [name]:
-                of_owner = [one for one in self._variables if _owner_and_field(one) == (name, field)]
+                of_owner = [one for one in self._variables if _owner_and_field(one, self._free_name) == (name, field)]
                 candidates = (*sorted(of_owner, key=len), field, f"self.{field}")
                 variable = next((one for one in candidates if one in self._variables), None)
                 if variable and (isinstance(owner, Fields) or _can_hold(owner, self._variables[variable])):
@@ -245,7 +244,7 @@ class LoopSnapshot:
         say(f"continuing the loop that resumable() has stored: training.step is {self._snapshot.step}{place}")
         if self._unnamed:
             values = ", ".join(f"`{name}` = {reprlib.repr(self._variables[name])}" for name in self._unnamed)
-            keywords = ", ".join(map(_keyword_for, self._unnamed))
+            keywords = ", ".join(_keyword_for(one, self._free_name) for one in self._unnamed)
             warn(f"the loop's variables {values} are not restored; to keep them, give Training {keywords}")
         if self._differing:
             warn(f"new ranks begin with the initial values of {some_names(self._differing)}, which differed by rank")
@@ -327,29 +326,20 @@ def _steps_without_record(directory: str) -> dict[int, set[int]]:
     return steps
 
 
-def _owner_and_field(variable: str) -> tuple[str, str]:
+def _owner_and_field(variable: str, free_name: Callable[[str], str]) -> tuple[str, str]:
     """Splits a variable such as `self.stats.best` into a keyword for its owner, which may be "", and its field."""
     owner, field = f".{variable}".split(".")[-2:]
-    return _free_name(owner), field
+    return free_name(owner), field
 
 
-def _keyword_for(variable: str) -> str:
+def _keyword_for(variable: str, free_name: Callable[[str], str]) -> str:
     """Returns the argument of Training that brings back `variable`."""
-    name, field = _owner_and_field(variable)
+    name, field = _owner_and_field(variable, free_name)
     if name:
         return f'{name}=ddlaunch.Fields({variable.rpartition(".")[0]}, "{field}")'
-    if _is_reserved(field):
-        return f'{_free_name(field)}=ddlaunch.Fields(a dict or object that holds it, "{field}")'
+    if free_name(field) != field:
+        return f'{free_name(field)}=ddlaunch.Fields(a dict or object that holds it, "{field}")'
     return f"{field}={field}"
-
-
-def _is_reserved(name: str) -> bool:
-    """Whether Training gives the keyword `name` a meaning of its own, or refuses it."""
-    return name.startswith("_") or hasattr(Training, name) or name in inspect.signature(Training.__init__).parameters
-
-
-def _free_name(name: str) -> str:
-    return f"own_{name}" if _is_reserved(name) else name
 
 
 def _merged(statements: list[dict[str, Any]]) -> dict[str, Any]:

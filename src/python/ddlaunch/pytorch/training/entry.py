@@ -3,6 +3,7 @@ from __future__ import annotations
 
 import enum
 import importlib.util
+import inspect
 import numbers
 import os
 import weakref
@@ -82,7 +83,7 @@ class Training:
         if falls_back(needed_names.find_missing(needed_names.STATE, needed_names.LOADERS), [directory], "Training"):
             return
         objects = {**state, **{name: Fields(state, name) for name in self._assignable}}
-        options = Options(directory, identity, stall_budget, disk_interval, place or Round._present)
+        options = Options(directory, identity, stall_budget, disk_interval, _free_name, place or Round._present)
         self._loop = NamedLoop(objects, frozen_weights, options)
         close = weakref.finalize(self, self._loop.close)
         if isinstance(options.place, Round):
@@ -155,6 +156,12 @@ def _check_arguments(place: Any, frozen_weights: str, state: dict[str, Any]) -> 
     for name in state:
         if name.startswith(("_", ".")) or hasattr(Training, name):
             raise TypeError(f"Training reserves the name `{name}`; give that state another")
+
+
+def _free_name(name: str) -> str:
+    """Returns `name`, with a prefix if Training gives that keyword a meaning of its own, or refuses it."""
+    is_parameter = name in inspect.signature(Training.__init__).parameters
+    return f"own_{name}" if is_parameter or name.startswith("_") or hasattr(Training, name) else name
 
 
 def _is_immutable(value: Any) -> bool:

@@ -41,6 +41,7 @@ class Options:
     identity: str | None
     stall_budget: float | None
     disk_interval: float
+    free_name: Callable[[str], str]  # Returns a keyword under which Training accepts a variable of that name.
     place: Round | World | None = None
 
 
@@ -69,6 +70,7 @@ class Session:
                                        place=options.place, stall_budget=options.stall_budget,
                                        disk_interval=options.disk_interval,
                                        any_world_size=state.fixed_size_cause is None)
+        self._free_name = options.free_name
         self._old_loops = LoopSearch(self.snapshots, options.directory, options.identity, state, objects)
         self._seeding = Seeding(random_state.global_generators(state.device), self.rank)
         self.lifecycle = Lifecycle(self.snapshots)
@@ -93,7 +95,7 @@ class Session:
             values = saved_values(self.state, snapshot, 0 if is_new_rank else self.rank)
             if "variables" not in values:
                 return Resume(snapshot, values, is_new_rank)
-            old_loop = LoopSnapshot(snapshot, values, self.state, self._objects, self.rank)
+            old_loop = LoopSnapshot(snapshot, values, self.state, self._objects, self.rank, self._free_name)
             return Resume(snapshot, old_loop.values, is_new_rank, old_loop)
         except Misfit as misfit:
             # The snapshot does not fit the program's state. This call ends the job, without marking the snapshot as
