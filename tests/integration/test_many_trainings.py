@@ -31,7 +31,7 @@ def test_a_restart_finds_each_training_and_the_end_removes_all(run, ddlaunch, tm
     job = run(agent(ddlaunch, list(map(str, program)), "--max-restarts=1", "--restart-backoff=0", workers_here=1))
     restarted = job.expect(0, 120).out.splitlines()[count - 2:]
     assert restarted == [f"1 {index} {3 if index < count - 2 else 0} {10 * index + 3}" for index in range(count)]
-    assert [path.suffix for path in (tmp_path / "snapshots").iterdir()] == [".finished"] * count
+    assert [path.suffix for path in (tmp_path / "snapshots").glob("[!.]*")] == [".finished"] * count
 
 
 def test_a_job_grows_in_spite_of_an_abandoned_training_and_the_new_node_has_all_notes(probes, cluster):

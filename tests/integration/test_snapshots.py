@@ -397,7 +397,7 @@ def test_the_directory_does_not_grow(probes):
         probes.save("replicated=1000", step)
     on_disk = parts_on_disk(probes.directory)
     assert list(on_disk.values()) == 5 * [{"rank0", "rank1", "replicated"}] and {7, 8} < set(on_disk)
-    assert len(os.listdir(probes.directory)) == 5 * 3 + 1  # and the record
+    assert len(os.listdir(probes.directory)) == 5 * 3 + 2  # and the record, and .gitignore
 
 
 @pytest.mark.parametrize("variables", [{}, {"RANK": "1", "WORLD_SIZE": "2"}], ids=["alone", "another launcher"])

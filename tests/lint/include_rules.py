@@ -55,8 +55,8 @@ LAYERS = {
     "cli": Layer({"base", "plan"}, libraries={"CLI@*1"}),
     # Of net the store's server alone, which rank 0 serves where no launcher does.
     "worker": Layer({"ddlaunch", "base", "wire"}, LIBRARY_HEADERS | {"net/store_server.hpp"}, posix=True),
-    "state": Layer({"ddlaunch", "base", "wire", "worker"}, LIBRARY_HEADERS | {"os/durable_file.hpp"},
-                   posix=True),
+    "state": Layer({"ddlaunch", "base", "wire", "worker"},
+                   LIBRARY_HEADERS | {"os/durable_file.hpp", "os/snapshot_directory.hpp"}, posix=True),
     "modules": Layer({"ddlaunch"},
                      headers={"net/http_abi.hpp", "os/topology_abi.hpp", "commands/training_test/training_abi.hpp",
                               "plan/config/yaml_abi.hpp", "stacks/unwind_abi.hpp", "stacks/crash_record.hpp",

@@ -17,6 +17,7 @@ import weakref
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
+from . import _uploads
 from ._buffers import MemoryFile, Sink, borrowed, raw_buffers
 from ._elastic import Round
 from ._library import (
@@ -211,6 +212,7 @@ class Snapshots:
             self._handle = library.ddl_world_open_snapshots(world._raw if world else _alone(), path, options)
         if not self._handle:
             raise Error(_reason())
+        _uploads.exclude_snapshots()
         self.enabled: bool = library.ddl_snapshots_enabled(self._handle) != 0
         self._borrowed = contextlib.ExitStack()  # Keeps Python buffers alive during a background copy.
         self._close = weakref.finalize(self, library.ddl_snapshots_close, self._handle)
@@ -317,6 +319,7 @@ class Snapshots:
 
     def finish(self) -> None:
         """Marks the training as finished. If the job then succeeds, the training's snapshots are removed."""
+        _uploads.exclude_snapshots()  # The program may have imported huggingface_hub during the training.
         _check(library.ddl_snapshots_finish(self._handle))
 
     def close(self) -> None:

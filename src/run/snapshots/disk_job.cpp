@@ -15,6 +15,7 @@
 #include "base/concat.hpp"
 #include "os/durable_file.hpp"
 #include "os/procfs.hpp"
+#include "os/snapshot_directory.hpp"
 #include "os/write_all.hpp"
 #include "run/snapshots/disk_cleanup.hpp"
 #include "run/snapshots/part_writer.hpp"
@@ -116,8 +117,8 @@ void finish_trainings(const std::vector<DiskJob>& jobs, DiskWork& work,
     }
     for (const DiskJob& job : finished) {
         clear_directory(job, job.directory, work);
-        // This succeeds only if the directory is empty, as it is if the training's record was never written.
-        ::rmdir(job.directory.c_str());
+        // The directory is empty if the training's record was never written.
+        os::remove_snapshot_directory_if_empty(job.directory);
         on_progress(0);
     }
 }
@@ -150,7 +151,8 @@ Result<void> run_disk_job(DiskJob job, const std::function<void(std::uint64_t)>&
         target /= wire::kRejectedFolder;
     }
     std::error_code error;
-    if (std::filesystem::create_directories(target, error)) {
+    if (target == job.directory ? os::create_snapshot_directory(target, error)
+                                : std::filesystem::create_directories(target, error)) {
         // Sync the parent directory. EACCES is ignored, because the user may not be allowed to read the parent.
         const int unsynced = os::sync_directory(target / "..");
         work.warn_if_failed(unsynced == EACCES ? 0 : unsynced, "sync the new directory", job);

@@ -12,6 +12,7 @@
 #include <utility>
 
 #include "os/durable_file.hpp"
+#include "os/snapshot_directory.hpp"
 #include "os/unix_socket.hpp"
 #include "os/write_all.hpp"
 #include "wire/snapshot_name.hpp"
@@ -30,7 +31,8 @@ void remove_unused_link(const std::filesystem::path& directory) {
         return;
     }
     std::filesystem::directory_iterator file(directory, error);
-    while (file != decltype(file)() && file->path().extension() == wire::kFinishedSuffix) {
+    while (file != decltype(file)() &&
+           (file->path().extension() == wire::kFinishedSuffix || file->path().filename() == os::kIgnoreFile)) {
         file.increment(error);
     }
     if (file == decltype(file)() && !error) {

@@ -13,6 +13,7 @@
 
 #include "base/concat.hpp"
 #include "os/durable_file.hpp"
+#include "os/snapshot_directory.hpp"
 #include "os/write_all.hpp"
 #include "state/io/io.hpp"
 #include "state/training/directory.hpp"
@@ -116,7 +117,7 @@ void warn_of_owner_file(int error, std::string_view action, const std::string& d
 
 OwnerClaim add_owner(const std::string& directory, wire::TrainingKey key, wire::LaunchId launch) {
     std::error_code ignored;
-    std::filesystem::create_directories(directory, ignored);
+    os::create_snapshot_directory(directory, ignored);
     OwnerClaim claim{owner_prefix(key, launch) + std::to_string(random_word() >> 32U)};
     claim.lock.reset(::open((directory + "/" + claim.name).c_str(), O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0666));
     if (!claim.lock) {
