@@ -14,9 +14,12 @@ PACKAGE = Path("src/python/ddlaunch")
 TABLES = PACKAGE / "pytorch/needed_names.py"
 PRIVATE = re.compile(r"(?<!\w)_[A-Za-z]\w*")
 UNCHECKED = {
-    "Python's own": "_current_frames _getframe _io _local _Unpickler",
+    "Python's own": "_codecs _compile _current_frames _fields _getframe _operator _io _local _Unpickler",
     "parts of texts and paths": "_extra_state _mask _per_second _snapshots _tensors _optim_states",
-    "only read from stored pickles, and never looked up": "_reconstruct _rebuild_parameter",
+    "only compared with the names in stored pickles":
+        "_reconstruct _make _mt19937 _pcg64 _philox _sfc64 _get_layout _Sync _nn _annealing_cos _annealing_linear "
+        "_exp_range_scale_fn _triangular_scale_fn _triangular2_scale_fn _rebuild_from_type_v2 _load_from_bytes "
+        "_frombuffer _core",
     "only used with earlier releases": "_LRScheduler _shutdown_backend",
     "only compared with the program's names": "_dataloader _inner_training_loop _push_from_checkpoint",
     "only for a warning, or to tell trainings apart":

@@ -333,7 +333,7 @@ def written(state, number=1):
 
 @case
 def a_snapshot_of_release_0_3_runs_no_code():
-    for value in (os.getpid, numpy.array([None]), numpy.zeros(1, [("field", object)])):
+    for value in (os.getpid, numpy.array([os.getpid]), numpy.array([(os.getpid,)], [("field", object)])):
         with contextlib.suppress(Misfit):
             payload.read_state(written(value), Permits())
             raise AssertionError(f"{value} was loaded")
@@ -348,7 +348,7 @@ def tensors_of_every_layout_come_back():
              "scalar": torch.tensor(3), "half": base[:2].bfloat16(), "expanded": torch.ones(1).expand(3),
              "parameter": nn.Parameter(base), "conjugate": torch.tensor([1j]).conj(), "sparse": base[:2].to_sparse()}
     part = written(state)
-    back = payload.read_state(part, Permits(allows_anything=True))
+    back = payload.read_state(part, Permits())
     assert len(part.data) < 2 * base.nbytes and back["row"].data_ptr() == back["base"][1].data_ptr()
     part.data[:] = bytes(len(part.data))
     for name, tensor in state.items():

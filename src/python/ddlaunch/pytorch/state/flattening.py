@@ -15,10 +15,8 @@ from . import rebuilding
 from .holder import Holder, Unsupported
 from .shards import distribution_of
 from .tensors import PLAIN_TYPES, as_plain, has_own_memory, is_dtensor, is_strided, local_of
-from .unpickling import Global, globals_in
 
 _ATOMS = {type(None), bool, int, float, str, bytes}
-_CONSTANTS = (torch.dtype, torch.layout, torch.memory_format, torch.qscheme)
 
 
 @dataclasses.dataclass
@@ -43,7 +41,7 @@ class FlatState:
         self.pickles: dict[str, bytes] = {}
         # The DTensors whose local shard is a tensor subclass that wraps other tensors, by name.
         self.wrapping_dtensors: dict[str, Any] = {}
-        self._with_objects: list[bytes] = []  # The pickles that may refer to classes or functions.
+        self.with_objects: list[bytes] = []  # The pickles that may refer to classes or functions.
         for key, value in entries.items():
             name = holder.name_of(key)
             self.pickles[key] = b"" if self.add_leaf(name, key, value) else self._pickle(name, key, value)
@@ -54,9 +52,6 @@ class FlatState:
         for leaf in self.leaves.values():
             groups[leaf.entry].append(leaf)
         return groups
-
-    def named_globals(self) -> set[Global]:
-        return {one for data in self._with_objects for one in globals_in(data)}
 
     def add_leaf(self, name: str, entry: str, value: Any) -> str | None:
         """Adds `value` to `leaves`, and returns its name, which is made unique.
@@ -80,7 +75,7 @@ class FlatState:
         except (pickle.PicklingError, AttributeError, TypeError) as error:
             raise Unsupported(f"the state of `{name}` cannot be saved: {error}") from error
         if pickler.has_met_objects:
-            self._with_objects.append(file.getvalue())
+            self.with_objects.append(file.getvalue())
         return file.getvalue()
 
 
@@ -138,7 +133,7 @@ class _Pickler(pickle.Pickler):
             return rebuilding.tensor, (name,)
         if isinstance(value, torch.Tensor):
             return self._reduce_tensor(value)
-        if isinstance(value, _CONSTANTS):
+        if isinstance(value, rebuilding.CONSTANTS):
             return rebuilding.torch_constant, (str(value).rpartition(".")[2],)
         if value is not rebuilding.tensor:
             self.has_met_objects = True

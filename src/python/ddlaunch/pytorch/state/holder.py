@@ -10,7 +10,7 @@ import torch
 
 from ..data.loader import is_a
 from .dummy_steps import DummySteps
-from .unpickling import Permits
+from .permits import Permits
 
 __all__ = ["LAYOUT", "Block", "FirstTensor", "Holder", "InPlace", "Section", "Unsupported", "is_a"]
 
@@ -101,6 +101,11 @@ class Holder:
         self.blocks: list[Block] = []
         # The torch.optim optimizers inside the object, if it is another package's wrapper around them.
         self.inner_optimizers: list[Any] = []
+
+    @property
+    def title(self) -> str:
+        """Says what a message calls this object."""
+        return f"`{self.name}`"
 
     def name_of(self, key: str) -> str:
         return f"{self.name}.{key}" if key else self.name

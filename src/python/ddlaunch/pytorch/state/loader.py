@@ -14,12 +14,12 @@ from ..._snapshots import Snapshot
 from . import rebuilding
 from .flattening import FlatState
 from .holder import LAYOUT, Block
+from .inspection import Global, Inspection
 from .records import ObjectRecord, SavedTensor, piece_of
 from .targets import Targets, empty_like
 from .tensors import as_plain, await_work, is_dense, order_of
-from .unpickling import Global, globals_in, unpickle
+from .unpickling import unpickle
 
-ALLOWING = "torch.serialization.add_safe_globals() allows it"
 _DISTRIBUTED = Global(rebuilding.__name__, "distributed")
 
 
@@ -72,16 +72,9 @@ class RecordLoad:
         return {**{key: self._entry(key) for key in self._keys}, **self._kept}
 
     def _check_pickle(self, key: str) -> None:
-        pickled, name = self._record.pickles[key], self.holder.name_of(key)
-        calls = globals_in(pickled) if pickled else {}
-        for one in calls:
-            if not self.holder.permits.allows(one):
-                raise Misfit(f"loading `{name}` would call {one}; if you trust the snapshot, {ALLOWING}")
-            try:
-                one.find()
-            except (ImportError, AttributeError) as error:
-                raise Misfit(f"`{name}` needs {one}, which the program lacks") from error
-        for path, _local, distribution in calls.get(_DISTRIBUTED, ()):
+        content = Inspection(self._record.pickles[key])
+        self.holder.permits.check(self.holder.title, content)
+        for path, _local, distribution in content.calls.get(_DISTRIBUTED, ()):
             self._targets.saved_placing(path, distribution, self._like(path))
 
     def _plan(self, saved: SavedTensor) -> None:

@@ -24,17 +24,19 @@ from .discovery import assign_loose_parameters, find_holders, mark_trained
 from .flattening import FlatState
 from .frozen import FrozenWeights, without_gradients
 from .holder import LAYOUT, FirstTensor, Holder
-from .loader import ALLOWING, RecordLoad
+from .inspection import Inspection
+from .loader import RecordLoad
 from .model import Model
 from .objects import CallerValues, Container, Generator
 from .optimizer import Optimizer, parameters_of
 from .overlap import Overlap
+from .permits import Permits
 from .records import ObjectRecord, read_records
 from .resizing import Entry, Resized, Resizing
 from .size_check import SizeCheck, cause_in
 from .targets import Targets, empty_like
 from .tensors import await_work, shape_of
-from .unpickling import Permits, unpickle
+from .unpickling import unpickle
 from .writer import Rules, StateWriter
 
 # The key under which a snapshot stores DummySteps.idle of each holder, next to the caller's values from take().
@@ -73,19 +75,20 @@ class NamedState:
             state.take(step)
 
     With `frozen` set to "keep", frozen weights are saved like all others. With "check", only their checksums are saved
-    while they stay unchanged. `frozen` may also be a function that chooses the tensors to save as checksums. With
-    `unpickles_anything`, a load may call any class or function that the snapshot's pickles name.
+    while they stay unchanged. `frozen` may also be a function that chooses the tensors to save as checksums.
+    `permits` says what a load allows besides the classes and functions in each object's initial state.
     """
 
     def __init__(self, objects: dict[str, Any], frozen: str | Callable[[list[FlatState]], Collection[str]] = "keep",
-                 unpickles_anything: bool = False) -> None:
+                 permits: Permits | None = None) -> None:
         if not callable(frozen) and frozen not in ("keep", "check"):
             raise ValueError(f'the choice for frozen weights must be "keep" or "check", not {frozen!r}')
         self._choose_checked = without_gradients if frozen == "check" else frozen
         self._rank, self._world_size = int(os.environ.get("RANK", "0")), int(os.environ.get("WORLD_SIZE", "1"))
         _world_sizes.add(self._world_size)
         self.holders = find_holders(objects, self._world_size)
-        self._own = CallerValues(unpickles_anything)
+        self._own = CallerValues()
+        self._own.permits = permits or Permits.of_program(holder.value for holder in self.holders)
         self._has_mentioned_new_state = self.do_copies_differ = False
         # These caches hold each snapshot's records and resizing decisions, in case the same snapshot is loaded again.
         self._records: MutableMapping[Snapshot, dict[int, dict[str, ObjectRecord]]] = weakref.WeakKeyDictionary()
@@ -96,7 +99,7 @@ class NamedState:
         self.first_states = states = self._inspect()
         mark_trained(self.holders)
         for state in states:
-            _note_first_state(state, unpickles_anything)
+            _note_first_state(state, self._own.permits)
         self.fixed_size_cause = cause_in(states)
         engines = [one for one in self.holders if isinstance(one, Engine)]
         self.engines = [one.value for one in engines if one.is_trained]
@@ -405,20 +408,20 @@ def _prepare(loads: list[RecordLoad]) -> None:
         load.holder.prepare(load.layout)
 
 
-def _note_first_state(state: FlatState, unpickles_anything: bool) -> None:
+def _note_first_state(state: FlatState, common: Permits) -> None:
     """Records the initial tensors in the holder, and allows loads to unpickle the classes in the initial state.
 
     A restarted program builds the same initial state, so it will allow the same classes when it loads.
     """
     holder = state.holder
-    holder.permits = Permits(unpickles_anything or holder.permits.allows_anything, state.named_globals())
+    holder.permits = Permits.union([holder.permits, common])
+    for data in state.with_objects:
+        holder.permits.allow(Inspection(data))
     for name, leaf in state.leaves.items():
         local = leaf.local
         holder.first_tensors[name] = FirstTensor(local.data_ptr(), leaf.value.shape, local.dtype, local.device)
 
 
 def _warn_of_what_will_not_load(state: FlatState) -> None:
-    permits = state.holder.permits
-    for one in () if permits.allows_anything else state.named_globals():
-        if not permits.allows(one):
-            warn_once(f"`{state.holder.name}` now holds a {one}, so a resume will be refused unless {ALLOWING}")
+    for data in state.with_objects:
+        state.holder.permits.warn_if_refused(state.holder.title, data)

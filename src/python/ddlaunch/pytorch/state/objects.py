@@ -230,6 +230,9 @@ class CallerValues(Holder):
 
     section = Section.VARYING
 
-    def __init__(self, unpickles_anything: bool) -> None:
+    def __init__(self) -> None:
         super().__init__(".own", None)
-        self.permits.allows_anything = unpickles_anything
+
+    @property
+    def title(self) -> str:
+        return "the training's counters, logs and position in the data"

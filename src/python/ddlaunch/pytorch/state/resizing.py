@@ -18,11 +18,11 @@ from ..._pieces import Kind, load_pieces
 from ..._snapshots import Snapshot
 from .checksums import digest_of, memory_checksum
 from .flattening import FlatState
+from .inspection import canonical_text
 from .objects import Generator, names_with_state
 from .rebuilding import torch_constant
 from .records import ObjectRecord, SavedTensor, element_bytes
 from .tensors import is_dtensor
-from .unpickling import canonical_text
 
 _BATCH_BYTES = 32 << 20  # Another rank's tensors are loaded for their checksums in batches of about this size.
 _MAX_NAMES = 4  # a message lists at most this many names

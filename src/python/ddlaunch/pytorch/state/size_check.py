@@ -11,11 +11,11 @@ from ..._collectives import all_reduce, broadcast
 from .checksums import checksum_or_random, digest_of
 from .flattening import FlatState, Leaf
 from .holder import Holder
+from .inspection import canonical_text
 from .objects import names_with_state
 from .optimizer import Optimizer
 from .shards import box_of
 from .tensors import collects_gradients, dtype_name, is_dtensor
-from .unpickling import canonical_text
 
 _MODULUS = 2**31 - 1
 # The all-reduce of checksums has this fixed length, because the ranks may have different objects. A hash of an object's

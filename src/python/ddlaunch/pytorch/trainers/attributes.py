@@ -25,6 +25,7 @@ from ..state.changes import has_changed, outline
 from ..state.holder import Holder, Section
 from ..state.model import has_flat_parameters
 from ..state.objects import get_state, has_state, set_state
+from ..state.permits import Permits
 from ..stored_formats import attribute_records
 from . import process, values
 from .layers import Layer
@@ -121,7 +122,15 @@ class Attributes(Holder):
         # A copy of the plain data that begin() has restored. set_plain_data_again() restores it a second time.
         self._repeatable: dict[Place, _Saved] = {}
         self._loaded: dict[Place, _Saved] | None = None
-        self._before_start = {place: id(value) for place, value in owners.walk()}
+        first = dict(owners.walk())
+        self._before_start = {place: id(value) for place, value in first.items()}
+        self.permits = Permits.of_program((), filter(self._may_be_saved, first.values()))
+
+    def _may_be_saved(self, value: Any) -> bool:
+        if self._owners.is_held_elsewhere(value):
+            return False
+        is_candidate = has_state(value) or self._inspector.parts_of(value) is not None
+        return is_candidate and bool(self._inspector.pickled_size(value))
 
     def keep_what_the_start_has_set(self) -> None:
         """Marks the plain data that the framework's start hooks have assigned as changed, so that it is saved.

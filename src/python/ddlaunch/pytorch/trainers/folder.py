@@ -118,7 +118,7 @@ class _Places:
     def has_path_beside(self) -> bool:
         """Returns whether the path beside the output folder exists and belongs to this user or to the folder's owner.
 
-        Loading a snapshot can run code, so a path that another user has put into a shared parent folder is ignored.
+        A snapshot chooses the weights, so a path that another user has put into a shared parent folder is ignored.
         """
         with _warning_of_faults():
             return self._beside.lstat().st_uid in (os.geteuid(), self._output.stat().st_uid)

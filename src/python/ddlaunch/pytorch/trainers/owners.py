@@ -9,6 +9,7 @@ from typing import Any, NamedTuple
 
 import torch
 
+from ..state.classes import package_of
 from ..state.discovery import core_of, find_holders
 from ..state.holder import Unsupported, is_a
 from ..state.model import has_flat_parameters
@@ -50,7 +51,7 @@ class Owners:
                 name += "'"
             if not values.is_of_a_framework(owner) or is_a(owner, "transformers.trainer", "Trainer"):
                 self._roots[name] = owner
-        self.inspector = values.Inspector(self._held, [values.package_of(type(one)) for one in self._roots.values()])
+        self.inspector = values.Inspector(self._held, [package_of(type(one)) for one in self._roots.values()])
         self.parents: dict[str, Any] = {}  # The objects whose members the last walk() has visited, by path.
         # The model layers whose plain data is saved and restored, by path. watched() fills this dict.
         self.layers: dict[str, Any] = {}
@@ -88,7 +89,7 @@ class Owners:
             # With flat parameters, tensors are not watched: FSDP puts views into the layers and converts their buffers.
             has_views = has_flat_parameters(model)
             for path, layer in core_of(model).named_modules(prefix=name):
-                if values.package_of(type(layer)) == "deepspeed" or is_a(layer, "torchmetrics", "Metric"):
+                if package_of(type(layer)) == "deepspeed" or is_a(layer, "torchmetrics", "Metric"):
                     continue
                 is_walked = any(layer is one for one in self.parents.values())
                 is_own = any(map(self.inspector.is_user_class, type(layer).__mro__))

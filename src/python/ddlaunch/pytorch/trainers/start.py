@@ -17,9 +17,10 @@ from ..._pieces import use_pieces
 from ..._snapshots import Fact, Snapshot
 from .. import stored_formats
 from ..fresh_state import of_global_generators
+from ..state.permits import Permits
 from ..state.tensors import shape_of
-from ..traits import of_tensors
 from ..training.session import ARRIVAL_SECONDS
+from ..traits import of_tensors
 from . import own_checkpoints
 from .folder import INSIDE, Folder
 from .own_checkpoints import Fallback, OwnCheckpoint, Remarks
@@ -47,6 +48,9 @@ class Call:
     directory: str | None = None  # The snapshots' folder, if the framework's arguments name one.
     # Whether a resume keeps the saved learning rates. If False, the framework decides which rates apply after a load.
     keeps_saved_rates: bool = True
+    permits: Permits = dataclasses.field(default_factory=Permits)  # What the snapshots' pickles may refer to.
+    # This function takes a snapshot's small values, and returns the pickles among them that the adapter loads later.
+    pickles_in: Callable[[dict[str, Any]], list[bytes]] = lambda _: []
 
 
 def own_rank() -> int:
@@ -102,10 +106,11 @@ class Opening:
             self._legacy.remove()
         return snapshot
 
-    def converted(self, snapshot: Snapshot | None, device: torch.device) -> stored_formats.OldSnapshot | None:
+    def converted(self, snapshot: Snapshot | None, call: Call) -> stored_formats.OldSnapshot | None:
         """Returns a reader that converts a snapshot of ddlaunch 0.3, or None if `snapshot` is not in that format."""
-        is_old = snapshot and not snapshot.has_pieces
-        return stored_formats.OldSnapshot(snapshot, device, self.directory) if snapshot and is_old else None
+        if not snapshot or snapshot.has_pieces:
+            return None
+        return stored_formats.OldSnapshot(snapshot, call.device, self.directory, call.permits)
 
     def note(self, foreign: dict[str, int] | None = None, **notes: Any) -> None:
         self.notes.update(notes)

@@ -25,6 +25,7 @@ import torch
 from ..._collectives import all_reduce, broadcast
 from ..._library import Error
 from ..._lines import some_names, warn, warn_once
+from ..._pieces import agree_on_fit
 from ..._report import do_not_retry
 from ..._snapshots import Snapshot
 from .. import check
@@ -34,7 +35,10 @@ from ..fresh_state import of_trainer
 from ..state import NamedState
 from ..state.flattening import FlatState
 from ..state.holder import Section, Unsupported
+from ..state.inspection import Inspection
+from ..state.permits import Refused
 from ..state.tensors import get_modes, set_modes
+from ..stored_formats import OldSnapshot
 from ..training.optimizer_watch import OptimizerWatch
 from . import pretrained
 from .attributes import Attributes
@@ -90,12 +94,13 @@ class TrainerSession:
         self.check = check.ResumeCheck(self._snapshots)
         self._until_detached = contextlib.ExitStack()
         self._snapshot = snapshot = opening.resume()  # complete_resume() releases this reference to the snapshot.
-        self.has_snapshot, self._converted = bool(snapshot), opening.converted(snapshot, call.device)
+        self.has_snapshot, self.permits = bool(snapshot), call.permits
+        self._converted: OldSnapshot | None = None
         self.step, self.old_world_size = (snapshot.step, snapshot.world_size) if snapshot else (0, job_size())
         # This reader loads the snapshot's small values, which are needed before attach() has been called.
-        self._reader = NamedState({}, unpickles_anything=True)
+        self._reader = NamedState({}, permits=self.permits)
         self._reader.device = call.device
-        self.values = self._read_values(snapshot) if snapshot else {}
+        self.values = self._read_values(snapshot, opening, call) if snapshot else {}
         # The session's own entries in the snapshot, which _own_values() adds to the adapter's values.
         self._saved = self.values.pop("(training)", {})
         self._lifecycle = opening.lifecycle
@@ -115,10 +120,19 @@ class TrainerSession:
         self._is_loaded = self._has_begun = False
         self.is_active = True
 
-    def _read_values(self, snapshot: Snapshot) -> Any:
-        if self._converted:
-            return self._converted.values
-        return self._reader.own_values(snapshot, own_rank() if own_rank() < snapshot.world_size else 0)
+    def _read_values(self, snapshot: Snapshot, opening: Opening, call: Call) -> Any:
+        """Returns the snapshot's small values. If any rank may not load its values, all fail and keep the snapshot."""
+        values, refusal = {}, None
+        try:
+            self._converted = opening.converted(snapshot, call)
+            owner = own_rank() if own_rank() < snapshot.world_size else 0
+            values = self._converted.values if self._converted else self._reader.own_values(snapshot, owner)
+            for data in call.pickles_in(values):
+                self.permits.check("the trainer's state", Inspection(data))
+        except Refused as error:
+            refusal = str(error)
+        agree_on_fit(self._snapshots, refusal)
+        return values
 
     def values_of(self, rank: int) -> Any:
         """Returns the small state that `rank` has saved in the snapshot. Call this before mark_loaded()."""
@@ -152,7 +166,7 @@ class TrainerSession:
                     found = Owners(owners, objects, self._saved.get("models"))
                     self._attributes, self._side_models = Attributes(found), found.models
                 named = {**objects, **self._side_models, self._attributes.name: self._attributes}
-                self._state = NamedState(named, self._choose_checked, unpickles_anything=True)
+                self._state = NamedState(named, self._choose_checked, self.permits)
             except Exception as error:
                 unsupported = f"this state: {error if isinstance(error, Unsupported) else repr(error)}"
         if reason := agreed(unsupported):

@@ -16,8 +16,6 @@ import operator
 import pathlib
 import pickle
 import struct
-import sys
-import sysconfig
 import types
 import zlib
 from collections.abc import Collection, Iterable
@@ -26,15 +24,13 @@ from typing import Any
 import torch
 
 from ..state.checksums import checksum_or_random, digest_of
+from ..state.classes import FRAMEWORKS, is_installed, package_of
 from ..state.holder import is_a
 from ..state.tensors import has_own_memory, local_of
 from ..traits import is_array
 
-_FRAMEWORKS = {"transformers", "accelerate", "deepspeed", "datasets", "lightning", "lightning_fabric",
-               "pytorch_lightning", "ddlaunch"}
 # Attributes that the frameworks set on the program's modules: a wrapped `forward`, and two counters of ZeRO-3's hooks.
 _ASSIGNED_FROM_OUTSIDE = ("forward", "ds_grads_remaining", "applied_pre_backward_ref_cnt")
-_STANDARD_LIBRARY = sysconfig.get_path("stdlib")
 _STORE_ATTR = dis.opmap["STORE_ATTR"]
 MAX_VALUES = 100_000  # An attribute with more values than this is not saved, and its inspection stops at this count.
 MUTABLE = (dict, list, set, collections.deque)
@@ -44,10 +40,6 @@ _ATOMS = (*_BUILT_IN_ATOMS, range, enum.Enum, torch.dtype, torch.device, pathlib
           datetime.timedelta)
 
 
-def package_of(kind: type) -> str:
-    return str(kind.__module__).partition(".")[0]
-
-
 def is_of_a_framework(value: Any) -> bool:
     """Returns whether the value is an object of a training framework, or a dataset, loader or sampler.
 
@@ -55,7 +47,7 @@ def is_of_a_framework(value: Any) -> bool:
     """
     data = torch.utils.data
     is_data = isinstance(value, (data.Dataset, data.DataLoader, data.Sampler))
-    return is_data or package_of(type(value)) in _FRAMEWORKS
+    return is_data or package_of(type(value)) in FRAMEWORKS
 
 
 @functools.lru_cache(maxsize=256)
@@ -63,7 +55,7 @@ def inherited_names(kind: Any) -> set[str]:
     """Returns the names of the attributes that PyTorch or a framework, not the program, sets on objects of a class."""
     names = {*vars(torch.nn.Module()), *_ASSIGNED_FROM_OUTSIDE} if issubclass(kind, torch.nn.Module) else set()
     for base in kind.__mro__:
-        for member in vars(base).values() if package_of(base) in _FRAMEWORKS else ():
+        for member in vars(base).values() if package_of(base) in FRAMEWORKS else ():
             names |= assigned_names(member.fset if isinstance(member, property) else member)
     return names
 
@@ -87,7 +79,7 @@ def assigned_names(function: Any) -> set[str]:
 def chooses_its_state(kind: Any) -> bool:
     """Whether the program has given a callback or a data module a method that tells its framework what to save."""
     is_exportable = any(base.__name__ == "ExportableState" for base in kind.__mro__)
-    own = [vars(base) for base in kind.__mro__ if package_of(base) not in {*_FRAMEWORKS, "torch"}]
+    own = [vars(base) for base in kind.__mro__ if package_of(base) not in {*FRAMEWORKS, "torch"}]
     has_method = any(("state" if is_exportable else "state_dict") in members for members in own)
     return has_method and not issubclass(kind, torch.nn.Module)
 
@@ -221,7 +213,7 @@ class Inspector:
     """
 
     def __init__(self, held: dict[int, Any], packages: Collection[str]) -> None:
-        self.held, self._packages = held, set(packages) - _FRAMEWORKS
+        self.held, self._packages = held, set(packages) - FRAMEWORKS
 
     def is_user_object(self, value: Any) -> bool:
         """Returns whether the value is an instance of one of the program's classes, and has attributes to examine."""
@@ -231,9 +223,7 @@ class Inspector:
         return self.is_user_class(kind)
 
     def is_user_class(self, kind: type) -> bool:
-        path = getattr(sys.modules.get(kind.__module__), "__file__", None)
-        is_installed = not path or "-packages/" in path or path.startswith(_STANDARD_LIBRARY)
-        return not is_installed or package_of(kind) in self._packages or kind is types.SimpleNamespace
+        return not is_installed(kind) or package_of(kind) in self._packages or kind is types.SimpleNamespace
 
     def parts_of(self, value: Any) -> list[Any] | None:
         """Returns a flat list of the numbers, strings and tensors in a value, or None if it is too large or not plain.

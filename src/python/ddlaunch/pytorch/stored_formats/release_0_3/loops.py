@@ -20,11 +20,8 @@ from ...state.model import Model, wrappers_of
 from ...state.objects import Generator, Stateful
 from ...state.optimizer import Optimizer, ZeroOptimizer
 from ...state.tensors import is_dtensor, shape_of
-from ...state.unpickling import Global, Permits
+from ...state.unpickling import Permits
 from .payload import read_state
-
-# Release 0.3.0 stored these records of two numbers in a DeepSpeed optimizer's state. Later releases leave them out.
-_FRAGMENT_ADDRESS = Global("deepspeed.utils.tensor_fragment", "fragment_address")
 
 
 def read_values(state: NamedState, snapshot: Snapshot) -> Any:
@@ -102,7 +99,7 @@ def load(found: dict[Holder, dict[str, Any]], snapshot: Snapshot, rank: int) -> 
 
 def _permits_of(state: NamedState) -> Permits:
     """Allows what any named object may contain, since this format has a single pickle for all of them."""
-    return Permits.union([Permits(known=[_FRAGMENT_ADDRESS]), *(holder.permits for holder in state.holders)])
+    return Permits.union(holder.permits for holder in state.holders)
 
 
 def _could_be_given(value: Any) -> bool:

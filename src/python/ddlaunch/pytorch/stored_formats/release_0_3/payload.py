@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import ctypes
 import hashlib
-import importlib
 import io
 import pickle
 import struct
@@ -16,23 +15,13 @@ from typing import Any
 
 import torch
 
-from ...._pieces import Misfit
 from ...._snapshots import PartReader
-from ...state import rebuilding
-from ...state.loader import ALLOWING
 from ...state.shards import wrap_shard
 from ...state.tensors import ADDRESSABLE, is_dtensor, is_strided
-from ...state.unpickling import Global, Permits, Unpickler, unpickle
+from ...state.unpickling import Permits, Unpickler, unpickle
 
 _MODULE_IN_RELEASE_0_3 = "ddlaunch._tensors"
 _SIZES = struct.Struct("<QQ")
-# These stand in for the functions that NumPy's own pickles call, which would let a file write to an array's internals.
-_NUMPY_FUNCTIONS: dict[str, Any] = {
-    "_reconstruct": lambda *_: importlib.import_module("numpy").empty(0),
-    "ndarray": None,
-    "dtype": lambda name, *_: rebuilding.numpy_dtype(name),
-    "scalar": rebuilding.numpy_scalar,
-}
 
 
 def read_state(part: PartReader, permits: Permits, device: torch.device | None = None,
@@ -66,43 +55,19 @@ def _unpickle(pickled: bytes, permits: Permits, blocks: list[torch.Tensor], view
     tensors = [blocks[block].as_strided(shape, stride, offset).detach().requires_grad_(requires_grad)
                for block, offset, shape, stride, requires_grad in views]
     try:
-        return _Unpickler(pickled, permits, {"_tensor": tensors.__getitem__, "_dtensor": _dtensor}).load()
+        return _Unpickler(io.BytesIO(pickled), permits, {"_tensor": tensors.__getitem__, "_dtensor": _dtensor}).load()
     finally:
         # The unpickler refers to this list until the garbage collector runs, so release the tensors now.
         tensors.clear()
 
 
 class _Unpickler(Unpickler):
-    """Also accepts what release 0.3.0 pickled in other ways: tensors, parameters, dtypes and NumPy's plain arrays."""
+    """Also accepts the functions through which release 0.3.0 pickled tensors."""
 
     def find_class(self, module: str, name: str) -> Any:
         if module in (_MODULE_IN_RELEASE_0_3, __name__) and name in self._replacements:
-            return self._replacements[name]
-        if module.partition(".")[0] == "numpy" and name in _NUMPY_FUNCTIONS and not self._permits.allows_anything:
-            return _NUMPY_FUNCTIONS[name]
-        if module == "torch" and isinstance(vars(torch).get(name), torch.dtype):
-            return rebuilding.torch_constant(name)
-        if (module, name) == ("torch._utils", "_rebuild_parameter"):
-            return lambda data, requires_grad, _hooks: torch.nn.Parameter(data, requires_grad)
-        if not self._permits.allows(Global(module, name)):
-            raise Misfit(f"loading it would call {module}.{name}; if you trust the snapshot, {ALLOWING}")
+            return self.callable(self._replacements[name])
         return super().find_class(module, name)
-
-    def _set_state(self: Any) -> None:
-        target, state = self.stack[-2:]
-        if self._permits.allows_anything or type(target).__module__ not in ("numpy", "numpy.dtypes"):
-            self._set_attributes()
-            return
-        numpy = importlib.import_module("numpy")
-        # A plain dtype is complete without its state, since its name has said everything but the usual byte order.
-        if isinstance(target, numpy.dtype) and state[1] != ">" and not target.hasobject and not any(state[2:5]):
-            self.stack.pop()
-        elif type(target) is numpy.ndarray and not target.size and len(state) == 5 and not state[2].hasobject:
-            self.load_build()
-        else:
-            raise Misfit("it has a NumPy array that holds more than plain numbers")
-
-    dispatch = {**Unpickler.dispatch, pickle.BUILD[0]: _set_state}  # type: ignore[dict-item]
 
 
 def digest(state: Any) -> str | None:

@@ -38,8 +38,7 @@ class OldSnapshot:
     load() copies it.
     """
 
-    def __init__(self, snapshot: Snapshot, device: torch.device, directory: str) -> None:
-        permits = Permits(allows_anything=True)
+    def __init__(self, snapshot: Snapshot, device: torch.device, directory: str, permits: Permits) -> None:
         self.values = values = read_state(snapshot.own, permits, device, on_host=lambda part: part["model"])
         replicated = read_state(snapshot.replicated, permits, device, on_host=lambda part: part)
         self._model, self._optimizers = values.pop("model"), values.pop("optimizers")

@@ -11,6 +11,7 @@ from ... import needed_names
 from ...state.holder import Unsupported
 from ..start import Call
 from .checkpoints import inspect_checkpoint, list_checkpoints
+from .counters import permits_of, pickles_in
 from .run import Run
 from .traits import traits_of
 
@@ -35,7 +36,8 @@ def describe(_framework: str, plain: Callable[..., Any], trainer: Any, args: tup
                 checkpoint=None if asked is True else asked, wants_newest=asked is True,
                 list_checkpoints=lambda _: list_checkpoints(output),
                 inspect=functools.partial(inspect_checkpoint, trainer),
-                subjects=(trainer,), traits=lambda: traits_of(trainer),
+                subjects=(trainer,), traits=lambda: traits_of(trainer), permits=permits_of(trainer),
+                pickles_in=pickles_in,
                 run=lambda training: Run(trainer, training).train(train_from))
 
 

@@ -10,6 +10,7 @@ from transformers.trainer_callback import ExportableState
 
 from ...data import random_state
 from ...data.persistent import PersistentWorkers
+from ...state.permits import Permits
 from ..history import History
 from .checkpoints import STATE_FILE
 
@@ -33,6 +34,17 @@ def capture(trainer: Any, history: History) -> dict[str, Any]:
             "validation": {key: PersistentWorkers(loader).state_dict() for key, loader in loaders.items()}}
 
 
+def pickles_in(kept: dict[str, Any]) -> list[bytes]:
+    return [History.pickles_of(kept["history"])] if "history" in kept else []
+
+
+def permits_of(trainer: Any) -> Permits:
+    """Returns what the trainer's snapshots may hold. A scheduler that the program has made may have functions in it."""
+    scheduler = getattr(trainer.lr_scheduler, "__dict__", {})
+    samples = [one for name, one in scheduler.items() if name not in ("optimizer", "lr_lambdas")]
+    return Permits.of_program([trainer, trainer.model, *trainer.callback_handler.callbacks], samples)
+
+
 def write_state_file(trainer: Any, kept: dict[str, Any], folder: str, step: int) -> None:
     fields = {name: getattr(kept["trainer"], name) for name in _IN_FILE}
     # After the training's end, Trainer must not load the best checkpoint again. The snapshot has the best weights, and
@@ -43,13 +55,13 @@ def write_state_file(trainer: Any, kept: dict[str, Any], folder: str, step: int)
     state.save_to_json(os.path.join(folder, STATE_FILE))
 
 
-def restore(trainer: Any, kept: dict[str, Any]) -> None:
+def restore(trainer: Any, kept: dict[str, Any], history: History) -> None:
     for name, value in vars(kept["trainer"]).items():
         if name not in (*_IN_FILE, *_RECOMPUTED):
             setattr(trainer.state, name, value)
     # A snapshot converted from an old format has no such key: its log history is inside the TrainerState.
     if "history" in kept:
-        trainer.state.log_history = History.entries_of(kept["history"])
+        trainer.state.log_history = history.entries_of(kept["history"])
     vars(trainer).update(kept["sums"])
     # A model fills in some values of its config, such as problem_type, during its first forward pass.
     config = _config_of(trainer)

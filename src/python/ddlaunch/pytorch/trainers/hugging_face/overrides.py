@@ -19,6 +19,7 @@ from unittest import mock
 
 import transformers
 
+from ...._library import Error
 from ...._lines import say, warn_once
 from ...data import random_state
 from ..training import replaced
@@ -88,6 +89,8 @@ def folder_with(files: dict[str, bytes], step: int) -> Iterator[str]:
         # Trainer checks that this subfolder exists before it asks DeepSpeed to load the checkpoint.
         os.makedirs(os.path.join(folder, f"global_step{step}"))
         for name, data in files.items():
+            if os.path.isabs(name) or ".." in Path(name).parts:
+                raise Error(f"the snapshot is damaged: its file {name!r} would lie outside the checkpoint's folder")
             Path(folder, name).parent.mkdir(parents=True, exist_ok=True)
             Path(folder, name).write_bytes(data)
         yield folder

@@ -34,7 +34,7 @@ class Run:
 
     def __init__(self, trainer: Any, training: TrainerSession) -> None:
         self._trainer, self._training, self._kept = trainer, training, training.values
-        self._epochs, self._history = Epochs(trainer.args, self._kept), History()
+        self._epochs, self._history = Epochs(trainer.args, self._kept), History(training.permits)
         self._has_files = overrides.reads_own_files(trainer, is_train_called=training.is_required)
         self._has_own_fetch = len(overrides.owners_of(trainer, "get_batch_samples")) > 1
         self._until_begun, self._until_first_step = contextlib.ExitStack(), contextlib.ExitStack()
@@ -85,7 +85,7 @@ class Run:
         if loads_first and not self._attach():
             return plain(args, state, control, **named)
         if training.has_snapshot:
-            counters.restore(trainer, self._kept)
+            counters.restore(trainer, self._kept, self._history)
         if loads_first:
             training.load()
         before = self._fingerprint()
@@ -285,7 +285,7 @@ class Run:
 
     def _restore_last_counters(self) -> None:
         if self._training.is_finished:
-            counters.restore(self._trainer, self._kept)
+            counters.restore(self._trainer, self._kept, self._history)
             self._trainer.state.best_model_checkpoint = self._kept["trainer"].best_model_checkpoint
             self._restore_callbacks()
 

@@ -1,7 +1,7 @@
 """Describes a call of Lightning's fit(): whether it can have snapshots, and how it is run with them."""
 from __future__ import annotations
 
-import functools
+import contextlib
 import importlib
 import inspect
 import os
@@ -15,8 +15,14 @@ from ... import needed_names
 from ...state.holder import Unsupported
 from ..start import Call
 from ..training import TrainerSession
-from .checkpoint import SHARDED_STRATEGIES
-from .files import checkpoint_folders, inspect_checkpoint, list_checkpoints, remember_callbacks_without_folder
+from .checkpoint import SHARDED_STRATEGIES, permits_of, pickles_in
+from .files import (
+    checkpoint_folders,
+    inspect_checkpoint,
+    list_checkpoints,
+    loading_with_permits,
+    remember_callbacks_without_folder,
+)
 from .loop import Hooks
 from .traits import traits_of
 
@@ -58,13 +64,15 @@ def describe(framework: str, plain: Callable[..., Any], trainer: Any, args: tupl
         elif (training.is_continued or is_last_resolved) and not training.notes.get("is_unsupported"):
             given["ckpt_path"] = training.checkpoint
         hooks = type("Snapshots", (Hooks, lightning.Callback), {})(lightning, trainer, training)
-        with hooks.installed():
+        # A checkpoint that the script has not asked for is trusted no more than a snapshot.
+        is_unasked = not asked and not training.has_snapshot and given.get("ckpt_path")
+        with hooks.installed(), loading_with_permits(trainer, training) if is_unasked else contextlib.nullcontext():
             return plain(trainer, **given)
 
     return Call(output="." if "://" in trainer.default_root_dir else trainer.default_root_dir,
                 model=given["model"], device=trainer.strategy.root_device,
                 checkpoint=None if asked == "last" else asked, wants_newest=asked == "last", list_checkpoints=listed,
-                inspect=functools.partial(inspect_checkpoint, bool(given.get("weights_only"))),
+                inspect=inspect_checkpoint, permits=permits_of(trainer, given["model"], data), pickles_in=pickles_in,
                 subjects=(trainer, given["model"], data), traits=lambda: traits_of(lightning, trainer, given), run=run)
 
 

@@ -13,10 +13,29 @@ from typing import Any
 
 import torch
 
+from ...state.permits import Permits
 from ...state.tensors import PLAIN_TYPES, is_dtensor, is_strided
+from ...state.unpickling import Unpickler
+from ..history import History
 from ..training import TrainerSession, replaced
 
 SHARDED_STRATEGIES = ("FSDPStrategy", "ModelParallelStrategy", "DeepSpeedStrategy")
+
+
+def pickles_in(kept: dict[str, Any]) -> list[bytes]:
+    logs = [History.pickles_of(one) for one in kept.get("logs", {}).values()]
+    return [kept["packed"][0], *logs] if "packed" in kept else logs
+
+
+def permits_of(trainer: Any, model: Any, data: Any) -> Permits:
+    """Returns what the training's snapshots may hold. Hyper-parameters often include classes and functions."""
+    samples = [one for owner in (model, data) for one in _hyper_parameters(owner)]
+    return Permits.of_program([trainer, model, data, *trainer.callbacks], samples)
+
+
+def _hyper_parameters(owner: Any) -> list[Any]:
+    saved = getattr(owner, "hparams", {})
+    return list(saved.values()) if isinstance(saved, dict) else [saved]
 
 
 class InnerCheckpoints:
@@ -87,6 +106,7 @@ class InnerCheckpoints:
 
         file = io.BytesIO()
         Pickler(file, protocol=4).dump(state)
+        self._training.permits.warn_if_refused("Lightning's checkpoint", file.getvalue())
         return file.getvalue(), tensors
 
     def unpack(self, pickled: bytes, tensors: list[torch.Tensor]) -> Any:
@@ -100,12 +120,12 @@ class InnerCheckpoints:
         sources: dict[str, Any] = {"tensor": tensors.__getitem__, "shard": self.shards.__getitem__,
                                    "weight": weight, "strategy": lambda _: self._trainer.strategy}
 
-        class Unpickler(pickle.Unpickler):
+        class WithReferences(Unpickler):
             def persistent_load(self, reference: Any) -> Any:
                 kind, key = reference
                 return sources[kind](key)
 
-        return Unpickler(io.BytesIO(pickled)).load()
+        return WithReferences(io.BytesIO(pickled), self._training.permits, {}).load()
 
     def _optimizer_state(self, optimizer: Any) -> Any:
         """Replaces strategy.optimizer_state(), which may gather the state or run an optimizer step to create it."""

@@ -11,6 +11,7 @@ import os
 from collections.abc import Callable, Iterator
 from typing import Any
 
+from ...state.permits import Permits
 from ..history import History
 from ..training import wrapped
 
@@ -18,9 +19,9 @@ from ..training import wrapped
 class CsvLog:
     """Records the rows of one CSVLogger on rank 0. Construct it before Lightning opens the CSV file."""
 
-    def __init__(self, logger: Any, saved: dict[str, Any] | None, is_continued: bool) -> None:
-        self._logger, self._history = logger, History()
-        self._rows = History.entries_of(saved) if saved else []
+    def __init__(self, logger: Any, saved: dict[str, Any] | None, is_continued: bool, permits: Permits) -> None:
+        self._logger, self._history = logger, History(permits)
+        self._rows = self._history.entries_of(saved) if saved else []
         self._rows_of_file = self._read_file() if is_continued and not saved else []
         # After a resume, rows are dropped until the first batch: the hooks only repeat rows that the snapshot has.
         self.is_muted = saved is not None

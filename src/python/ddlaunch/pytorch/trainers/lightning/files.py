@@ -12,6 +12,8 @@ from typing import Any
 
 import torch
 
+from ...state.inspection import Inspection
+from ...state.unpickling import load_file
 from ..own_checkpoints import OwnCheckpoint, Remarks, modified, warn_if_unreadable
 from ..training import TrainerSession, wrapped
 
@@ -69,6 +71,15 @@ class Saves:
         return bool(self._trainer.strategy.broadcast(str(path) in self._repeated))
 
 
+def loading_with_permits(trainer: Any, training: TrainerSession) -> contextlib.AbstractContextManager[None]:
+    """Returns a context in which a checkpoint that Lightning loads can call only what a snapshot could."""
+    def load_checkpoint(plain: Callable[..., Any], *args: Any, **named: Any) -> Any:
+        with wrapped(torch, "load", lambda load, *args, **named: load_file(load, training.permits, *args, **named)):
+            return plain(*args, **named)
+
+    return wrapped(trainer.strategy, "load_checkpoint", load_checkpoint)
+
+
 def remember_callbacks_without_folder(trainer: Any) -> None:
     _without_folder.update({id(one): one for one in callbacks_without_folder(trainer)})
 
@@ -94,7 +105,7 @@ def list_checkpoints(folders: list[str]) -> dict[str, int]:
     return dict(sorted(times.items(), key=lambda item: -item[1]))
 
 
-def inspect_checkpoint(weights_only: bool, path: str, remarks: Remarks) -> OwnCheckpoint | None:
+def inspect_checkpoint(path: str, remarks: Remarks) -> OwnCheckpoint | None:
     """Returns the checkpoint's step, or None if the checkpoint is only partly written or has only weights.
 
     The note "saving" holds a checkpoint's step from its save until the next snapshot has been attempted. Such a
@@ -105,7 +116,9 @@ def inspect_checkpoint(weights_only: bool, path: str, remarks: Remarks) -> OwnCh
     if not file or not zipfile.is_zipfile(file):
         return None
     try:
-        checkpoint = torch.load(str(file), map_location="cpu", mmap=True, weights_only=weights_only)
+        with zipfile.ZipFile(file) as archive:
+            (name,) = (one for one in archive.namelist() if one.partition("/")[2] == "data.pkl")
+            checkpoint = dict(Inspection(archive.read(name)).values[0])
     # Unpickling may raise anything. Skip this checkpoint, since a snapshot or an older checkpoint may still load.
     except Exception:
         return None

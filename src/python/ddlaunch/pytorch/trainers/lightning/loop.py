@@ -34,7 +34,7 @@ class Hooks:
         self._until_loaded = contextlib.ExitStack()
         loggers = [one for one in trainer.loggers if isinstance(one, lightning.loggers.CSVLogger)]
         self._is_continued = training.has_snapshot or bool(training.checkpoint and training.is_continued)
-        self._logs = [CsvLog(one, self._kept.get("logs", {}).get(number), self._is_continued)
+        self._logs = [CsvLog(one, self._kept.get("logs", {}).get(number), self._is_continued, training.permits)
                       for number, one in enumerate(loggers) if own_rank() == 0]
         self._has_ended = self._stops_within_epoch = False
         self._step = -1

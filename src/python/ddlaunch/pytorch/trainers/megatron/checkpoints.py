@@ -8,9 +8,10 @@ from typing import Any
 
 import torch
 
+from ...state.permits import Permits
 from ..own_checkpoints import OwnCheckpoint, Remarks, warn_if_unreadable
 from ..start import Call
-from .settings import overridden, setting
+from .settings import all_settings, overridden, setting
 
 # Megatron writes a checkpoint's step into this file once the checkpoint is complete.
 _TRACKER = "latest_checkpointed_iteration.txt"
@@ -27,7 +28,7 @@ def describe(chunks: list[Any]) -> Call:
     return Call(output=save, directory=setting("non_persistent_local_ckpt_dir"), model=model,
                 device=next(model.parameters()).device, checkpoint=None if wants_newest else load,
                 wants_newest=wants_newest, list_checkpoints=lambda _: _list_checkpoints(save), inspect=_inspect,
-                subjects=(), keeps_saved_rates=False)
+                subjects=(), keeps_saved_rates=False, permits=Permits.of_program(chunks, all_settings()))
 
 
 def resuming_from(folder: str, **more: Any) -> contextlib.AbstractContextManager[None]:

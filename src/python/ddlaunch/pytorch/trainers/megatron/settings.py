@@ -25,6 +25,11 @@ def setting(name: str) -> Any:
     return None
 
 
+def all_settings() -> list[Any]:
+    """Returns the values of all settings. Megatron saves them with its state, and some are classes or functions."""
+    return [value for owner in _owners() for value in vars(owner).values()]
+
+
 @contextlib.contextmanager
 def overridden(**values: Any) -> Iterator[None]:
     """Overrides these settings inside the `with` block, in both the arguments and the run config."""
