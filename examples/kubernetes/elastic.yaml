@@ -69,12 +69,13 @@ spec:
         - --nnodes=2:4
         - --nproc-per-node=1  # with GPUs: gpu
         - --rdzv-endpoint=elastic-0.elastic:29400
-        - --rdzv-id=$(JOB_UID)
+        - --rdzv-id=elastic
         - --metrics-port=0.0.0.0:9400
         - train.py
         - --checkpoint=/checkpoints/model.pt
         env:
-        - name: JOB_UID  # keeps pods of another Job out, also of an earlier one with this name
+        # Only this Job's pods can join. Anyone who can read the pods can read this token too; a Secret is safer.
+        - name: DDLAUNCH_TOKEN
           valueFrom:
             fieldRef: {fieldPath: "metadata.labels['batch.kubernetes.io/controller-uid']"}
         ports:

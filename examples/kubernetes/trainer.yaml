@@ -53,7 +53,7 @@ spec:
                 - name: node
                   image: ddlaunch-train:1
                   env:
-                  - name: PET_RDZV_ID
+                  - name: DDLAUNCH_TOKEN  # Only the pods of this job can join it.
                     valueFrom:
                       fieldRef: {fieldPath: "metadata.labels['batch.kubernetes.io/controller-uid']"}
                   volumeMounts:

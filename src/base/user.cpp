@@ -23,9 +23,8 @@ bool is_same_user(const User& one, const User& other) {
 }
 
 bool is_admitted(const User& user, const Users& users) {
-    return users.empty() || std::any_of(users.begin(), users.end(), [&user](const User& one) {
-               return one.name == kAnyUser || is_same_user(one, user);
-           });
+    return std::any_of(users.begin(), users.end(),
+                       [&user](const User& one) { return one.name == kAnyUser || is_same_user(one, user); });
 }
 
 std::string user_text(const User& user) {

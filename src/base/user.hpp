@@ -1,7 +1,7 @@
 // Identifies the user who runs an agent or a command, and decides whether two users are the same person.
 //
-// Each process reports its own user, and nobody verifies that. So these checks prevent mistakes, but not attacks. The
-// functions do no I/O.
+// A user's name serves messages, and the comparison with the accounts that may use the workers' store. The functions do
+// no I/O.
 #pragma once
 
 #include <cstdint>
@@ -27,7 +27,7 @@ inline constexpr std::string_view kAnyUser = "*";
 // Compares two users by name if both have one, since hosts may number their users differently. Otherwise it compares
 // their uids.
 [[nodiscard]] bool is_same_user(const User& one, const User& other);
-// Whether `user` is one of the allowed `users`. An empty list allows everybody.
+// Whether `user` is one of the allowed `users`.
 [[nodiscard]] bool is_admitted(const User& user, const Users& users);
 
 // Returns the user's name for messages, such as "ann", or "user 1000" if only the uid is known.

@@ -26,7 +26,6 @@
 #include "plan/program/python_call.hpp"
 #include "plan/program/python_choice.hpp"
 #include "plan/quoted.hpp"
-#include "plan/secrets.hpp"
 #include "plan/shell_words.hpp"
 
 namespace ddl::cli {
@@ -193,7 +192,7 @@ Result<Command> parse_accelerate(std::vector<std::string> words, const plan::Req
 
 Result<Command> parse_ft_launcher(const std::vector<std::string>& words, plan::Requested own,
                                   const std::vector<std::string>& environment, const plan::YamlSource& yaml) {
-    own.command_line = plan::typed_again(own) + " ft_launcher " + plan::command_line(plan::without_secrets(words));
+    own.command_line = plan::typed_again(own) + " ft_launcher " + plan::command_line(words);
     plan::FtFlags flags;
     Result<plan::Requested> requested = read_arguments(
         words, std::move(own),

@@ -91,7 +91,7 @@ Result<std::vector<JobAddress>> find_by_start(const plan::AskJob& wish, bool of_
     return fail("the ids of several running jobs begin with " + wish.job + ": " + names_of(jobs));
 }
 
-control::Request request_of(const plan::AskJob& wish, const plan::HostFacts& host, const std::string& token) {
+control::Request request_of(const plan::AskJob& wish, const plan::HostFacts& host) {
     control::Command command = control::GetStatus{wish.sample.value_or(Duration::zero()), wish.stacks || wish.sample};
     if (wish.verb == "stop") {
         command = control::StopJob{};
@@ -102,8 +102,7 @@ control::Request request_of(const plan::AskJob& wish, const plan::HostFacts& hos
     } else if (wish.verb == "resize") {
         command = control::ResizeJob{wish.nodes};
     }
-    const User user = host.user();
-    return {command, user_text(user) + " on " + host.host_name, user, wish.job_id, token};
+    return {command, user_text(host.user()) + " on " + host.host_name, wish.job_id};
 }
 
 std::string status_text(const wire::JobStatus& status, const plan::AskJob& wish) {
@@ -222,16 +221,11 @@ int restart_job(const JobAddress& job, const control::Request& request, const pl
 }  // namespace
 
 int perform(const plan::AskJob& wish, const plan::HostFacts& host) {
-    const auto token =
-        plan::find_token_or_standard(wish.token_file.empty() ? std::nullopt : std::optional(wish.token_file), host);
-    if (!token) {
-        return complain(token.error());
-    }
     if (plan::lookup(host.environment, kRelayVariable).found) {
-        serve_relay(token->text, host.environment);
+        serve_relay(host.environment);
         return 0;
     }
-    const control::Request request = request_of(wish, host, token->text);
+    const control::Request request = request_of(wish, host);
     const bool root_lists = host.user_id == 0 && !request.steers() && !wish.watch && !wish.stacks && !wish.sample;
     Result<std::vector<JobAddress>> jobs = find_jobs(wish, root_lists);
     Result<EndedJobs> ended = EndedJobs{};
@@ -243,8 +237,13 @@ int perform(const plan::AskJob& wish, const plan::HostFacts& host) {
     if (!jobs) {
         return not_running(wish, ended, jobs.error().message, jobs.error().remedy_bytes);
     }
-    for (JobAddress& job : *jobs) {
-        job.may_lack_token = token->is_standard;
+    if (!jobs->front().endpoints.empty()) {
+        const auto token =
+            plan::find_token_or_standard(wish.token_file.empty() ? std::nullopt : std::optional(wish.token_file), host);
+        if (!token) {
+            return complain(token.error());
+        }
+        jobs->front().token = token->text;
     }
     if (jobs->size() > 1 && (request.steers() || wish.watch)) {
         return not_done(wish, "several jobs run here; give the id or the endpoint of one: " + names_of(*jobs));

@@ -11,6 +11,7 @@
 #include <cstdio>
 #include <string_view>
 
+#include "base/secrets.hpp"
 #include "base/text.hpp"
 #include "commands/subcommands.hpp"
 #include "net/http_module.hpp"
@@ -20,7 +21,6 @@
 #include "os/system_facts.hpp"
 #include "os/topology.hpp"
 #include "plan/program/program_choice.hpp"
-#include "plan/secrets.hpp"
 
 namespace ddl::commands {
 namespace {
@@ -198,7 +198,7 @@ void say_variables(const std::vector<std::string>& environment) {
                             std::any_of(kPrefixes.begin(), kPrefixes.end(),
                                         [name](std::string_view prefix) { return name.starts_with(prefix); });
         if (wanted && equals != std::string::npos) {
-            lines.push_back(std::string(name) + "=" + plan::without_secret(name, variable.substr(equals + 1)));
+            lines.push_back(std::string(name) + "=" + without_secret(name, variable.substr(equals + 1)));
         }
     }
     std::sort(lines.begin(), lines.end());

@@ -16,8 +16,8 @@
 #include "base/text.hpp"
 #include "commands/slurm/slurm_jobs.hpp"
 #include "net/agent_sessions.hpp"
+#include "net/keys.hpp"
 #include "net/timer.hpp"
-#include "net/token_credentials.hpp"
 #include "os/host.hpp"
 #include "os/unix_socket.hpp"
 #include "plan/flags/grammar.hpp"
@@ -73,10 +73,7 @@ bool take_answer(control::Reader& reader, const wire::Message& message, JobAnswe
     return !reply || reply->has_value();
 }
 
-JobAnswer ask_here(const JobAddress& job, control::Request request) {
-    if (!job.other_user.empty()) {
-        request.token.clear();
-    }
+JobAnswer ask_here(const JobAddress& job, const control::Request& request) {
     const Expected<os::Fd, NoAnswer> agent = call_agent(job.socket, !job.other_user.empty(), patience_for(request));
     if (!agent) {
         return unexpected<NoAnswer>(agent.error());
@@ -103,14 +100,13 @@ JobAnswer ask_here(const JobAddress& job, control::Request request) {
     return answer;
 }
 
-JobAnswer ask_at(const JobAddress& job, const plan::Endpoint& endpoint, control::Request request) {
-    Result<std::shared_ptr<const wire::Credentials>> credentials = nullptr;
-    if (const std::string token = std::exchange(request.token, ""); !token.empty()) {
-        credentials = net::token_credentials(token, request.job_id);
+JobAnswer ask_at(const JobAddress& job, const plan::Endpoint& endpoint, const control::Request& request) {
+    if (const Result<void> loaded = net::load_encryption(); !loaded) {
+        return no_answer(loaded.error().message, false);
     }
-    if (!credentials) {
-        return no_answer(credentials.error().message, false);
-    }
+    const auto keys = std::make_shared<net::Keys>();
+    keys->token = job.token;
+    keys->has_public_key = true;
     const bool may_be_id = job.name.find_first_of(":.,") == std::string::npos;
     const std::string nobody =
         (may_be_id ? "\"" + job.name + "\" is not the id of a job that runs here; if it is a host, " : "") +
@@ -146,14 +142,13 @@ JobAnswer ask_at(const JobAddress& job, const plan::Endpoint& endpoint, control:
                                              : "if the job has not ended, try it on one of its nodes";
         give_up(nobody + " (" + why + "); " + advice, !nobody_listens);
     };
-    callbacks.refused = [&](const std::string& why, bool other_job) {
-        answer = unexpected<NoAnswer>(NoAnswer{why, false, !other_job});
-        end();
+    callbacks.refused = [&](const std::string& why) {
+        give_up(why, false);
     };
     net::Timer limit(loop);
     limit.start(patience_for(request), end);
     link = std::make_unique<net::AgentLink>(loop, std::vector<net::LinkTarget>{{endpoint.host, endpoint.port}},
-                                            std::move(callbacks), *credentials);
+                                            std::move(callbacks), keys);
     loop.run();
     return answer;
 }
@@ -246,11 +241,6 @@ JobAnswer ask_job(const JobAddress& address, const control::Request& request) {
     for (auto endpoint = address.endpoints.begin(); !answer && endpoint != address.endpoints.end(); ++endpoint) {
         const bool one_is_silent = answer.error().may_be_there;
         answer = ask_at(address, *endpoint, request);
-        if (!answer && answer.error().lacks_token && address.may_lack_token) {
-            control::Request without_token = request;
-            without_token.token.clear();
-            answer = ask_at(address, *endpoint, std::move(without_token));
-        }
         if (!answer && one_is_silent) {
             answer = no_answer(answer.error().message, true);
         }

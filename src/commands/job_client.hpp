@@ -19,8 +19,6 @@ namespace ddl::commands {
 struct NoAnswer {
     std::string message;
     bool may_be_there = false;  // Whether the agent may still exist, and is only frozen, busy or unreachable.
-    // Whether the request failed because it uses a token, while the job has no token.
-    bool lacks_token = false;
 };
 using JobAnswer = Expected<control::Body, NoAnswer>;
 
@@ -30,8 +28,7 @@ struct JobAddress {
     std::string name{};  // The job's name as it appears in messages.
     // The job's owner, as in "user 1001". It is empty if the job belongs to the calling user.
     std::string other_user{};
-    // If this is true and the job turns out to have no token, the request is repeated without a token.
-    bool may_lack_token = false;
+    std::string token{};                                        // The user's token, for the endpoints. It may be empty.
     std::function<JobAnswer(const control::Request&)> relay{};  // sends a request to an agent through srun
 };
 
@@ -51,7 +48,7 @@ struct FoundAgent {
 [[nodiscard]] Result<std::vector<JobAddress>> find_jobs(const plan::AskJob& wish, bool of_all_users);
 
 // Sends `request` to the job and waits for the reply. A successful result always holds the type of reply that belongs
-// to the request. Over the network, the client proves that it knows the request's token, but never sends the token.
+// to the request. Over the network, the client proves that it knows the address's token, but never sends it.
 [[nodiscard]] JobAnswer ask_job(const JobAddress& address, const control::Request& request);
 
 }  // namespace ddl::commands

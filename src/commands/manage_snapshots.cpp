@@ -18,7 +18,6 @@
 #include "base/text.hpp"
 #include "commands/export_snapshot.hpp"
 #include "commands/subcommands.hpp"
-#include "plan/secrets.hpp"
 #include "plan/typed_text.hpp"
 #include "run/views/view_text.hpp"
 #include "state/pieces/part_file.hpp"
@@ -103,15 +102,6 @@ bool is_abandoned(const wire::SnapshotId& id, const std::optional<state::Trainin
 // Whether the snapshot is marked as rejected because the program has failed to load it. A resume skips such a snapshot.
 bool is_marked_as_rejected(const wire::SnapshotId& id, const state::TrainingFiles& files) {
     return std::ranges::count(files.others, wire::failed_loads_name(id, wire::kMaxFailedLoads)) > 0;
-}
-
-// Returns the training's description with secrets hidden. The identity is free text chosen by the user, so the whole
-// identity is hidden if any word in it suggests a secret.
-state::Description shown_description(const std::optional<state::TrainingRecord>& record) {
-    state::Description shown = record ? record->description : state::Description();
-    shown.identity = plan::without_secret(shown.identity, shown.identity);
-    shown.arguments = plan::without_secrets(std::move(shown.arguments));
-    return shown;
 }
 
 std::vector<std::string> remarks_on(const wire::SnapshotId& id, const state::TrainingFiles& files,
@@ -213,7 +203,7 @@ public:
         for (const auto& [key, files] : trainings_) {
             const std::optional<state::TrainingRecord> record = read_record(files);
             const std::string name = wire::training_name(key);
-            const std::string command = record ? command_of(shown_description(record)) : "(unknown)";
+            const std::string command = record ? command_of(record->description) : "(unknown)";
             if (files.is_finished) {
                 rows.push_back({"-", age_of(time_of(files.record)), "-", "-", "finished", name, command});
             }
@@ -240,7 +230,7 @@ public:
                      id.world_size, stored.missing == 0 ? "true" : "false", stored.missing,
                      array_of_literals(remarks_on(id, files, record))}));
             }
-            const state::Description shown = shown_description(record);
+            const state::Description shown = record ? record->description : state::Description();
             trainings.push_back(run::filled(
                 R"({"name":"{}","identity":{},"command":{},"array_task":{},"finished":{},"snapshots":[{}]})",
                 {wire::training_name(key), literal_or_null(shown.identity), array_of_literals(shown.arguments),

@@ -32,8 +32,8 @@
 #include "os/signals.hpp"
 #include "os/system_facts.hpp"
 #include "plan/make_plan.hpp"
+#include "run/access/worker_keys.hpp"
 #include "run/children/children.hpp"
-#include "run/worker_keys.hpp"
 #include "worker/tls_keys.hpp"
 
 namespace ddl::commands {

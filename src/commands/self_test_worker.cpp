@@ -28,7 +28,7 @@
 #include "net/socket.hpp"
 #include "os/clock.hpp"
 #include "os/module.hpp"
-#include "run/worker_keys.hpp"
+#include "run/access/worker_keys.hpp"
 #include "worker/store_service.hpp"
 
 namespace ddl::commands {

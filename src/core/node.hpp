@@ -53,9 +53,6 @@ public:
     [[nodiscard]] std::optional<PeerId> member_at(const std::string& address) const;  // likewise
     // Returns the round that the coordinator here has opened, or {0,0} if it has none in progress.
     [[nodiscard]] Generation coordinated_round() const;
-    [[nodiscard]] Users job_users() const {
-        return agent_.job_users();
-    }
     [[nodiscard]] wire::JobAccount account(Instant now) const {  // as this node knows it
         return agent_.account(now);
     }

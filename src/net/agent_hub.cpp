@@ -12,9 +12,9 @@
 #include "net/refusals.hpp"
 #include "net/silence.hpp"
 #include "net/timer.hpp"
-#include "net/token_credentials.hpp"
 #include "os/clock.hpp"
 #include "wire/first_bytes.hpp"
+#include "wire/release.hpp"
 
 namespace ddl::net {
 namespace {
@@ -28,16 +28,13 @@ constexpr std::size_t kConnectionsPerAgent = 3;          // its session, its sen
 constexpr std::size_t kMaxStrangersBytes = 32U << 20U;   // the largest status has half of that
 constexpr std::size_t kBytesPerConnection = 16U << 10U;  // of a handshake and a hello
 
-// What an agent hears that proves nothing.
-std::string missing_proof(char kind) {
-    return kind == wire::kByMunge
-               ? "the job's nodes authenticate with MUNGE, but this node does not; give all nodes the same "
-                 "DDLAUNCH_TOKEN"
-               : "the job has a token, but this node has none; pass the job's token with --token-file or "
-                 "DDLAUNCH_TOKEN";
-}
+constexpr const char* kOfOtherRelease = "runs another release; install the same ddlaunch release on all nodes";
 
 }  // namespace
+
+std::string lacks_token(const wire::Keyring& keyring) {
+    return "does not have this job's token, and was told: " + keyring.remedy();
+}
 
 struct AgentHub::Impl {
     // A connection of which is not known yet what it is.
@@ -51,7 +48,7 @@ struct AgentHub::Impl {
     };
 
     Loop& loop;
-    std::shared_ptr<const wire::Credentials> credentials;  // none: no agent proves anything
+    std::shared_ptr<const wire::Keyring> keyring;
     Duration first_message_limit;
     std::shared_ptr<const HubCallbacks> callbacks;
     std::unique_ptr<Listener> listener;
@@ -64,10 +61,9 @@ struct AgentHub::Impl {
     std::uint64_t last_newcomer = 0;
     std::uint32_t last_peer = 0;
 
-    Impl(Loop& a_loop, HubCallbacks a_callbacks, std::shared_ptr<const wire::Credentials> the_credentials,
-         Duration limit)
+    Impl(Loop& a_loop, HubCallbacks a_callbacks, std::shared_ptr<const wire::Keyring> the_keyring, Duration limit)
         : loop(a_loop),
-          credentials(std::move(the_credentials)),
+          keyring(std::move(the_keyring)),
           first_message_limit(limit),
           callbacks(std::make_shared<const HubCallbacks>(std::move(a_callbacks))),
           sessions(a_loop, callbacks, limit) {
@@ -84,9 +80,11 @@ struct AgentHub::Impl {
     [[nodiscard]] std::vector<std::uint64_t> store_clients_of(const std::string& address);
     void hand_over(const std::vector<std::uint64_t>& ids);
     void limit_time(std::uint64_t id);
+    void refuse_plain_session(std::uint64_t id);
     void begin_proof(std::uint64_t id);
     void prove(std::uint64_t id, std::string_view bytes);
     void refuse(std::uint64_t id, std::string last_words, const std::string& fault);
+    void report_refusal(const std::string& address, const std::string& fault);
 };
 
 AgentHub::Impl::~Impl() {
@@ -171,14 +169,7 @@ void AgentHub::Impl::sniff(std::uint64_t id, std::string_view bytes) {
             limit_time(id);
             break;
         case wire::FirstBytes::kAgentSession:
-            if (credentials != nullptr) {
-                refuse(id, wire::encode(wire::Refused{missing_proof(credentials->kind)}),
-                       std::string(wire::proves_nothing(credentials->kind)));
-            } else {
-                const Newcomer agent = std::move(newcomers.extract(found).mapped());
-                const std::string first_bytes = agent.bytes.substr(wire::kSessionMagic.size());
-                sessions.begin(agent.peer, agent.connection, agent.address, first_bytes);
-            }
+            refuse_plain_session(id);
             break;
         case wire::FirstBytes::kProvenSession:
             begin_proof(id);
@@ -205,33 +196,57 @@ void AgentHub::Impl::limit_time(std::uint64_t id) {
     }
 }
 
-void AgentHub::Impl::begin_proof(std::uint64_t id) {
-    if (credentials == nullptr) {
-        const std::string& bytes = newcomers.at(id).bytes;
-        const char kind = bytes.size() > wire::kProvenSessionMagic.size() ? bytes[wire::kProvenSessionMagic.size()] : 0;
-        refuse(id, std::string(1, wire::kNoProofs), std::string(wire::proves_too_much(kind)));
+// Only other releases open sessions without a handshake. An agent that gets `refused` exits, so one that has been in a
+// round is merely disconnected: it is looking for its own coordinator, and its job goes on.
+void AgentHub::Impl::refuse_plain_session(std::uint64_t id) {
+    constexpr std::size_t kMaxHelloBytes = 64U << 10U;
+    limit_time(id);
+    const std::string& bytes = newcomers.at(id).bytes;
+    wire::MessageReader reader;
+    reader.feed(std::string_view(bytes).substr(wire::kSessionMagic.size()));
+    const auto message = reader.next();
+    if (message && !*message && bytes.size() < kMaxHelloBytes) {
         return;
     }
+    if (!message || !*message) {
+        forget(id);
+        return;
+    }
+    const auto* hello = std::get_if<wire::Hello>(&**message);
+    const bool is_newcomer =
+        hello != nullptr ? !hello->knows_a_round() : std::holds_alternative<wire::ControlChunk>(**message);
+    const wire::Refused refused{wire::release_mismatch("this node", "", "the job").line()};
+    refuse(id, is_newcomer ? wire::encode(refused) : "", kOfOtherRelease);
+}
+
+void AgentHub::Impl::begin_proof(std::uint64_t id) {
     limit_time(id);
     Newcomer& newcomer = newcomers.at(id);
-    newcomer.handshake = std::make_unique<wire::Handshake>(wire::Handshake::Role::kAnswers, credentials, fresh_nonce());
+    newcomer.handshake = std::make_unique<wire::Handshake>(keyring);
     prove(id, std::string_view(newcomer.bytes).substr(wire::kProvenSessionMagic.size()));
 }
 
 void AgentHub::Impl::prove(std::uint64_t id, std::string_view bytes) {
     Newcomer& newcomer = newcomers.at(id);
     wire::HandshakeStep step = newcomer.handshake->receive(bytes);
+    if (step.end == wire::HandshakeEnd::kNoHandshake) {
+        forget(id);
+        return;
+    }
     if (step.end && *step.end != wire::HandshakeEnd::kProven) {
-        refuse(id, std::move(step.reply), newcomer.handshake->explain(*step.end));
+        const bool has_other_keys = *step.end == wire::HandshakeEnd::kNoCommonKey;
+        refuse(id, std::move(step.reply), has_other_keys ? lacks_token(*keyring) : kOfOtherRelease);
         return;
     }
     newcomer.connection->send(std::move(step.reply));
     if (step.end) {
         const Newcomer agent = std::move(newcomers.extract(id).mapped());
+        const wire::KeyKind kind = agent.handshake->kind();
         agent.connection->encrypt_with(agent.handshake->take_cipher());
-        agent.connection->trust();
-        const std::string first_bytes = agent.handshake->rest();
-        sessions.begin(agent.peer, agent.connection, agent.address, first_bytes);
+        if (kind != wire::KeyKind::kMeeting && kind != wire::KeyKind::kPublic) {
+            agent.connection->trust();
+        }
+        sessions.begin(agent.peer, agent.connection, agent.address, kind, agent.handshake->rest());
     }
 }
 
@@ -240,7 +255,11 @@ void AgentHub::Impl::refuse(std::uint64_t id, std::string last_words, const std:
     const Newcomer refused = std::move(newcomers.extract(id).mapped());
     refused.connection->send(std::move(last_words));
     refused.connection->close_when_sent();
-    const auto line = refusals.count_agent(refused.address, listener->port(), fault);
+    report_refusal(refused.address, fault);
+}
+
+void AgentHub::Impl::report_refusal(const std::string& address, const std::string& fault) {
+    const auto line = refusals.count_agent(address, listener->port(), fault);
     if (line && callbacks->warn) {
         const auto keep = callbacks;
         keep->warn(*line);
@@ -277,13 +296,13 @@ void AgentHub::Impl::hand_over(const std::vector<std::uint64_t>& ids) {
 }
 
 Result<std::unique_ptr<AgentHub>> AgentHub::listen(Loop& loop, std::uint16_t port, HubCallbacks callbacks,
-                                                   std::shared_ptr<const wire::Credentials> credentials,
+                                                   std::shared_ptr<const wire::Keyring> keyring,
                                                    Duration first_message_limit) {
     auto listener = Listener::bind(loop, Reach::kEverywhere, port, true);
     if (!listener.has_value()) {
         return unexpected(listener.error());
     }
-    auto impl = std::make_unique<Impl>(loop, std::move(callbacks), std::move(credentials), first_message_limit);
+    auto impl = std::make_unique<Impl>(loop, std::move(callbacks), std::move(keyring), first_message_limit);
     impl->listener = std::move(*listener);
     auto opened = impl->listener->open(
         {.accepted = [hub = impl.get()](os::Fd fd, const std::string& address) { hub->accept(std::move(fd), address); },
@@ -328,6 +347,13 @@ void AgentHub::send(PeerId peer, const wire::Message& message) {
 
 void AgentHub::drop(PeerId peer) {
     impl_->sessions.drop(peer);
+}
+
+void AgentHub::refuse(PeerId peer, const std::string& address, const std::string& fault) {
+    drop(peer);
+    if (!fault.empty()) {
+        impl_->report_refusal(address, fault);
+    }
 }
 
 bool AgentHub::idle() const {

@@ -7,8 +7,8 @@
 #include "net/connection.hpp"
 #include "net/connector.hpp"
 #include "net/timer.hpp"
-#include "net/token_credentials.hpp"
 #include "wire/first_bytes.hpp"
+#include "wire/release.hpp"
 
 namespace ddl::net {
 namespace {
@@ -22,10 +22,6 @@ constexpr auto kConnectLimit = std::chrono::seconds(2);  // a host that drops pa
 constexpr auto kProofLimit = std::chrono::seconds(10);
 constexpr std::size_t kMaxUnsentLinkBytes = 16U << 20U;
 constexpr std::size_t kStrangersWords = 64;
-
-std::string magic() {
-    return {wire::kSessionMagic.begin(), wire::kSessionMagic.end()};
-}
 
 }  // namespace
 
@@ -43,7 +39,8 @@ struct AgentLink::Impl {
     std::vector<std::string> reasons;  // why each address failed
     std::unique_ptr<Connector> connector;
     std::shared_ptr<Connection> connection;
-    std::shared_ptr<const wire::Credentials> credentials;
+    std::shared_ptr<const wire::Keyring> keyring;
+    wire::Peer server;
     std::unique_ptr<wire::Handshake> handshake;  // until the session is open
     Timer proof_limit;
     wire::MessageReader reader;
@@ -56,12 +53,13 @@ struct AgentLink::Impl {
     std::shared_ptr<bool> alive = std::make_shared<bool>(true);
 
     Impl(Loop& a_loop, std::vector<LinkTarget> the_targets, LinkCallbacks a_callbacks,
-         std::shared_ptr<const wire::Credentials> the_credentials)
+         std::shared_ptr<const wire::Keyring> the_keyring, wire::Peer the_server)
         : loop(a_loop),
           targets(std::move(the_targets)),
           callbacks(std::make_shared<const LinkCallbacks>(std::move(a_callbacks))),
           pause(a_loop),
-          credentials(std::move(the_credentials)),
+          keyring(std::move(the_keyring)),
+          server(the_server),
           proof_limit(a_loop) {
     }
     ~Impl();
@@ -75,6 +73,8 @@ struct AgentLink::Impl {
     void prove(std::string_view bytes);
     void open();
     void unproven(const std::string& why);
+    void refused(const std::string& why);
+    void on_key_refused(const wire::KeyRefused& refusal);
     void read(std::string_view bytes);
     void lost(const std::string& why);
     void no_agent();
@@ -82,6 +82,16 @@ struct AgentLink::Impl {
     void pause_then_try();
     [[nodiscard]] const std::string& host() const {
         return targets[target].host;
+    }
+    [[nodiscard]] std::string no_answer() const {
+        return target_text() + ": connected, but no answer (is it ddlaunch that listens there, and does it run?)";
+    }
+    [[nodiscard]] std::string stranger() const {
+        return (targets.size() > 1 ? target_text() + ": " : "") + wire::describe_stranger(first_bytes);
+    }
+    [[nodiscard]] std::string needs_token(const std::string& remedy) const {
+        return "the job at " + target_text() + " admits only nodes and commands with its token; if it is your job, " +
+               printable(remedy);
     }
     [[nodiscard]] std::string target_text() const {
         return host_and_port(targets[target].host, targets[target].port);
@@ -144,14 +154,9 @@ void AgentLink::Impl::connected(os::Fd fd) {
                            [this](const std::string& why) {
                                lost(why);
                            }});
-    if (credentials == nullptr) {
-        connection->send(magic());
-        open();
-        return;
-    }
-    handshake = std::make_unique<wire::Handshake>(wire::Handshake::Role::kDials, credentials, fresh_nonce());
+    handshake = std::make_unique<wire::Handshake>(keyring, server);
     connection->send(handshake->greeting());
-    proof_limit.start(kProofLimit, [this] { unproven("the agent at " + target_text() + " does not answer"); });
+    proof_limit.start(kProofLimit, [this] { unproven(no_answer()); });
 }
 
 void AgentLink::Impl::open() {
@@ -164,12 +169,16 @@ void AgentLink::Impl::open() {
 void AgentLink::Impl::prove(std::string_view bytes) {
     wire::HandshakeStep step = handshake->receive(bytes);
     connection->send(std::move(step.reply));
-    if (!step.end) {
-        return;
-    }
-    const std::weak_ptr<bool> still = alive;
-    if (*step.end == wire::HandshakeEnd::kProven) {
+    if (step.end == wire::HandshakeEnd::kNoCommonKey) {
+        refused(needs_token(handshake->remedy()));
+    } else if (step.end == wire::HandshakeEnd::kOtherRelease) {
+        refused(wire::release_mismatch("the agent at " + target_text(), "", "this node").line());
+    } else if (step.end == wire::HandshakeEnd::kNoHandshake) {
+        unproven(stranger());
+    } else if (step.end) {
         proof_limit.cancel();
+        first_bytes.clear();
+        const std::weak_ptr<bool> still = alive;
         const auto done = std::move(handshake);
         const auto session = connection;
         session->encrypt_with(done->take_cipher());
@@ -177,14 +186,32 @@ void AgentLink::Impl::prove(std::string_view bytes) {
         if (!still.expired() && session == connection) {
             read(done->rest());
         }
-        return;
     }
-    const std::string why = "the agent at " + target_text() + " " + handshake->explain(*step.end);
-    const bool other_job = *step.end != wire::HandshakeEnd::kNoSecret;
+}
+
+void AgentLink::Impl::refused(const std::string& why) {
+    const std::weak_ptr<bool> still = alive;
     const auto keep = callbacks;
     unproven(why);
-    if (!still.expired() && *step.end != wire::HandshakeEnd::kNoHandshake && keep->refused) {
-        keep->refused(why, other_job);
+    if (!still.expired() && keep->refused) {
+        keep->refused(why);
+    }
+}
+
+// The session was open, so its owner must first hear that it has ended. An owner that was redirected here then gives up
+// this link, and must still hear of the refusal.
+void AgentLink::Impl::on_key_refused(const wire::KeyRefused& refusal) {
+    const std::string why = refusal.may_retry ? "the job at " + target_text() + " still has a node in this node's place"
+                                              : needs_token(refusal.remedy);
+    const std::weak_ptr<bool> still = alive;
+    const auto keep = callbacks;
+    std::exchange(connection, nullptr)->close();
+    keep->down(why);
+    if (!still.expired() && !closing) {
+        try_failed(why);
+    }
+    if (!refusal.may_retry && keep->refused) {
+        keep->refused(why);
     }
 }
 
@@ -192,12 +219,16 @@ void AgentLink::Impl::prove(std::string_view bytes) {
 void AgentLink::Impl::unproven(const std::string& why) {
     proof_limit.cancel();
     handshake.reset();
-    connection->close();
-    connection.reset();
+    if (connection != nullptr) {
+        std::exchange(connection, nullptr)->close();
+    }
     try_failed(why);
 }
 
 void AgentLink::Impl::read(std::string_view bytes) {
+    if (!spoke) {
+        first_bytes += bytes.substr(0, kStrangersWords - std::min(first_bytes.size(), kStrangersWords));
+    }
     if (handshake != nullptr) {
         prove(bytes);
         return;
@@ -205,9 +236,6 @@ void AgentLink::Impl::read(std::string_view bytes) {
     const auto keep = callbacks;
     const auto session = connection;
     const std::weak_ptr<bool> still = alive;
-    if (!spoke) {
-        first_bytes += bytes.substr(0, kStrangersWords - std::min(first_bytes.size(), kStrangersWords));
-    }
     reader.feed(bytes);
     while (!still.expired() && !closing && session == connection) {
         auto message = reader.next();
@@ -217,6 +245,10 @@ void AgentLink::Impl::read(std::string_view bytes) {
             return;
         }
         if (!message->has_value()) {
+            return;
+        }
+        if (const auto* refusal = std::get_if<wire::KeyRefused>(&**message)) {
+            on_key_refused(*refusal);
             return;
         }
         spoke = true;
@@ -229,7 +261,7 @@ void AgentLink::Impl::read(std::string_view bytes) {
 
 void AgentLink::Impl::lost(const std::string& why) {
     if (handshake != nullptr) {
-        unproven(target_text() + ": " + why);
+        unproven(stranger());
         return;
     }
     failed = connection->has_failed();
@@ -246,7 +278,7 @@ void AgentLink::Impl::lost(const std::string& why) {
 }
 
 void AgentLink::Impl::no_agent() {
-    const std::string why = (targets.size() > 1 ? target_text() + ": " : "") + wire::describe_stranger(first_bytes);
+    const std::string why = stranger();
     const auto keep = callbacks;
     const std::weak_ptr<bool> still = alive;
     keep->down(why);
@@ -277,8 +309,8 @@ void AgentLink::Impl::pause_then_try() {
 }
 
 AgentLink::AgentLink(Loop& loop, std::vector<LinkTarget> targets, LinkCallbacks callbacks,
-                     std::shared_ptr<const wire::Credentials> credentials)
-    : impl_(std::make_unique<Impl>(loop, std::move(targets), std::move(callbacks), std::move(credentials))) {
+                     std::shared_ptr<const wire::Keyring> keyring, wire::Peer server)
+    : impl_(std::make_unique<Impl>(loop, std::move(targets), std::move(callbacks), std::move(keyring), server)) {
     impl_->begin_try();
 }
 
@@ -320,8 +352,7 @@ void AgentLink::look_further() {
         impl_->target = (impl_->target + 1) % impl_->targets.size();
         impl_->pause_then_try();
     } else {
-        impl_->try_failed(impl_->target_text() + ": connected, but no answer (is it ddlaunch that listens there, and " +
-                          "does it run?)");
+        impl_->try_failed(impl_->no_answer());
     }
 }
 

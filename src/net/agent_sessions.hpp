@@ -2,9 +2,9 @@
 //
 // AgentHub is the rendezvous port on the coordinator's host: it tells agent sessions from store clients by their first
 // bytes and turns the former into peers. AgentLink is an agent's side: it resolves and dials the endpoint again and
-// again until it is told to stop. Both only move messages; deciding is core's. Callbacks run on the loop's thread. With
-// credentials, a session counts as open, and anything is said on it, only after both ends have proved themselves.
-// Until a connection has a proof or has been welcomed, it counts among the port's Strangers.
+// again until it is told to stop. Both only move messages; deciding is core's. Callbacks run on the loop's thread. A
+// session counts as open, and anything is said on it, only after the handshake has found a key that both ends have.
+// Until a connection has proved a secret key or has been welcomed, it counts among the port's Strangers.
 // A session ends with its connection, unless it was made resumable (net/resuming_link.hpp).
 #pragma once
 
@@ -25,8 +25,12 @@
 
 namespace ddl::net {
 
+// Completes the sentence "refused a connection, whose agent" for an agent that lacks the job's token.
+[[nodiscard]] std::string lacks_token(const wire::Keyring& keyring);
+
 struct HubCallbacks {
-    std::function<void(PeerId, std::string address)> arrived;  // numeric, v4-mapped forms normalised
+    // The address is numeric, and v4-mapped forms are normalised. `kind` says which key the peer has proved.
+    std::function<void(PeerId, std::string address, wire::KeyKind kind)> arrived;
     std::function<void(PeerId, wire::Message)> received;
     std::function<void(PeerId, std::string why)> gone;  // once per arrived peer; not after drop()
     // Takes the descriptor. A client older than 2.2 comes with the silent connections of its address: no first bytes.
@@ -42,8 +46,7 @@ public:
     // Listens on the port (dual-stack wildcard). Error names port and, where it can be found, the pid that has it.
     // `first_message_limit`: from a connection's first byte to its first whole message; the handshake has as long.
     [[nodiscard]] static Result<std::unique_ptr<AgentHub>> listen(
-        Loop& loop, std::uint16_t port, HubCallbacks callbacks,
-        std::shared_ptr<const wire::Credentials> credentials = nullptr,
+        Loop& loop, std::uint16_t port, HubCallbacks callbacks, std::shared_ptr<const wire::Keyring> keyring,
         Duration first_message_limit = std::chrono::seconds(10));
     ~AgentHub();
 
@@ -58,7 +61,9 @@ public:
     [[nodiscard]] std::string own_address(PeerId peer) const;  // where it has reached this host, numeric
     void send(PeerId peer, const wire::Message& message);      // queued; dropped when the peer is gone
     void drop(PeerId peer);                                    // closes after what is queued has been sent
-    [[nodiscard]] bool idle() const;                           // nothing queued on any session, dropped ones are closed
+    // Drops the session, and counts it among the refused agents of its address. `fault` is as from lacks_token().
+    void refuse(PeerId peer, const std::string& address, const std::string& fault);
+    [[nodiscard]] bool idle() const;  // nothing queued on any session, dropped ones are closed
 
 private:
     struct Impl;
@@ -72,8 +77,8 @@ struct LinkCallbacks {
     std::function<void(std::string why)> down;  // after up: the session ended; dialling goes on by itself
     // A try failed; called for the first and when the reason changes. nobody_listens: the last address refused it.
     std::function<void(std::string why, bool nobody_listens)> retrying;
-    // Optional: an agent answered, but has no credentials of this job; perhaps since it belongs to another.
-    std::function<void(std::string why, bool other_job)> refused{};
+    // Optional: an agent has answered, but has another token or another release. It may belong to another job.
+    std::function<void(std::string why)> refused{};
 };
 
 struct LinkTarget {
@@ -90,7 +95,7 @@ public:
     // the connection but says nothing an agent would say has failed, too. After a session in which one spoke, the first
     // try follows at once.
     AgentLink(Loop& loop, std::vector<LinkTarget> targets, LinkCallbacks callbacks,
-              std::shared_ptr<const wire::Credentials> credentials = nullptr);
+              std::shared_ptr<const wire::Keyring> keyring, wire::Peer server = wire::Peer::kUnknown);
     ~AgentLink();
 
     void send(const wire::Message& message);  // dropped when there is no session

@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "base/hex_digits.hpp"
-#include "net/token_credentials.hpp"
+#include "net/keys.hpp"
 #include "os/clock.hpp"
 
 namespace ddl::net {
@@ -35,14 +35,14 @@ HubSessions::~HubSessions() {
 }
 
 void HubSessions::begin(PeerId peer, const std::shared_ptr<Connection>& connection, const std::string& address,
-                        std::string_view first_bytes) {
+                        wire::KeyKind kind, std::string_view first_bytes) {
     const auto session = std::make_shared<Session>();
     session->limit = std::make_unique<Timer>(loop_);
     session->limit->start(first_message_limit_, [this, peer] { lose(peer, "sent no message after it had connected"); });
     sessions_.emplace(peer, session);
     attach(peer, *session, connection);
     const auto keep = callbacks_;
-    keep->arrived(peer, address);
+    keep->arrived(peer, address, kind);
     if (session->live) {
         read(peer, first_bytes);
     }

@@ -29,7 +29,7 @@ public:
     ~HubSessions();
 
     void begin(PeerId peer, const std::shared_ptr<Connection>& connection, const std::string& address,
-               std::string_view first_bytes);
+               wire::KeyKind kind, std::string_view first_bytes);
 
     // AgentHub forwards its methods of the same names to these. They are documented there.
     void make_resumable(PeerId peer, bool with_sentinel);

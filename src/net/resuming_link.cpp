@@ -6,13 +6,12 @@
 namespace ddl::net {
 
 ResumingLink::ResumingLink(Loop& loop, std::vector<LinkTarget> targets, LinkCallbacks callbacks,
-                           std::function<void(std::string)> interrupted,
-                           std::shared_ptr<const wire::Credentials> credentials)
+                           std::function<void(std::string)> interrupted, std::shared_ptr<const wire::Keyring> keyring)
     : loop_(loop),
       targets_(std::move(targets)),
       callbacks_(std::make_shared<const LinkCallbacks>(std::move(callbacks))),
       interrupted_(std::move(interrupted)),
-      credentials_(std::move(credentials)) {
+      keyring_(std::move(keyring)) {
     dial();
 }
 
@@ -35,7 +34,7 @@ void ResumingLink::dial(std::size_t first_target) {
     };
     std::vector<LinkTarget> targets = targets_;
     std::rotate(targets.begin(), targets.begin() + static_cast<std::ptrdiff_t>(first_target), targets.end());
-    link_ = std::make_unique<AgentLink>(loop_, std::move(targets), std::move(callbacks), credentials_);
+    link_ = std::make_unique<AgentLink>(loop_, std::move(targets), std::move(callbacks), keyring_);
 }
 
 void ResumingLink::on_message(wire::Message message) {
@@ -114,7 +113,8 @@ void ResumingLink::redial() {
             end_session(why);
         }
     };
-    link_ = std::make_unique<AgentLink>(loop_, std::vector{session_->server}, std::move(callbacks), credentials_);
+    link_ = std::make_unique<AgentLink>(loop_, std::vector{session_->server}, std::move(callbacks), keyring_,
+                                        wire::Peer::kMember);
     link_->hurry();
 }
 
@@ -142,8 +142,8 @@ void ResumingLink::open_sentinel() {
     };
     callbacks.retrying = [](const std::string& /*why*/, bool /*nobody_listens*/) {
     };
-    session_->sentinel =
-        std::make_unique<AgentLink>(loop_, std::vector{session_->server}, std::move(callbacks), credentials_);
+    session_->sentinel = std::make_unique<AgentLink>(loop_, std::vector{session_->server}, std::move(callbacks),
+                                                     keyring_, wire::Peer::kMember);
 }
 
 void ResumingLink::on_server_closed() {

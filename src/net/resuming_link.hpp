@@ -27,8 +27,7 @@ public:
     // The parameters are those of AgentLink, except for `interrupted`. That callback is called when a connection has
     // failed and the link starts to resume the session.
     ResumingLink(Loop& loop, std::vector<LinkTarget> targets, LinkCallbacks callbacks,
-                 std::function<void(std::string why)> interrupted,
-                 std::shared_ptr<const wire::Credentials> credentials = nullptr);
+                 std::function<void(std::string why)> interrupted, std::shared_ptr<const wire::Keyring> keyring);
     ResumingLink(const ResumingLink&) = delete;
     ResumingLink& operator=(const ResumingLink&) = delete;
     ~ResumingLink() = default;
@@ -68,7 +67,7 @@ private:
     std::vector<LinkTarget> targets_;
     std::shared_ptr<const LinkCallbacks> callbacks_;
     std::function<void(std::string)> interrupted_;
-    std::shared_ptr<const wire::Credentials> credentials_;
+    std::shared_ptr<const wire::Keyring> keyring_;
     std::unique_ptr<AgentLink> link_;
     std::optional<Session> session_;
 };

@@ -40,4 +40,8 @@ SocketOwner owner_of_client(const SocketEnd& client, const SocketEnd& server, os
     return owner_among(os::find_tcp_sockets(query), client.address);
 }
 
+bool kernel_shows_connections() {
+    return !os::find_tcp_sockets({os::TcpQuery::State::kNotListening, 0, 0, {}}).empty();
+}
+
 }  // namespace ddl::net

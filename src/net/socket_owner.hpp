@@ -29,4 +29,7 @@ struct SocketOwner {
 // keeps between calls, because opening one costs more than a query. The function opens it if necessary.
 [[nodiscard]] SocketOwner owner_of_client(const SocketEnd& client, const SocketEnd& server, os::Fd& kept);
 
+// Whether the kernel lists TCP connections at all. Call it only while this process has one. It scans the whole table.
+[[nodiscard]] bool kernel_shows_connections();
+
 }  // namespace ddl::net

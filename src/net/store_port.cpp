@@ -18,8 +18,6 @@ namespace ddl::net {
 
 namespace {
 
-constexpr std::size_t kMaxOtherClients = 256;
-constexpr std::size_t kMaxStoreBytesForOthers = 32U << 20U;
 // One request can take longer, such as one with 100,000 keys. The store then pauses for as long, since an
 // election or a status needs several turns of the loop.
 constexpr auto kLongTurn = std::chrono::milliseconds(100);
@@ -48,9 +46,7 @@ struct StorePort::Service {
     int ranks_per_address = 0;
     int descriptor_ceiling = first_reserved_descriptor();
     bool any = false;
-    bool limits_others = false;
     AddressSet members{};
-    std::vector<StoreServer::Id> others{};  // some may have left
     std::set<std::string> visitors{};
     std::unique_ptr<StoreServer> server{};  // from the first client on: many a launch has none
     std::unique_ptr<Watch> watch{};
@@ -106,7 +102,6 @@ Result<void> StorePort::allow(const AllowList& list) {
     }
     if (service_) {
         service_->any = list.any;
-        service_->limits_others = list.limits_others;
         service_->members = std::move(*members);
     }
     return {};
@@ -186,25 +181,8 @@ void StorePort::admit_member(os::Fd fd, const std::string& address, std::string_
 
 void StorePort::admit_other(os::Fd fd, const std::string& address, std::string_view first_bytes) {
     StoreServer& server = *service_->server;
-    ClientLimits limits{options_.handshake_limit};
-    if (service_->limits_others) {
-        std::erase_if(service_->others, [&server](StoreServer::Id id) { return !server.has(id); });
-        if (service_->others.size() >= std::min(kMaxOtherClients, descriptor_limit() / 16)) {
-            warn(refusals_.count_client(address, port(),
-                                        "because too many clients from outside the job are connected; "
-                                        "--store-allow=" +
-                                            address + " lifts the limit"));
-            return;
-        }
-        limits.store_bytes = kMaxStoreBytesForOthers;
-    }
-    const StoreServer::Id id = server.hold(std::move(fd), {address}, limits);
-    if (service_->limits_others) {
-        service_->others.push_back(id);
-    } else {
-        service_->visitors.insert(address);
-    }
-    server.admit(id, first_bytes);
+    service_->visitors.insert(address);
+    server.admit(server.hold(std::move(fd), {address}, options_.handshake_limit), first_bytes);
 }
 
 // The worker library connects again unless it hears that the refusal is final. If it has not spoken yet, its next
@@ -226,6 +204,13 @@ void StorePort::say_refused(int socket, std::string_view first_bytes, std::strin
 void StorePort::warn(const std::optional<std::string>& line) const {
     if (line && options_.warn) {
         options_.warn(*line);
+    }
+}
+
+void StorePort::set_tls_key(const std::string& key) {
+    options_.tls_key = key;
+    if (service_ && service_->server) {
+        service_->server->set_tls_key(key);
     }
 }
 

@@ -31,7 +31,6 @@ class Listener;
 struct AllowList {
     bool any = false;
     std::vector<std::string> networks;
-    bool limits_others = false;  // with `any`: few clients from other addresses are served, and only a small store
 };
 
 // Why a client is refused, as in "because the job belongs to …"; empty: it is not.
@@ -75,6 +74,9 @@ public:
     // Takes over an accepted socket whose first bytes have been read (a port shared with agent sessions). Applies the
     // same allow-list; closes it when not serving.
     void adopt(int fd, std::string_view first_bytes);
+
+    // Replaces StoreOptions::tls_key for the clients that connect from now on.
+    void set_tls_key(const std::string& key);
 
     // The addresses, numeric, from which clients have been let in since serve().
     [[nodiscard]] std::vector<std::string> visitors() const;

@@ -58,10 +58,10 @@ StoreServer::StoreServer(StoreServerOptions options, os::Fd epoll, os::Fd timer)
       silent_(options_.silent_per_address) {
 }
 
-StoreServer::Id StoreServer::hold(os::Fd fd, const SocketEnd& peer, ClientLimits limits) {
+StoreServer::Id StoreServer::hold(os::Fd fd, const SocketEnd& peer, std::optional<Duration> handshake_limit) {
     run_length_ = 0;  // more may be about to connect, which only the owner sees
     const Id id{++last_id_};
-    clients_.emplace(id, Client{std::move(fd), peer, limits, kNextRequest});
+    clients_.emplace(id, Client{std::move(fd), peer, handshake_limit, kNextRequest});
     sessions_.opened(id, peer.address, os::now());
     return id;
 }
@@ -251,7 +251,6 @@ core::StoreReaction StoreServer::perform(const Task& task) {
     if (client == nullptr) {
         return sessions_.resume(task.id);  // its last request may have others to wake
     }
-    sessions_.set_ceiling(client->limits.store_bytes);
     switch (task.kind) {
         case Task::Kind::kFirstBytes: {
             const std::string bytes = std::exchange(client->first_bytes, {});
@@ -271,11 +270,11 @@ core::StoreReaction StoreServer::perform(const Task& task) {
 
 core::StoreReaction StoreServer::received(Id id, Client& client, std::string_view bytes) {
     core::StoreReaction reaction = react_to(id, client, bytes);
-    if (client.limits.handshake && !sessions_.in_handshake(id)) {
-        client.limits.handshake.reset();
+    if (client.handshake_limit && !sessions_.in_handshake(id)) {
+        client.handshake_limit.reset();
         set_deadline(id, client, std::nullopt);
-    } else if (client.limits.handshake && !client.deadline) {
-        set_deadline(id, client, os::now() + *client.limits.handshake);
+    } else if (client.handshake_limit && !client.deadline) {
+        set_deadline(id, client, os::now() + *client.handshake_limit);
     }
     return reaction;
 }
@@ -288,9 +287,6 @@ core::StoreReaction StoreServer::react_to(Id id, Client& client, std::string_vie
             return send_away(id, wire::kOnlyTlsHere,
                              "it does not speak TLS, which needs PyTorch 2.16, or ddlaunch's worker library");
         }
-    }
-    if (sessions_.table().bytes() > client.limits.store_bytes) {
-        return send_away(id, {}, "it is outside the job, and the store is too full for such clients");
     }
     if (!client.cipher) {
         return sessions_.received(id, bytes);

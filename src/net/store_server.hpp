@@ -49,11 +49,6 @@ struct StoreServerOptions {
     Duration longest_call = std::chrono::milliseconds(4);  // of serve() and shed(), but for their last step
 };
 
-struct ClientLimits {
-    std::optional<Duration> handshake{};  // from its first byte until it has said what it is
-    std::size_t store_bytes = SIZE_MAX;   // it is closed if the store holds more, or would for its request
-};
-
 class StoreServer {
 public:
     using Id = core::ConnectionId;
@@ -66,11 +61,13 @@ public:
         admit(hold(std::move(fd), peer, {}), first_bytes);
     }
     // The same in two steps. A client that is held has its place in the order of arrival, but is not read from.
-    [[nodiscard]] Id hold(os::Fd fd, const SocketEnd& peer, ClientLimits limits);
+    // `handshake_limit` is the time from its first byte until it must have said what it is.
+    [[nodiscard]] Id hold(os::Fd fd, const SocketEnd& peer, std::optional<Duration> handshake_limit);
     void admit(Id id, std::string_view first_bytes);
     void close(Id id);
-    [[nodiscard]] bool has(Id id) const {
-        return clients_.contains(id);
+
+    void set_tls_key(std::string key) {
+        options_.tls_key = std::move(key);
     }
 
     [[nodiscard]] int fd() const {
@@ -91,7 +88,7 @@ private:
     struct Client {
         os::Fd fd;
         SocketEnd peer;
-        ClientLimits limits;
+        std::optional<Duration> handshake_limit;
         std::uint32_t events = 0;  // that epoll watches for
         bool spoke = false;
         bool lingering = false;  // its session is over; what is queued is still sent

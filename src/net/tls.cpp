@@ -6,6 +6,8 @@
 #include <array>
 #include <cstdint>
 #include <cstdlib>
+#include <new>
+#include <span>
 #include <utility>
 
 #include "base/concat.hpp"
@@ -28,6 +30,7 @@ struct OpenSsl {
     bool is_complete = true;
     SSL_CTX* client_context = nullptr;
     SSL_CTX* server_context = nullptr;
+    BIO_METHOD* transport = nullptr;
 
     template <class Function>
     Function* find(const char* name) {
@@ -52,7 +55,7 @@ struct OpenSsl {
     DDL_OPENSSL(free_ssl, SSL_free);
     DDL_OPENSSL(set_data, SSL_set_ex_data);
     DDL_OPENSSL(get_data, SSL_get_ex_data);
-    DDL_OPENSSL(set_buffers, SSL_set_bio);
+    DDL_OPENSSL(set_bio, SSL_set_bio);
     DDL_OPENSSL(be_client, SSL_set_connect_state);
     DDL_OPENSSL(be_server, SSL_set_accept_state);
     DDL_OPENSSL(handshake, SSL_do_handshake);
@@ -60,11 +63,17 @@ struct OpenSsl {
     DDL_OPENSSL(write, SSL_write);
     DDL_OPENSSL(error_of, SSL_get_error);
     DDL_OPENSSL(clear_errors, ERR_clear_error);
-    DDL_OPENSSL(memory_buffer, BIO_s_mem);
-    DDL_OPENSSL(new_buffer, BIO_new);
-    DDL_OPENSSL(read_buffer, BIO_read);
-    DDL_OPENSSL(write_buffer, BIO_write);
-    DDL_OPENSSL(buffered, BIO_ctrl_pending);
+    DDL_OPENSSL(pending, SSL_pending);
+    DDL_OPENSSL(new_bio_method, BIO_meth_new);
+    DDL_OPENSSL(set_bio_read, BIO_meth_set_read);
+    DDL_OPENSSL(set_bio_write, BIO_meth_set_write);
+    DDL_OPENSSL(set_bio_control, BIO_meth_set_ctrl);
+    DDL_OPENSSL(new_bio, BIO_new);
+    DDL_OPENSSL(set_bio_data, BIO_set_data);
+    DDL_OPENSSL(get_bio_data, BIO_get_data);
+    DDL_OPENSSL(set_bio_ready, BIO_set_init);
+    DDL_OPENSSL(set_bio_flags, BIO_set_flags);
+    DDL_OPENSSL(clear_bio_flags, BIO_clear_flags);
     DDL_OPENSSL(sha256, EVP_sha256);
     DDL_OPENSSL(hmac, HMAC);
 #undef DDL_OPENSSL
@@ -73,23 +82,27 @@ struct OpenSsl {
 // Only set_up_openssl() writes this object, and it runs only once.
 constinit OpenSsl openssl;
 
+// OpenSSL reads and writes through a BIO of our own, which works directly on the memory of the current call's
+// arguments. OpenSSL's memory BIOs would copy each byte twice more, and would keep their buffers for as long as the
+// connection lasts.
 class Tls final : public wire::Cipher {
 public:
     Tls(End end, std::string_view key, std::string_view identity)
         : key_(key),
           identity_(identity),
           ssl_(openssl.new_ssl(end == End::kClient ? openssl.client_context : openssl.server_context)) {
-        if (ssl_ != nullptr) {
-            input_ = openssl.new_buffer(openssl.memory_buffer());
-            output_ = openssl.new_buffer(openssl.memory_buffer());
-            // From here on, `ssl_` owns both buffers.
-            openssl.set_buffers(ssl_, input_, output_);
+        BIO* const bio = ssl_ == nullptr ? nullptr : openssl.new_bio(openssl.transport);
+        if (bio != nullptr) {
+            openssl.set_bio_data(bio, this);
+            openssl.set_bio_ready(bio, 1);
+            // From here on, `ssl_` owns the BIO.
+            openssl.set_bio(ssl_, bio, bio);
             (end == End::kClient ? openssl.be_client : openssl.be_server)(ssl_);
             // The client verifies the peer but trusts no certificate authority. So it refuses a server that offers a
             // certificate instead of using the pre-shared key.
             openssl.set_verify(ssl_, end == End::kClient ? SSL_VERIFY_PEER : SSL_VERIFY_NONE, nullptr);
         }
-        has_failed_ = input_ == nullptr || output_ == nullptr || openssl.set_data(ssl_, 0, this) != 1;
+        has_failed_ = bio == nullptr || openssl.set_data(ssl_, 0, this) != 1;
     }
     Tls(const Tls&) = delete;
     Tls& operator=(const Tls&) = delete;
@@ -99,31 +112,40 @@ public:
 
     std::string encrypt(std::string_view text) override {
         std::string bytes;
-        if (!is_open_) {
-            held_ += text;
-            shake_hands(bytes);
-        } else {
-            write(text, bytes);
-        }
+        encrypt_onto(text, bytes);
         return bytes;
     }
 
+    void encrypt_onto(std::string_view text, std::string& bytes) override {
+        input_ = {};
+        output_ = &bytes;
+        if (is_open_) {
+            write(text);
+        } else {
+            held_ += text;
+            shake_hands();
+        }
+    }
+
     bool decrypt(std::string_view bytes, std::string& text, std::string& reply) override {
+        std::span<char> no_room;
+        return decrypt_into(bytes, no_room, text, reply);
+    }
+
+    bool decrypt_into(std::string_view bytes, std::span<char>& room, std::string& rest, std::string& reply) override {
         is_server_plain_ = !is_open_ && bytes == wire::kNoTlsHere;
+        input_ = bytes;
+        output_ = &reply;
+        shake_hands();
         // The array is left uninitialised, because it is written before it is read.
         std::array<char, kRecordBytes> record;
-        while (!bytes.empty() && !has_failed_) {
-            const int count = static_cast<int>(std::min(bytes.size(), kRecordBytes));
-            has_failed_ = openssl.write_buffer(input_, bytes.data(), count) != count;
-            bytes.remove_prefix(static_cast<std::size_t>(count));
-            shake_hands(reply);
-            // Stop as soon as the input buffer is empty. OpenSSL does not read ahead and each SSL_read() returns a
-            // whole record, so nothing is left inside it, and a further call would only allocate a buffer in vain.
-            for (int got = 1; is_open_ && !has_failed_ && got > 0 && openssl.buffered(input_) > 0;) {
-                openssl.clear_errors();
-                got = openssl.read(ssl_, record.data(), static_cast<int>(record.size()));
-                text.append(record.data(), static_cast<std::size_t>(std::max(got, 0)));
-                finish_call(got, reply);
+        // Stop as soon as nothing is left. OpenSSL does not read ahead, so a further call would only allocate a buffer
+        // in vain.
+        while (is_open_ && !has_failed_ && (!input_.empty() || openssl.pending(ssl_) > 0)) {
+            if (room.empty()) {
+                rest.append(record.data(), read(record));
+            } else {
+                room = room.subspan(read(room));
             }
         }
         return !has_failed_;
@@ -152,62 +174,104 @@ public:
         return static_cast<unsigned>(self.key_.size());
     }
 
+    // OpenSSL calls the following three functions through the BIO. BIO_meth_new(3) describes them.
+    static int bio_read(BIO* bio, char* bytes, int room) {
+        Tls& self = *static_cast<Tls*>(openssl.get_bio_data(bio));
+        if (self.input_.empty()) {
+            openssl.set_bio_flags(bio, BIO_FLAGS_READ | BIO_FLAGS_SHOULD_RETRY);
+            return -1;
+        }
+        openssl.clear_bio_flags(bio, BIO_FLAGS_READ | BIO_FLAGS_SHOULD_RETRY);
+        const std::size_t count = self.input_.copy(bytes, static_cast<std::size_t>(room));
+        self.input_.remove_prefix(count);
+        return static_cast<int>(count);
+    }
+
+    // An exception must not pass through OpenSSL's C code, so finish_call() throws it again.
+    static int bio_write(BIO* bio, const char* bytes, int count) {
+        Tls& self = *static_cast<Tls*>(openssl.get_bio_data(bio));
+        try {
+            self.output_->append(bytes, static_cast<std::size_t>(count));
+            return count;
+        } catch (const std::bad_alloc&) {
+            self.is_out_of_memory_ = true;
+            return -1;
+        }
+    }
+
+    static long bio_control(BIO* /*bio*/, int command, long /*number*/, void* /*pointer*/) {
+        return command == BIO_CTRL_FLUSH ? 1 : 0;
+    }
+
 private:
-    void shake_hands(std::string& bytes) {
+    void shake_hands() {
         if (is_open_ || has_failed_) {
             return;
         }
         openssl.clear_errors();
         const int result = openssl.handshake(ssl_);
-        finish_call(result, bytes);
+        finish_call(result);
         is_open_ = result == 1;
         if (is_open_) {
-            write(std::exchange(held_, {}), bytes);
+            write(std::exchange(held_, {}));
         }
     }
 
-    // Encrypts `text` and appends the result to `bytes`. It does so one record at a time, because OpenSSL's memory
-    // buffers never shrink and would otherwise grow to the size of the whole text.
-    void write(std::string_view text, std::string& bytes) {
-        for (std::size_t at = 0; at < text.size() && !has_failed_; at += kRecordBytes) {
-            const std::string_view record = text.substr(at, kRecordBytes);
+    // Decrypts at most one record into `text`, and returns the number of bytes that it has written.
+    std::size_t read(std::span<char> text) {
+        openssl.clear_errors();
+        const int got = openssl.read(ssl_, text.data(), static_cast<int>(std::min(text.size(), kRecordBytes)));
+        finish_call(got);
+        return static_cast<std::size_t>(std::max(got, 0));
+    }
+
+    void write(std::string_view text) {
+        // A record of TLS 1.3 with AES-GCM adds a header, a content type and a tag to its text.
+        constexpr std::size_t kRecordOverhead = SSL3_RT_HEADER_LENGTH + 1 + EVP_GCM_TLS_TAG_LEN;
+        // SSL_write() takes the size as an int.
+        constexpr std::size_t kMaxBytesPerCall = 1024 * kRecordBytes;
+        const std::size_t records = (text.size() + kRecordBytes - 1) / kRecordBytes;
+        output_->reserve(output_->size() + text.size() + records * kRecordOverhead);
+        for (std::size_t at = 0; at < text.size() && !has_failed_; at += kMaxBytesPerCall) {
+            const std::string_view piece = text.substr(at, kMaxBytesPerCall);
             openssl.clear_errors();
-            finish_call(openssl.write(ssl_, record.data(), static_cast<int>(record.size())), bytes);
-        }
-        // After a large write, replace the output buffer. Otherwise each of a store's many connections would keep a
-        // buffer as large as a record. SSL_set_bio(3) frees only the buffer that it replaces.
-        constexpr std::size_t kWorthFreeing = 2048;
-        if (BIO* const fresh = text.size() > kWorthFreeing ? openssl.new_buffer(openssl.memory_buffer()) : nullptr) {
-            output_ = fresh;
-            openssl.set_buffers(ssl_, input_, output_);
+            finish_call(openssl.write(ssl_, piece.data(), static_cast<int>(piece.size())));
         }
     }
 
-    // Checks the result of an OpenSSL call, and appends the pending output to `bytes`. After an error it clears the
-    // thread's error queue, which the user's program shares if it uses OpenSSL too.
-    void finish_call(int result, std::string& bytes) {
-        if (result <= 0 && openssl.error_of(ssl_, result) != SSL_ERROR_WANT_READ) {
+    // Checks the result of an OpenSSL call. After an error it clears the thread's error queue, which the user's program
+    // shares if it uses OpenSSL too.
+    void finish_call(int result) {
+        if (is_out_of_memory_ || (result <= 0 && openssl.error_of(ssl_, result) != SSL_ERROR_WANT_READ)) {
             has_failed_ = true;
             openssl.clear_errors();
         }
-        // The array is left uninitialised, because it is written before it is read.
-        std::array<char, 2 * kRecordBytes> piece;
-        for (int got = 1; got > 0;) {
-            got = openssl.read_buffer(output_, piece.data(), static_cast<int>(piece.size()));
-            bytes.append(piece.data(), static_cast<std::size_t>(std::max(got, 0)));
+        if (is_out_of_memory_) {
+            throw std::bad_alloc();
         }
     }
 
     std::string key_;
     std::string_view identity_;
     SSL* ssl_;
-    BIO* input_ = nullptr;
-    BIO* output_ = nullptr;
+    // These two members refer to the arguments of the current call: the received bytes that OpenSSL has not read yet,
+    // and the string that takes the bytes to send.
+    std::string_view input_;
+    std::string* output_ = nullptr;
     std::string held_;
     bool is_open_ = false;
     bool has_failed_ = false;
+    bool is_out_of_memory_ = false;
     bool is_server_plain_ = false;
 };
+
+BIO_METHOD* make_transport() {
+    BIO_METHOD* const method = openssl.new_bio_method(BIO_TYPE_SOURCE_SINK, "ddlaunch");
+    const bool is_made = method != nullptr && openssl.set_bio_read(method, Tls::bio_read) == 1 &&
+                         openssl.set_bio_write(method, Tls::bio_write) == 1 &&
+                         openssl.set_bio_control(method, Tls::bio_control) == 1;
+    return is_made ? method : nullptr;
+}
 
 SSL_CTX* make_context() {
     SSL_CTX* const context = openssl.new_context(openssl.method());
@@ -253,7 +317,8 @@ std::string set_up_openssl(const char* bundled) {
     }
     openssl.client_context = make_context();
     openssl.server_context = make_context();
-    if (openssl.client_context == nullptr || openssl.server_context == nullptr) {
+    openssl.transport = make_transport();
+    if (openssl.client_context == nullptr || openssl.server_context == nullptr || openssl.transport == nullptr) {
         return "this machine's libssl is configured to refuse TLS 1.3 with AES-128-GCM";
     }
     offer_cheap_group_first(openssl.client_context);
@@ -284,7 +349,7 @@ std::string hmac_sha256(std::string_view key, std::string_view text) {
 
 }  // namespace ddl::net
 
-#else  // Jobs without a token need no OpenSSL, so the build goes on without its headers.
+#else  // Jobs of one node need no OpenSSL, so the build goes on without its headers.
 
 ddl::Result<void> ddl::net::load_openssl(const std::string& /*bundled*/) {
     return fail("encryption needs OpenSSL, but ddlaunch was built without its headers; install libssl-dev and rebuild");

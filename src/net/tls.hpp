@@ -14,7 +14,7 @@
 namespace ddl::net {
 
 // These PSK identities say what a key is used for. Both ends of a connection must use the same identity.
-inline constexpr std::string_view kSessionIdentity = "ddlaunch session 1";
+inline constexpr std::string_view kSessionIdentity = "ddlaunch session 2";
 inline constexpr std::string_view kCheckpointIdentity = "ddlaunch checkpoint 1";
 // The store's identity is the one that PyTorch 2.16 uses.
 inline constexpr std::string_view kStoreIdentity = "torch.distributed.TCPStore.psk.v1";

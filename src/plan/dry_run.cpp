@@ -5,9 +5,9 @@
 #include <string_view>
 
 #include "base/cpu_list.hpp"
+#include "base/secrets.hpp"
 #include "base/text.hpp"
 #include "plan/placeholders.hpp"
-#include "plan/secrets.hpp"
 #include "plan/shell_words.hpp"
 #include "plan/worker_environment.hpp"
 
@@ -293,8 +293,8 @@ std::string describe(const LaunchPlan& plan, const HostFacts& host, const std::s
         text += line("test", "check the nodes before the program starts; --test-fail-on=" + plan.test.fail_on);
     }
     text += describe_supervision(plan) + describe_logs(plan.logs);
-    if (!plan.rendezvous.token.empty()) {
-        text += line("token", "***" + source(plan, "token"));
+    if (const RendezvousPlan& job = plan.rendezvous; job.kind != Rendezvous::kLocal) {
+        text += line("token", (job.token.empty() ? "made at the first launch" : "***") + source(plan, "token"));
     }
     if (plan.store_tls) {
         text += line("store tls", "with a key that the workers find in TORCH_TCPSTORE_TLS_PSK");
@@ -305,9 +305,6 @@ std::string describe(const LaunchPlan& plan, const HostFacts& host, const std::s
             names.push_back(user.name == kAnyUser ? "any" : user_text(user));
         }
         text += line("users", "also " + join(names, ", "));
-    }
-    if (plan.rendezvous.munge) {
-        text += line("token", "none; MUNGE is used if it is running");
     }
     for (const std::string& note : plan.notes) {
         text += line("note", note);

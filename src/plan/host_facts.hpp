@@ -46,6 +46,8 @@ struct HostFacts {
     std::function<FileFacts(const std::string& path)> probe;  // follows links
     // Whether the kernel would not execute that file. Exact and slow: asked only of a file that looks wrong.
     std::function<bool(const std::string& path)> refuses_to_execute;
+    // Returns the home directory in the user database, or an empty string. It is asked only if HOME is not set.
+    std::function<std::string()> home_of_account;
     std::function<Result<SecretFile>(const std::string& path)> read_secret;  // of a token file
     // Prints `line` if the result still lives after a few seconds, as when a file server hangs. It may be unset.
     std::function<std::shared_ptr<void>(const std::string& line)> say_if_slow;

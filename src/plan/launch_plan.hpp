@@ -86,11 +86,15 @@ struct RendezvousPlan {
     bool job_id_typed = false;  // else the coordinator's id wins
     int min_nodes = 1;
     int max_nodes = 1;
-    std::optional<int> node_rank;    // asked-for place; always set with kStatic
-    std::string local_addr;          // --local-addr; empty: the source address of the connection to the coordinator
-    std::string token;               // that agents prove to each other; empty: none. Never to be shown
-    bool token_is_standard = false;  // it is from the file that `ddlaunch token` writes
-    bool munge = false;              // without a token: they prove their user by MUNGE, where it is there
+    std::optional<int> node_rank;  // asked-for place; always set with kStatic
+    std::string local_addr;        // --local-addr; empty: the source address of the connection to the coordinator
+    // The user's secret, which is never shown. It is empty until a launch has made the first one.
+    std::string token;
+    std::string token_file;          // The token's file. It is empty if the token is in a variable, or only in memory.
+    bool token_is_standard = false;  // Nobody has named the token.
+    bool allows_meetings = false;    // Nodes with other tokens may join, unless the file is on a network file system.
+    bool munge = false;              // Such nodes prove their user through MUNGE, if it runs.
+    bool is_open_to_all = false;     // --allow-users=any
     std::string command_digest;      // of the program and its arguments; equal on all nodes of a job
     Duration join_timeout{};         // limit for a round to form, from the agent's start or the last round's end
     EtcdPlan etcd;
@@ -273,10 +277,9 @@ struct LaunchPlan {
     std::string store_compat = "auto";     // auto | 1.13 | 2.1: opcode table of pre-2.2 clients
     std::vector<std::string> store_allow;  // --store-allow: CIDRs, or "any"
     bool store_tls = false;                // the workers' store serves only TLS
-    std::string store_key;                 // of its TLS, set by run::add_worker_keys(); empty: none. Never to be shown
-    bool encrypts_checkpoints = false;     // between nodes
+    std::string store_key;                 // of its TLS, set by run::set_worker_keys(); empty: none. Never to be shown
     User user;
-    Users allowed_users;  // --allow-users
+    Users allowed_users;  // These further accounts of this node may use the workers' store (--allow-users).
 };
 
 // The place of one worker in a round: all that a worker's environment needs beyond the plan.

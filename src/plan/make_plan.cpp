@@ -303,12 +303,7 @@ void take_from_scheduler(const Scheduler& scheduler, const HostFacts& host, Laun
     if (!plan.rendezvous.job_id_typed && !scheduler.default_id.empty()) {
         plan.rendezvous.job_id = scheduler.default_id;
     }
-    const bool unprotected = plan.rendezvous.kind != Rendezvous::kLocal && plan.rendezvous.token.empty();
-    plan.rendezvous.munge = scheduler.munge && unprotected;
-    if (unprotected && !scheduler.why_no_munge.empty() && plan.rendezvous.node_rank.value_or(0) == 0) {
-        plan.notes.push_back("security: " + scheduler.why_no_munge +
-                             ", so MUNGE is not used; set DDLAUNCH_TOKEN to keep strangers out of this job");
-    }
+    plan.rendezvous.munge = scheduler.munge && plan.rendezvous.allows_meetings;
     if (!scheduler.node_name.empty()) {
         plan.node_name = scheduler.node_name;
     }

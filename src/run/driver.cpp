@@ -21,6 +21,7 @@
 #include "run/output/resume_report.hpp"
 #include "run/output/termination_message.hpp"
 #include "run/settings.hpp"
+#include "run/workers/secret_filter.hpp"
 #include "wire/size_note.hpp"
 
 namespace ddl::run {
@@ -45,7 +46,7 @@ Driver::Driver(const plan::LaunchPlan& plan, Children& children, DriverParts par
       files_(children, warner()),
       pump_(
           loop_, plan, files_, [this](const std::string& text) { console_.warn(text); }, outputs),
-      neighbours_([this] { return node_.job_users(); }),
+      neighbours_(plan),
       store_(loop_, plan, warner(), store_access()),
       snapshots_(children, plan, {stop_limits(plan), parts_.cleanup.directory},
                  os::staging_directory_of(parts_.cleanup.socket), snapshot_callbacks()),
@@ -69,13 +70,15 @@ Driver::Driver(const plan::LaunchPlan& plan, Children& children, DriverParts par
       work_watch_(loop_, {channel_, pump_, hardware_}, stacks_, workers_),
       tracer_(children, channel_, stacks_, Tracer::Scope::kWorkersAndNccl,
               [this](core::AgentEvent event) { happened(std::move(event)); }),
-      rendezvous_(loop_, plan, parts_.cleanup.nonce, parts_.credentials,
+      rendezvous_(loop_, plan, parts_.cleanup.nonce, parts_.keys,
                   {.happened = [this](core::NodeEvent event) { live_.filter(std::move(event)); },
                    .store_client = [this](int fd, std::string bytes) { store_.adopt(fd, std::move(bytes)); },
                    .is_outside_job = [this](const std::string& address) { return store_.is_outside_job(address); },
                    .warn = warner(),
                    .say = [this](const core::Say& said) { perform(said); },
                    .became_idle = [this] { leave_when_told(); },
+                   .coordinates = [this] { return node_.coordinates(); },
+                   .key_changed = [this] { on_key_changed(); },
                    .deadlines_changed =
                        [this] {
                            arm();
@@ -84,7 +87,8 @@ Driver::Driver(const plan::LaunchPlan& plan, Children& children, DriverParts par
       journal_(plan, node_, parts_.events, files_),
       live_(live_parts()),
       hooks_(
-          children, plan, *parts_.guard, [this] { return node_.job_id(); }, warner()),
+          children, plan, *parts_.guard, [this] { return node_.job_id(); },
+          [this](const std::string& text) { warner()(without_node_secrets(plan_, text)); }),
       terminal_(STDIN_FILENO) {
     parts_.guard->when_killed(warner());
     parts_.events.write_through(files_);
@@ -95,7 +99,9 @@ Driver::Driver(const plan::LaunchPlan& plan, Children& children, DriverParts par
         output->write_through([this](int file) { return files_.way_into(file); });
     }
     pump_.when_deadline_is_earlier([this] { arm(); });
-    channel_.when_noted([this](std::string_view request) { return snapshots_.notes().on_request(request); });
+    channel_.when_noted([this](std::string_view request) {
+        return snapshots_.notes().on_request(note_without_node_secrets(plan_, request));
+    });
     channel_.when_asked_for_parts([this](int connection, const wire::PartRequest& request, os::Fd passed) {
         uses_snapshots_ = true;
         snapshots_.answer(connection, request, std::move(passed));
@@ -126,10 +132,11 @@ int Driver::run() {
     if (parts_.lifeline) {
         lifeline_watch_ = loop_.watch_readable(parts_.lifeline.get(), [this] { lifeline_ready(); });
     }
-    workers_.serve_mpi(os::mpi_directory_of(parts_.cleanup.socket), warner());
+    workers_.serve_mpi(os::mpi_directory_of(parts_.cleanup.socket),
+                       [this](const std::string& text) { warner()(without_node_secrets(plan_, text)); });
     workers_.preload(
         parts_.cleanup.directory, live_.imports(),
-        [this](LogLevel level, const std::string& text) { console_.say(level, text); },
+        [this](LogLevel level, const std::string& text) { console_.say(level, without_node_secrets(plan_, text)); },
         [this] {
             progress_.on_preloaded();
             if (live_line_) {
@@ -173,6 +180,9 @@ int Driver::run() {
 // ---- the queue --------------------------------------------------------------------------------------------------
 
 void Driver::put(core::NodeEvent event) {
+    if (auto* const of_agent = std::get_if<core::AgentEvent>(&event)) {
+        hide_node_secrets(plan_, *of_agent);
+    }
     queue_.push_back(std::move(event));
 }
 
@@ -202,7 +212,6 @@ void Driver::work() {
 core::Node Driver::make_node() {
     core::NodeSettings settings =
         node_settings(plan_, parts_.cleanup.nonce, parts_.program, static_cast<bool>(parts_.lifeline));
-    settings.coordinator.is_authenticated = parts_.credentials != nullptr;
     settings.agent.checks_hardware = hardware_.has_devices();
     const Instant now = os::now();
     if (parts_.debug_log.is_open()) {
@@ -236,8 +245,6 @@ LiveParts Driver::live_parts() {
             neighbours_,
             progress_,
             work_watch_,
-            static_cast<bool>(parts_.lifeline),
-            parts_.credentials != nullptr,
             [this](core::NodeEvent event) { happened(std::move(event)); },
             [this](const std::string& text) { say_once(text); },
             [this](LogLevel level, const UserMessage& message) {
@@ -268,8 +275,7 @@ SnapshotService::Callbacks Driver::snapshot_callbacks() {
 }
 
 StoreAccess Driver::store_access() {
-    return {parts_.credentials != nullptr,
-            [this](const net::SocketEnd& client, const net::SocketEnd& server) {
+    return {[this](const net::SocketEnd& client, const net::SocketEnd& server) {
                 return neighbours_.objection(client, server);
             },
             [this](const net::SocketEnd& client, const net::SocketEnd& server, net::ClientVerdict done) {
@@ -278,6 +284,12 @@ StoreAccess Driver::store_access() {
             [this](const std::string& address) {
                 progress_.on_store_connection(address);
             }};
+}
+
+void Driver::on_key_changed() {
+    parts_.update_worker_keys();
+    store_.on_key_changed();
+    neighbours_.on_key_changed();
 }
 
 wire::StatusSource Driver::status_source() {

@@ -60,8 +60,9 @@ struct DriverParts {
     DebugLog debug_log;
     std::optional<FileState> result_file;  // as it was at the start
     os::Fd lifeline;  // of an agent that a starter has started (commands/hosts/orders.hpp); else none
-    std::shared_ptr<const wire::Credentials> credentials;  // of a job with a token; else none
-    wire::ProgramFacts program;                            // of a job that may have other nodes
+    std::shared_ptr<net::Keys> keys;
+    std::function<void()> update_worker_keys;  // Derives the keys in the plan anew, after the job's key has changed.
+    wire::ProgramFacts program;                // of a job that may have other nodes
 };
 
 class Driver {
@@ -132,6 +133,7 @@ private:
     void say_farewell();
     void finish_snapshots();
     void finish_files();
+    void on_key_changed();
     void drain_console();
     [[nodiscard]] bool is_told_to_hurry();
 

@@ -1,6 +1,7 @@
 #include "run/launch.hpp"
 
 #include <fcntl.h>
+#include <pwd.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -18,7 +19,6 @@
 #include "core/rounds/restart_policy.hpp"
 #include "net/address.hpp"
 #include "net/http_module.hpp"
-#include "net/munge_credentials.hpp"
 #include "os/cpu_quota.hpp"
 #include "os/gpus.hpp"
 #include "os/host.hpp"
@@ -31,8 +31,10 @@
 #include "os/write_all.hpp"
 #include "plan/devices/binding.hpp"
 #include "plan/make_plan.hpp"
+#include "run/access/agent_keys.hpp"
+#include "run/access/token_file.hpp"
+#include "run/access/worker_keys.hpp"
 #include "run/children/command.hpp"
-#include "run/credentials.hpp"
 #include "run/driver.hpp"
 #include "run/live/hardware_service.hpp"
 #include "run/output/log_files.hpp"
@@ -43,7 +45,6 @@
 #include "run/slow_notice.hpp"
 #include "run/slurm_addresses.hpp"
 #include "run/unable.hpp"
-#include "run/worker_keys.hpp"
 #include "run/workers/crash_catcher.hpp"
 #include "stacks/unwinder.hpp"
 #include "wire/starter_job.hpp"
@@ -72,15 +73,12 @@ plan::FileFacts probe(const std::string& path) {
     return facts;
 }
 
-Result<plan::SecretFile> read_secret(const std::string& path) {
-    const Result<std::string> bytes = read_small_bytes(path);
-    const Result<std::string> text = bytes ? text_of_file(*bytes, path) : bytes;
-    if (!text) {
-        return unexpected(text.error());
-    }
-    struct stat info {};
-    const bool others_read = ::stat(path.c_str(), &info) == 0 && (info.st_mode & (S_IRGRP | S_IROTH)) != 0;
-    return plan::SecretFile{*text, others_read, *text != *bytes};
+std::string home_of_account() {
+    passwd entry{};
+    passwd* found = nullptr;
+    std::array<char, 4096> texts{};
+    ::getpwuid_r(::geteuid(), &entry, texts.data(), texts.size(), &found);
+    return found != nullptr ? entry.pw_dir : "";
 }
 
 // An unknown list of interfaces is nobody's mistake: then every address may be ours.
@@ -164,7 +162,7 @@ Result<Outputs> open_outputs(const plan::LaunchPlan& plan) {
 
 // A library that is missing is said before anything starts. The modules that are loaded only later are kept now, since
 // an upgrade may replace them meanwhile.
-Result<std::shared_ptr<const wire::Credentials>> load_modules(plan::LaunchPlan& plan) {
+Result<void> load_modules(plan::LaunchPlan& plan, const Result<std::shared_ptr<net::Keys>>& keys) {
     os::keep_module(kShimModule);
     os::keep_module(stacks::kUnwindModule);
     if (plan.rendezvous.kind == plan::Rendezvous::kEtcd) {
@@ -172,21 +170,7 @@ Result<std::shared_ptr<const wire::Credentials>> load_modules(plan::LaunchPlan& 
             return fail("--rdzv-backend etcd: " + module.error().message);
         }
     }
-    auto credentials = token_of(plan.rendezvous);
-    const Result<void> keys = credentials ? add_worker_keys(plan) : Result<void>();
-    return keys ? std::move(credentials) : unexpected(keys.error());
-}
-
-// Agents that srun has started share no secret that they could make themselves.
-std::shared_ptr<const wire::Credentials> by_munge(const plan::RendezvousPlan& rendezvous, const Console& console) {
-    const auto credentials = net::munge_credentials(rendezvous.job_id_typed ? rendezvous.job_id : "");
-    if (rendezvous.scheduler_order == 0) {
-        console.note(credentials ? "nodes authenticate each other with MUNGE"
-                                 : "security: anyone who can reach the rendezvous port can join this job, since there "
-                                   "is no DDLAUNCH_TOKEN and no MUNGE (" +
-                                       credentials.error().message + ")");
-    }
-    return credentials.value_or(nullptr);
+    return keys ? set_worker_keys(plan, (*keys)->job_key) : unexpected(keys.error());
 }
 
 Result<DriverParts> prepare(const plan::LaunchPlan& plan, Children& children, Outputs outputs) {
@@ -218,6 +202,7 @@ Result<DriverParts> prepare(const plan::LaunchPlan& plan, Children& children, Ou
                        std::move(outputs.events),
                        std::move(outputs.debug_log),
                        outputs.result_file,
+                       {},
                        {},
                        {},
                        {}};
@@ -258,6 +243,7 @@ plan::HostFacts host_facts(const std::string& invoked_as) {
     facts.now = std::time(nullptr);
     facts.probe = probe;
     facts.refuses_to_execute = os::kernel_refuses;
+    facts.home_of_account = home_of_account;
     facts.read_secret = read_secret;
     facts.say_if_slow = [](const std::string& line) {
         return std::make_shared<SlowNotice>("ddlaunch: warning: " + line + "\n");
@@ -282,8 +268,9 @@ int launch(const plan::LaunchPlan& made, os::Fd lifeline) {
     if (writes_logs(plan.logs)) {
         console.expect_file();
     }
-    const auto credentials = load_modules(plan);
-    Result<Outputs> files = credentials ? open_outputs(plan) : unexpected(credentials.error());
+    const Result<std::shared_ptr<net::Keys>> keys = make_agent_keys(plan);
+    const Result<void> loaded = load_modules(plan, keys);
+    Result<Outputs> files = loaded ? open_outputs(plan) : unexpected(loaded.error());
     const bool may_be_slurm = files && plan.platform.name.empty();
     if (const Result<void> names = may_be_slurm ? find_nodes_of_slurm(plan.rendezvous, console) : Result<void>();
         !names) {
@@ -296,9 +283,8 @@ int launch(const plan::LaunchPlan& made, os::Fd lifeline) {
         console.error(files.error().message);
         drain(outputs);
         write_termination_message(plan.platform.failure_file, "ddlaunch: " + files.error().message + "\n");
-        if (!lifeline) {  // else the starter has heard it
-            const auto known = credentials_of(plan.rendezvous);
-            tell_coordinator(plan, known.value_or(nullptr), plan::kUsageError, files.error().message);
+        if (!lifeline && keys) {  // else the starter has heard it
+            tell_coordinator(plan, *keys, plan::kUsageError, files.error().message);
         }
         return plan::kUsageError;
     }
@@ -314,7 +300,10 @@ int launch(const plan::LaunchPlan& made, os::Fd lifeline) {
     if (plan.rendezvous.kind != plan::Rendezvous::kLocal) {
         parts->program = program_facts(plan.program);
     }
-    parts->credentials = plan.rendezvous.munge ? by_munge(plan.rendezvous, console) : *credentials;
+    parts->keys = *keys;
+    parts->update_worker_keys = [&plan, keys = *keys] {
+        static_cast<void>(set_worker_keys(plan, keys->job_key));
+    };
     if (parts->lifeline) {
         out.write(wire::kAgentGreeting);
     }

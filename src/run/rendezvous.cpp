@@ -7,6 +7,7 @@
 #include "net/address.hpp"
 #include "os/clock.hpp"
 #include "os/host.hpp"
+#include "run/access/agent_keys.hpp"
 #include "run/own_address.hpp"
 #include "run/port_failure.hpp"
 
@@ -31,11 +32,12 @@ std::vector<std::string> as_networks(std::vector<std::string> addresses) {
 }  // namespace
 
 Rendezvous::Rendezvous(net::Loop& loop, const plan::LaunchPlan& plan, const std::string& incarnation,
-                       std::shared_ptr<const wire::Credentials> credentials, RendezvousCallbacks callbacks)
+                       std::shared_ptr<net::Keys> keys, RendezvousCallbacks callbacks)
     : loop_(loop),
       plan_(plan),
-      credentials_(std::move(credentials)),
+      keys_(std::move(keys)),
       callbacks_(std::move(callbacks)),
+      access_(loop, plan, keys_, access_callbacks()),
       search_(plan, os::now()) {
     if (plan.rendezvous.kind == plan::Rendezvous::kEtcd) {
         const auto stepped = [this] {
@@ -51,22 +53,41 @@ Rendezvous::Rendezvous(net::Loop& loop, const plan::LaunchPlan& plan, const std:
 
 // ---- this agent's own port --------------------------------------------------------------------------------------
 
+AccessCallbacks Rendezvous::access_callbacks() {
+    AccessCallbacks callbacks;
+    callbacks.pass_on = [this](PeerId peer, wire::Message message) {
+        callbacks_.happened(core::PortSaid{peer, std::move(message)});
+    };
+    callbacks.send = [this](PeerId peer, const wire::Message& message) {
+        hub_->send(peer, message);
+    };
+    callbacks.refuse = [this](PeerId peer, const std::string& address, const std::string& fault) {
+        hub_->refuse(peer, address, fault);
+        callbacks_.happened(core::PortGone{peer, "it does not have the job's token"});
+    };
+    callbacks.coordinates = callbacks_.coordinates;
+    callbacks.key_changed = callbacks_.key_changed;
+    return callbacks;
+}
+
 Result<std::unique_ptr<net::AgentHub>> Rendezvous::listen(std::uint16_t port) {
     net::HubCallbacks callbacks;
-    callbacks.arrived = [this](PeerId peer, std::string address) {
+    callbacks.arrived = [this](PeerId peer, std::string address, wire::KeyKind kind) {
+        access_.on_session(peer, address, kind);
         callbacks_.happened(core::PortArrived{peer, std::move(address), hub_->own_address(peer)});
     };
     callbacks.received = [this](PeerId peer, wire::Message message) {
-        callbacks_.happened(core::PortSaid{peer, std::move(message)});
+        access_.on_message(peer, std::move(message));
     };
     callbacks.gone = [this](PeerId peer, std::string why) {
+        access_.on_session_ended(peer);
         callbacks_.happened(core::PortGone{peer, std::move(why)});
     };
     callbacks.store_client = callbacks_.store_client;
     callbacks.is_outside_job = callbacks_.is_outside_job;
     callbacks.warn = callbacks_.warn;
     callbacks.became_idle = callbacks_.became_idle;
-    auto hub = net::AgentHub::listen(loop_, port, std::move(callbacks), credentials_);
+    auto hub = net::AgentHub::listen(loop_, port, std::move(callbacks), keys_);
     if (hub) {
         const int nodes = plan_.rendezvous.max_nodes;
         (*hub)->expect(nodes, plan::has_store_at_endpoint(plan_) ? nodes * plan_.workers : 0);
@@ -152,7 +173,7 @@ void Rendezvous::perform(const core::EtcdEvent& effect) {
 }
 
 void Rendezvous::perform(const core::ToPort& effect) {
-    if (!hub_) {
+    if (!hub_ || !access_.before_sending(effect.peer, effect.message)) {
         return;
     }
     if (std::holds_alternative<wire::Welcome>(effect.message)) {
@@ -176,6 +197,7 @@ void Rendezvous::perform(const core::ToPort& effect) {
 
 void Rendezvous::perform(const core::DropAtPort& effect) {
     if (hub_) {
+        access_.on_session_ended(effect.peer);
         hub_->drop(effect.peer);
     }
 }
@@ -261,9 +283,15 @@ void Rendezvous::dial(std::vector<net::LinkTarget> targets) {
     net::LinkCallbacks callbacks;
     callbacks.up = [this](std::string own) {
         search_.on_connected();
+        if (const std::optional<wire::JobKey> key = access_.key_for_coordinator()) {
+            link_->send(*key);
+        }
         callbacks_.happened(core::LinkUp{std::move(own), link_->target().host, link_->target().port});
     };
     callbacks.received = [this](wire::Message message) {
+        if (access_.take_from_coordinator(message)) {
+            return;
+        }
         if (etcd_ && std::holds_alternative<wire::Welcome>(message)) {
             etcd_->step(core::LeaderReached{});
         }
@@ -282,19 +310,31 @@ void Rendezvous::dial(std::vector<net::LinkTarget> targets) {
         }
         callbacks_.happened(core::AgentEvent(core::SessionRetry{std::move(why)}));
     };
-    callbacks.refused = [this](std::string why, bool other_job) {
-        if (plan_.rendezvous.token_is_standard) {
-            why += " (this node's token is in " + plan_.sources.at("token") + ")";
-        }
-        if (!search_.doubts_refusal(other_job, os::now())) {
-            callbacks_.happened(core::AgentEvent(core::JoinForbidden{std::move(why)}));
-        }
+    callbacks.refused = [this](std::string why) {
+        on_refused(std::move(why));
     };
     const auto interrupted = [this](std::string why) {
         callbacks_.happened(core::LinkInterrupted{std::move(why)});
     };
-    link_ =
-        std::make_unique<net::ResumingLink>(loop_, std::move(targets), std::move(callbacks), interrupted, credentials_);
+    link_ = std::make_unique<net::ResumingLink>(loop_, std::move(targets), std::move(callbacks), interrupted, keys_);
+}
+
+// A platform may end the whole job if one of its nodes fails. So a node that a platform has started does not exit. It
+// keeps trying, and joins as soon as its token file has the job's token.
+void Rendezvous::on_refused(std::string why) {
+    const plan::RendezvousPlan& job = plan_.rendezvous;
+    if (const std::string source = unusual_token_source(job); !source.empty()) {
+        why += " (this node's token is in " + source + ")";
+    }
+    if (access_.key_for_coordinator()) {
+        why += "; but if that agent replaces a node of this job, give it the token of " + plan_.node_name;
+    } else if (!job.token_file.empty()) {
+        read_token_again(job, *keys_);
+    }
+    if (!search_.doubts_refusal(os::now())) {
+        const bool may_wait = plan_.platform.is_pod || job.announced_nodes > 1;
+        callbacks_.happened(core::AgentEvent(core::JoinForbidden{std::move(why), may_wait}));
+    }
 }
 
 void Rendezvous::perform(const core::ToLink& effect) {
@@ -338,7 +378,7 @@ void Rendezvous::perform(const core::Call& effect) {
         }
     };
     std::vector<net::LinkTarget> target = {{effect.contact.address, effect.contact.port}};
-    calls_[name] = std::make_unique<net::AgentLink>(loop_, std::move(target), std::move(callbacks), credentials_);
+    calls_[name] = std::make_unique<net::AgentLink>(loop_, std::move(target), std::move(callbacks), keys_);
     if (plan_.rendezvous.nodes_are_replaced) {  // a new head must hear of the job before it stops listening for one
         calls_[name]->hurry();
     }

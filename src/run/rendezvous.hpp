@@ -20,6 +20,7 @@
 #include "net/loop.hpp"
 #include "net/resuming_link.hpp"
 #include "plan/launch_plan.hpp"
+#include "run/access/job_access.hpp"
 #include "run/etcd_rendezvous.hpp"
 
 namespace ddl::run {
@@ -31,13 +32,15 @@ struct RendezvousCallbacks {
     std::function<void(std::string)> warn;
     std::function<void(const core::Say&)> say;
     std::function<void()> became_idle;
+    std::function<bool()> coordinates;
+    std::function<void()> key_changed;  // The job's key has changed.
     std::function<void()> deadlines_changed;
 };
 
 class Rendezvous {
 public:
     Rendezvous(net::Loop& loop, const plan::LaunchPlan& plan, const std::string& incarnation,
-               std::shared_ptr<const wire::Credentials> credentials, RendezvousCallbacks callbacks);
+               std::shared_ptr<net::Keys> keys, RendezvousCallbacks callbacks);
 
     // Finds out who hosts, again and again as long as a name is not known; opens the port or dials.
     void begin();
@@ -55,6 +58,7 @@ public:
     // This node's workers start.
     void note_round() {
         search_.on_round();
+        access_.on_round();
     }
     void close_when_sent();
     // This process is about to leave. `job_over`: it coordinates, and the job has ended.
@@ -67,6 +71,8 @@ public:
 private:
     void act(const core::HostSearch::Actions& actions);
     void resolve(const core::HostSearch::Resolve& asked);
+    [[nodiscard]] AccessCallbacks access_callbacks();
+    void on_refused(std::string why);
     void host(bool named);
     void listen_for_takeover();
     void take_part_in_election();
@@ -77,8 +83,9 @@ private:
 
     net::Loop& loop_;
     const plan::LaunchPlan& plan_;
-    std::shared_ptr<const wire::Credentials> credentials_;  // for every session with another agent; none: no token
+    std::shared_ptr<net::Keys> keys_;
     RendezvousCallbacks callbacks_;
+    JobAccess access_;
     std::unique_ptr<EtcdRendezvous> etcd_;
     std::unique_ptr<net::AgentHub> hub_;
     std::unique_ptr<net::ResumingLink> link_;

@@ -91,8 +91,6 @@ core::AgentSettings agent_settings(const plan::LaunchPlan& plan, const std::stri
     settings.terms = job_config(plan);
     settings.node.name = plan.node_name;
     settings.node.incarnation = nonce;
-    settings.node.user = plan.user;
-    settings.node.allowed_users = plan.allowed_users;
     settings.node.has_check = !plan.supervision.node_check.empty();
     settings.node.workers = plan.workers;
     settings.node.role = escape_invalid_bytes(plan.role);

@@ -3,9 +3,11 @@
 #include <poll.h>
 
 #include <algorithm>
+#include <iterator>
 #include <utility>
 
 #include "base/loopback.hpp"
+#include "os/gateways.hpp"
 #include "os/host.hpp"
 #include "os/system_facts.hpp"
 #include "os/unix_socket.hpp"
@@ -107,9 +109,19 @@ void StoreHost::check_client(const net::SocketEnd& client, const net::SocketEnd&
     }
     if (is_loopback(client.address) || client.address == server.address || is_own(client.address)) {
         done(access_.objection_here(client, server));
+    } else if (is_admitted_by_address(client.address)) {
+        done("");
     } else {
         access_.ask_node(client, server, std::move(done));
     }
+}
+
+// Whether the address is admitted although no node has it, so that no agent can be asked about its clients.
+bool StoreHost::is_admitted_by_address(const std::string& address) {
+    if (!further_addresses_) {
+        further_addresses_ = net::AddressSet::parse(further_networks(round_clients_)).value_or(net::AddressSet());
+    }
+    return further_addresses_->contains(address) && std::ranges::count(round_clients_, address) == 0;
 }
 
 Result<std::uint16_t> StoreHost::prepare(bool holds_endpoint_port) {
@@ -227,46 +239,43 @@ Result<void> StoreHost::bind_within(plan::PortRange range) {
     return fail(explain_port_failure(plan_, range.first, last_error.message));
 }
 
+// Returns the networks that may use the store besides the nodes' addresses, which include those at which the
+// coordinator sees the nodes. Behind NAT, two more addresses can be the job's. A container sees the connections that
+// its own host forwards to it as coming from its gateway, and these include its own workers' connections to a published
+// port. The workers of the endpoint's node come from the endpoint's address, which their agent may not know as its own.
+std::vector<std::string> StoreHost::further_networks(const std::vector<std::string>& clients) const {
+    std::vector<std::string> networks = plan_.store_allow;
+    std::erase(networks, "any");
+    if (std::ranges::count(clients, wire::kSeenTranslated) > 0 && os::own_network_namespace_in_container()) {
+        std::ranges::copy(os::default_gateways(), std::back_inserter(networks));
+        if (const auto endpoint = net::socket_address(plan_.rendezvous.endpoint.host, 0)) {
+            networks.push_back(net::numeric_address(*endpoint));
+        }
+    }
+    return networks;
+}
+
 net::AllowList StoreHost::allowed(const std::vector<std::string>& clients) const {
     net::AllowList list;
     list.networks = {"127.0.0.0/8", "::1"};
     if (plan_.loopback_only) {
         return list;
     }
-    for (const std::string& network : plan_.store_allow) {
-        list.any = list.any || network == "any";
-    }
-    for (const auto& more : {clients, os::interface_addresses(), plan_.store_allow}) {
+    list.any = std::ranges::count(plan_.store_allow, "any") > 0;
+    for (const auto& more : {clients, os::interface_addresses(), further_networks(clients)}) {
         list.networks.insert(list.networks.end(), more.begin(), more.end());
     }
-    std::erase(list.networks, "any");
-    const bool translated = std::erase(list.networks, std::string(wire::kSeenTranslated)) > 0;
-    const bool open = plan_.store_allow.empty() && plan_.rendezvous.token.empty();
-    if (translated && open && os::own_network_namespace_in_container()) {
-        warn_(
-            "the workers' store is open to any host, because some nodes of this job are behind NAT; "
-            "to restrict it, use a token or --store-allow with the workers' networks");
-        list.any = true;
-    }
-    return list;
-}
-
-// Store clients can prove nothing: where agents must, other hosts need --store-allow.
-net::AllowList StoreHost::allowed_at_rendezvous_port() const {
-    std::vector<std::string> clients = round_clients_;
-    std::erase(clients, std::string(wire::kSeenTranslated));
-    net::AllowList list = allowed(clients);
-    list.limits_others = !list.any;
-    list.any = list.any || !access_.is_authenticated;
+    std::erase(list.networks, wire::kSeenTranslated);
     return list;
 }
 
 void StoreHost::begin_round(const std::vector<std::string>& clients) {
     own_addresses_.reset();
     job_addresses_.reset();
+    further_addresses_.reset();
     round_clients_ = clients;
     if (rendezvous_ && !on_rendezvous_port()) {
-        static_cast<void>(rendezvous_->allow(allowed_at_rendezvous_port()));
+        static_cast<void>(rendezvous_->allow(allowed(clients)));
     }
 }
 
@@ -305,6 +314,14 @@ void StoreHost::close() {
         server_->reset();
     } else {
         server_.reset();
+    }
+}
+
+void StoreHost::on_key_changed() {
+    for (net::StorePort* const server : {server_.get(), rendezvous_.get()}) {
+        if (server != nullptr) {
+            server->set_tls_key(plan_.store_key);
+        }
     }
 }
 
@@ -369,7 +386,7 @@ void StoreHost::adopt(int fd, const std::string& first_bytes) {
     }
     if (first && !on_rendezvous_port()) {
         constexpr int kRanksOfAStranger = 64;
-        if (auto served = (*server)->serve(allowed_at_rendezvous_port(), kRanksOfAStranger); !served) {
+        if (auto served = (*server)->serve(allowed(round_clients_), kRanksOfAStranger); !served) {
             warn_(served.error().message);
         }
     }

@@ -27,7 +27,6 @@ namespace ddl::run {
 [[nodiscard]] std::size_t store_memory_limit();
 
 struct StoreAccess {
-    bool is_authenticated = false;  // agents prove a token, or MUNGE their user
     // Whether a client is the job's: one on this machine, and one on another node. Unset: the address is enough.
     std::function<std::string(const net::SocketEnd& client, const net::SocketEnd& server)> objection_here{};
     std::function<void(const net::SocketEnd& client, const net::SocketEnd& server, net::ClientVerdict)> ask_node{};
@@ -55,6 +54,9 @@ public:
     // False also where that is not known: without a list of the round's nodes, or with some of them behind NAT.
     [[nodiscard]] bool is_outside_job(const std::string& address);
 
+    // The plan has a new store_key.
+    void on_key_changed();
+
     // A store client that came to the rendezvous port: of the static backend's workers, or of whoever uses it bare.
     void adopt(int fd, const std::string& first_bytes);
 
@@ -66,7 +68,8 @@ private:
     void begin_round(const std::vector<std::string>& clients);
     [[nodiscard]] bool is_own(const std::string& address);
     void check_client(const net::SocketEnd& client, const net::SocketEnd& server, net::ClientVerdict done);
-    [[nodiscard]] net::AllowList allowed_at_rendezvous_port() const;
+    [[nodiscard]] bool is_admitted_by_address(const std::string& address);
+    [[nodiscard]] std::vector<std::string> further_networks(const std::vector<std::string>& clients) const;
     [[nodiscard]] net::AllowList allowed(const std::vector<std::string>& clients) const;
     [[nodiscard]] bool take_optional_port();
     void open_second_port();
@@ -81,6 +84,7 @@ private:
     std::optional<std::vector<std::string>> own_addresses_;  // from this round's first client on
     std::vector<std::string> round_clients_;                 // known to the coordinator and to group rank 0
     std::optional<net::AddressSet> job_addresses_;           // from this round's first is_outside_job() on
+    std::optional<net::AddressSet> further_addresses_;       // from this round's first remote client on
     bool holds_endpoint_port_ = true;
     bool has_named_other_port_ = false;
     std::unique_ptr<net::Listener> second_port_;    // hands its clients to `server_`

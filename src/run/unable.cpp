@@ -11,7 +11,7 @@
 #include "os/host.hpp"
 #include "plan/make_plan.hpp"
 #include "plan/rendezvous/hosting.hpp"
-#include "run/credentials.hpp"
+#include "run/access/agent_keys.hpp"
 #include "run/own_address.hpp"
 
 namespace ddl::run {
@@ -37,7 +37,7 @@ std::vector<net::LinkTarget> coordinator_of(const plan::RendezvousPlan& rendezvo
 
 }  // namespace
 
-void tell_coordinator(const plan::LaunchPlan& plan, std::shared_ptr<const wire::Credentials> credentials, int exit_code,
+void tell_coordinator(const plan::LaunchPlan& plan, std::shared_ptr<const wire::Keyring> keys, int exit_code,
                       const std::string& why) {
     const plan::RendezvousPlan& rendezvous = plan.rendezvous;
     std::vector<net::LinkTarget> targets = coordinator_of(rendezvous);
@@ -50,7 +50,7 @@ void tell_coordinator(const plan::LaunchPlan& plan, std::shared_ptr<const wire::
     net::LinkCallbacks callbacks;
     callbacks.up = [&](const std::string& /*own*/) {
         link->send(wire::Unable{rendezvous.job_id_typed ? escape_invalid_bytes(rendezvous.job_id) : "", plan.node_name,
-                                exit_code, why, plan.user});
+                                exit_code, why});
         link->close_when_sent([&loop] { loop.stop(); });
     };
     callbacks.received = [](const wire::Message& /*message*/) {
@@ -63,12 +63,12 @@ void tell_coordinator(const plan::LaunchPlan& plan, std::shared_ptr<const wire::
             loop.stop();
         }
     };
-    callbacks.refused = [&loop](const std::string& /*why*/, bool /*other_job*/) {
+    callbacks.refused = [&loop](const std::string& /*why*/) {
         loop.stop();
     };
     net::Timer limit(loop);
     limit.start(kLimit, [&loop] { loop.stop(); });
-    link = std::make_unique<net::AgentLink>(loop, std::move(targets), std::move(callbacks), std::move(credentials));
+    link = std::make_unique<net::AgentLink>(loop, std::move(targets), std::move(callbacks), std::move(keys));
     loop.run();
 }
 
@@ -87,13 +87,12 @@ void tell_coordinator(const plan::Requested& requested, const plan::HostFacts& h
     rendezvous.program = {"/bin/sh"};
     rendezvous.set(Flag::kNoPython, {"1", "--no-python"});
     rendezvous.set(Flag::kNprocPerNode, {"1", "--nproc-per-node"});
-    const Result<plan::LaunchPlan> plan = plan::make_plan(rendezvous, host);
+    Result<plan::LaunchPlan> plan = plan::make_plan(rendezvous, host);
     if (!plan || coordinator_of(plan->rendezvous).empty()) {
         return;
     }
-    const auto credentials = credentials_of(plan->rendezvous);
-    if (credentials) {
-        tell_coordinator(*plan, *credentials, exit_code, why);
+    if (const auto keys = make_agent_keys(*plan)) {
+        tell_coordinator(*plan, *keys, exit_code, why);
     }
 }
 

@@ -17,7 +17,7 @@
 
 namespace ddl::run {
 
-void tell_coordinator(const plan::LaunchPlan& plan, std::shared_ptr<const wire::Credentials> credentials, int exit_code,
+void tell_coordinator(const plan::LaunchPlan& plan, std::shared_ptr<const wire::Keyring> keys, int exit_code,
                       const std::string& why);
 
 // Where there is no plan, since something was wrong with what was asked for: what is known of the rendezvous counts.

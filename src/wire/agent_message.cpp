@@ -29,7 +29,7 @@ constexpr std::array<const char*, std::variant_size_v<Message::Variant>> kTypeNa
     "welcome",  "refused",  "notice",          "assignment",      "stop",          "job_over",
     "lease",    "propose",  "step_order",      "retire",          "seek",          "vote_request",
     "vote",     "redirect", "silent",          "unable",          "still_running", "store_clients",
-    "who_runs", "aside",    "resume",          "round_progress"};
+    "who_runs", "aside",    "resume",          "round_progress",  "job_key",       "key_refused"};
 
 // ---- messages ---------------------------------------------------------------------------------------------------
 

@@ -1,6 +1,6 @@
 // The messages between agents and the coordinator, and their bytes.
 //
-// A session opens with kSessionMagic; then each message is a u32 little-endian length and that many bytes of JSON
+// A session opens with a handshake; then each message is a u32 little-endian length and that many bytes of JSON
 // {"type": …, …}. Unknown fields are ignored, unknown types are an error. Pure: bytes in, values out. Produced and
 // consumed by core; net moves the bytes. Limits below hold for both directions.
 //
@@ -24,14 +24,14 @@
 #include "base/one_of.hpp"
 #include "base/result.hpp"
 #include "base/time.hpp"
-#include "base/user.hpp"
 #include "wire/death.hpp"
 #include "wire/job_record.hpp"
 #include "wire/release.hpp"
 
 namespace ddl::wire {
 
-inline constexpr std::array<std::uint8_t, 4> kSessionMagic = {0xDD, 0x4C, 0x41, 0x01};  // DD 'L' 'A', version 1
+inline constexpr std::array<std::uint8_t, 4> kSessionMagic = {0xDD, 0x4C, 0x41,
+                                                              0x01};  // Only for an agent's Unix socket.
 inline constexpr std::size_t kMaxMessageBytes = 256 * 1024;
 inline constexpr std::size_t kMaxStderrTailLines = 20;
 inline constexpr std::size_t kMaxLineBytes = 2048;
@@ -40,7 +40,6 @@ inline constexpr std::size_t kMaxVoters = 7;
 inline constexpr std::size_t kMaxRestartAges = 100;
 inline constexpr std::size_t kMaxComparedWords = 256;
 inline constexpr std::size_t kMaxProcessesNamed = 8;
-inline constexpr std::size_t kMaxJobUsers = 64;
 
 // Which job a node belongs to, and its settings. `*_typed` tells a typed value from a default.
 struct JobConfig : JobSettings {
@@ -96,15 +95,8 @@ struct NodeFacts {
     std::uint16_t hub_port = 0;          // where other agents reach this one; 0: nowhere
     bool candidate = false;              // it owns one of several endpoints: it takes over before others
     ProgramFacts program;
-    User user{};
-    Users allowed_users{};   // --allow-users
     bool has_check = false;  // --node-check
 
-    [[nodiscard]] Users users() const {  // its own first
-        Users all = allowed_users;
-        all.insert(all.begin(), user);
-        return all;
-    }
     friend bool operator==(const NodeFacts&, const NodeFacts&) = default;
 };
 
@@ -155,7 +147,6 @@ struct Hello {
     std::vector<RoundConfig> accepted;   // later ones that may be, the oldest first
     Term promised = 0;                   // it follows no coordinator of an earlier term
     Term followed = 0;                   // the latest term of a coordinator that it was told of
-    Users job_users{};                   // as it was told with its last round (core/rounds/job_users.hpp)
     bool handed_over = false;            // the coordinator of that round has left in order
     std::optional<JobRecord> record{};   // unset: it knows of no round
 
@@ -275,7 +266,6 @@ struct Unable {
     std::string node;
     int exit_code = 0;
     std::string why;
-    User user{};
 
     friend bool operator==(const Unable&, const Unable&) = default;
 };
@@ -403,7 +393,6 @@ struct Assignment {
     Duration lease_limit{};
     std::vector<Duration> restart_ages;  // as in Hello
     int state_source = -1;               // the rank whose process has stayed longest; -1: all are fresh
-    Users job_users{};                   // the owner first
     std::optional<JobRecord> record{};
     bool without_forks = false;  // they may be why the round before has failed
 
@@ -441,7 +430,6 @@ struct Propose {
     bool agreed = false;
     int restart_count = 0;               // once agreed on: as in Assignment
     std::vector<Duration> restart_ages;  // likewise
-    Users job_users{};                   // likewise
     std::optional<JobRecord> record{};   // likewise
 
     friend bool operator==(const Propose&, const Propose&) = default;
@@ -582,10 +570,34 @@ struct Resume {
     friend bool operator==(const Resume&, const Resume&) = default;
 };
 
+// Says which nodes may join without the job's token. core/access/join_rules.hpp has the rules.
+enum class Joining : std::uint8_t {
+    kGathering,  // No round has opened yet.
+    kByPlace,    // A node may take a lost member's place, or one that the platform names.
+    kByToken,    // No node may.
+};
+
+// A coordinator sends the job's key before its welcome, and again when either field changes. A node that has been in a
+// round sends it before its hello. The core never sees this message.
+struct JobKey {
+    std::string key;
+    Joining joining = Joining::kGathering;
+
+    friend bool operator==(const JobKey&, const JobKey&) = default;
+};
+
+// The session has no right to join without the job's token. The core never sees this message.
+struct KeyRefused {
+    std::string remedy;
+    bool may_retry = false;  // The node's place is still taken by a member that may have been lost.
+
+    friend bool operator==(const KeyRefused&, const KeyRefused&) = default;
+};
+
 struct Message : OneOf<Hello, Ready, Failed, FirstExit, Finished, Leaving, Beat, Accepted, CheckpointDone,
                        CheckpointWish, StepReport, DoNotRetry, Welcome, Refused, Notice, Assignment, Stop, JobOver,
                        Lease, Propose, StepOrder, Retire, Seek, VoteRequest, Vote, Redirect, Silent, Unable,
-                       StillRunning, StoreClients, WhoRuns, ControlChunk, Resume, RoundProgress> {
+                       StillRunning, StoreClients, WhoRuns, ControlChunk, Resume, RoundProgress, JobKey, KeyRefused> {
     using OneOf::OneOf;
     Message() = default;
     Message(const Message&);

@@ -17,10 +17,9 @@ namespace ddl::wire {
 // ---- parts of messages ----------------------------------------------------------------------------------------
 
 DDL_FIELDS(Generation, term, counter)
-DDL_FIELDS(User, name, uid)
 DDL_FIELDS(ProgramFacts, name, words, digest, bytes, modified)
 DDL_FIELDS(NodeFacts, name, incarnation, workers, role, requested_rank, scheduler_order, switches, announced_address,
-           connection_address, addresses, hub_port, candidate, program, user, allowed_users, has_check)
+           connection_address, addresses, hub_port, candidate, program, has_check)
 DDL_FIELDS(Contact, name, incarnation, address, port)
 DDL_FIELDS(HardwareFault, text, is_new, local_rank)
 DDL_FIELDS(Death, kind, rank, local_rank, node, pid, status, age, message, stderr_tail, error_file, log_file,
@@ -53,46 +52,12 @@ void fields(Archive& archive, JobConfig& v) {
     archive("endpoint_name", v.endpoint_name);
 }
 
-// ---- the hello ------------------------------------------------------------------------------------------------
-// A coordinator of 0.6.0 or earlier decodes the whole hello before it compares "protocol". It hangs up without a reason
-// if it misses one of its keys, such as "most" or "pending", or if it cannot read the value of a key "record".
-
-template <class Archive>
-void fields(Archive& archive, RoundConfig& v) {
-    archive("generation", v.generation);
-    archive("voters", v.voters);
-    archive("nodes", v.nodes);
-    archive("most", v.largest_round);
-    archive("origin", v.origin);
-    archive("is_final", v.is_final);
-    archive("revision", v.revision);
-}
-
-template <class Archive>
-void fields(Archive& archive, Hello& v) {
-    // Only those coordinators read these two values, so the number never has to be raised again.
-    int protocol = 7;
-    std::optional<int> pending;
-    archive("protocol", protocol);
-    archive("pending", pending);
-    archive("release", v.release);
-    archive("terms", v.terms);
-    archive("node", v.node);
-    archive("last", v.last);
-    archive("last_group_rank", v.last_group_rank);
-    archive("restart_count", v.restart_count);
-    archive("restart_ages_ns", v.restart_ages);
-    archive("config", v.config);
-    archive("accepted", v.accepted);
-    archive("promised", v.promised);
-    archive("followed", v.followed);
-    archive("job_users", v.job_users);
-    archive("handed_over", v.handed_over);
-    archive("job_record", v.record);
-}
+DDL_FIELDS(RoundConfig, generation, voters, nodes, largest_round, origin, is_final, revision)
 
 // ---- agent -> coordinator -------------------------------------------------------------------------------------
 
+DDL_FIELDS(Hello, release, terms, node, last, last_group_rank, restart_count, restart_ages, config, accepted, promised,
+           followed, handed_over, record)
 DDL_FIELDS(Ready, ended, store_port, deaths, kept, traces, kept_rounds, hardware)
 DDL_FIELDS(Failed, generation, death)
 DDL_FIELDS(FirstExit, generation)
@@ -104,7 +69,7 @@ DDL_FIELDS(Silent, generation, lasted)
 DDL_FIELDS(Leaving, signal, unfit, by_hardware, request)
 DDL_FIELDS(CheckpointWish, generation, left)
 DDL_FIELDS(StepReport, generation, number, able, last_step, accepted, passed, longest_pause)
-DDL_FIELDS(Unable, job_id, node, exit_code, why, user)
+DDL_FIELDS(Unable, job_id, node, exit_code, why)
 DDL_FIELDS(StillRunning, generation, count, first, since_exit)
 DDL_FIELDS(StoreClients, generation, store, lasted, addresses)
 DDL_FIELDS(RoundProgress, generation, start_time, first_step, last_step, forked, fork_differs, overdue, pace)
@@ -117,10 +82,12 @@ DDL_FIELDS(Refused, reason, job_id, endpoint_name, remedy_bytes, release)
 DDL_FIELDS(Notice, message, warning, common, cause, record, excluded, is_recipient, settings, wants_snapshots)
 DDL_FIELDS(Assignment, generation, restart_count, group_rank, group_world_size, base_rank, world_size, base_role_rank,
            role_world_size, master_addr, master_port, serves_store, store_clients, config, lease_beat, lease_limit,
-           restart_ages, state_source, job_users, record, without_forks)
+           restart_ages, state_source, record, without_forks)
 DDL_FIELDS(WhoRuns, generation)
+DDL_FIELDS(JobKey, key, joining)
+DDL_FIELDS(KeyRefused, remedy, may_retry)
 DDL_FIELDS(Lease, number, limit, leaving, others_save)
-DDL_FIELDS(Propose, config, basis, agreed, restart_count, restart_ages, job_users, record)
+DDL_FIELDS(Propose, config, basis, agreed, restart_count, restart_ages, record)
 DDL_FIELDS(StepOrder, generation, number, action, step, left, is_rehearsal)
 DDL_FIELDS(Retire, term, successor, why, votes, agents, rounds)
 DDL_FIELDS(Stop, generation, reason, why, trace, last, signal, ends_processes, is_requested)

@@ -3,6 +3,7 @@
 // net/tls.hpp has the real implementation. A Cipher is not thread-safe.
 #pragma once
 
+#include <span>
 #include <string>
 #include <string_view>
 
@@ -25,6 +26,17 @@ public:
     // caller must send back, even after a failure. Returns false if the peer has another key, has closed the session or
     // has sent invalid data. The connection is then unusable.
     [[nodiscard]] virtual bool decrypt(std::string_view bytes, std::string& text, std::string& reply) = 0;
+
+    // These two functions spare the copies that encrypt() and decrypt() would cost a large transfer. encrypt_onto()
+    // appends to `bytes`, whose memory the caller can reuse. decrypt_into() may write the start of the text straight
+    // into `room`. It shrinks `room` to the part that is still free, and appends the remaining text to `rest`.
+    virtual void encrypt_onto(std::string_view text, std::string& bytes) {
+        bytes += encrypt(text);
+    }
+    [[nodiscard]] virtual bool decrypt_into(std::string_view bytes, std::span<char>& /*room*/, std::string& rest,
+                                            std::string& reply) {
+        return decrypt(bytes, rest, reply);
+    }
 
     // Whether decrypt() has failed because the server has said that it has no TLS.
     [[nodiscard]] virtual bool is_server_plain() const {

@@ -22,7 +22,7 @@ inline constexpr std::string_view kOnlyTlsHere{"\x52\x53\x4C\x7F", 4};
 
 enum class FirstBytes : std::uint8_t {
     kNeedMore,
-    kAgentSession,   // DD 4C 41 01
+    kAgentSession,   // DD 4C 41 01: an agent or a command of 0.6.0 or earlier, which is refused
     kProvenSession,  // DD 4C 41 02: agents that prove themselves first (wire/handshake.hpp)
     kStore,          // TCPStore of 2.2 or later: 00 and the magic; a split one is fine
     kOldStore,       // TCPStore before 2.2: an opcode 00 … 0B

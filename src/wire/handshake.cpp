@@ -1,270 +1,139 @@
 #include "wire/handshake.hpp"
 
+#include <algorithm>
 #include <utility>
 
 namespace ddl::wire {
 namespace {
 
-constexpr std::string_view kPurpose = "ddlaunch agent session 2";
-constexpr char kAccepted = 'y';
-constexpr char kDenied = 'n';
+constexpr char kOffers = 'k';
+constexpr char kRefusal = 'n';
+constexpr char kConfirmation = 'y';
+// A server sends this to a client whose handshake it does not know.
+constexpr char kUnknownHandshake = 'T';
+// An agent whose release has another handshake answers ours with one of these bytes.
+constexpr std::string_view kAnswersOfOtherReleases = "TM-";
 
+constexpr std::size_t kLengthBytes = 2;
+constexpr std::size_t kMaxFieldBytes = 4096;
+
+// Returns the text behind its length, which is a little-endian u16.
 std::string field(std::string_view text) {
-    std::string bytes;
-    bytes += static_cast<char>(text.size() & 0xFFU);
-    bytes += static_cast<char>(text.size() >> 8U);
-    return bytes.append(text);
+    text = text.substr(0, kMaxFieldBytes);
+    return std::string{static_cast<char>(text.size() & 0xFFU), static_cast<char>(text.size() >> 8U)}.append(text);
 }
 
-// Takes values off the front of some bytes; remembers when there were too few, or a length above its limit (which makes
-// them too few for good).
-class HandshakeReader {
-public:
-    explicit HandshakeReader(std::string_view bytes) : left_(bytes) {
-    }
+// A letter that is followed by a field.
+struct Item {
+    enum class State : std::uint8_t { kIncomplete, kTooLong, kWhole };
 
-    std::string take(std::size_t count) {
-        if (bad_ || left_.size() < count) {
-            short_ = true;
-            return {};
-        }
-        const std::string_view taken = left_.substr(0, count);
-        left_.remove_prefix(count);
-        return std::string(taken);
-    }
-    char letter() {
-        const std::string taken = take(1);
-        return taken.empty() ? '\0' : taken.front();
-    }
-    std::string text(std::size_t most) {
-        const std::string size = take(2);
-        if (size.empty()) {
-            return {};
-        }
-        const auto count = static_cast<std::size_t>(static_cast<std::uint8_t>(size[0])) |
-                           static_cast<std::size_t>(static_cast<std::uint8_t>(size[1])) << 8U;
-        bad_ = bad_ || count > most;
-        return take(count);
-    }
-
-    [[nodiscard]] bool bad() const {
-        return bad_;
-    }
-    [[nodiscard]] bool incomplete() const {
-        return short_;
-    }
-    [[nodiscard]] std::string left() const {
-        return std::string(left_);
-    }
-
-private:
-    std::string_view left_;
-    bool short_ = false;
-    bool bad_ = false;
+    State state = State::kIncomplete;
+    std::string_view text{};
+    std::string_view rest{};
 };
 
-// What each side sends of itself.
-struct Claim {
-    std::string job;
-    std::string proof;
-};
-
-Claim take_claim(HandshakeReader& fields) {
-    std::string job = fields.text(kMaxJobIdBytes);
-    return {std::move(job), fields.text(kMaxProofBytes)};
+Item item_at_start(std::string_view bytes) {
+    if (bytes.size() < 1 + kLengthBytes) {
+        return {};
+    }
+    const std::size_t size = static_cast<std::uint8_t>(bytes[1]) + 256U * static_cast<std::uint8_t>(bytes[2]);
+    bytes.remove_prefix(1 + kLengthBytes);
+    if (size > kMaxFieldBytes) {
+        return {Item::State::kTooLong};
+    }
+    return size > bytes.size() ? Item{} : Item{Item::State::kWhole, bytes.substr(0, size), bytes.substr(size)};
 }
 
-// Where no whole claim has come: more is waited for, or it never becomes one.
-HandshakeStep without_claim(const HandshakeReader& fields) {
-    return fields.bad() ? HandshakeStep{{}, HandshakeEnd::kNoHandshake} : HandshakeStep{};
+HandshakeStep without_item(const Item& item) {
+    return item.state == Item::State::kTooLong ? HandshakeStep{{}, HandshakeEnd::kNoHandshake} : HandshakeStep{};
 }
 
 }  // namespace
 
-Handshake::Handshake(Role role, std::shared_ptr<const Credentials> credentials, std::string nonce)
-    : credentials_(std::move(credentials)),
-      awaited_(role == Role::kDials ? Awaited::kChallenge : Awaited::kGreeting),
-      role_(role) {
-    (role == Role::kDials ? dialler_nonce_ : answerer_nonce_) = std::move(nonce);
-    (role == Role::kDials ? dialler_job_ : answerer_job_) = credentials_->job_id;
+Handshake::Handshake(std::shared_ptr<const Keyring> keyring)
+    : keyring_(std::move(keyring)), end_(Cipher::End::kServer) {
 }
 
-std::string Handshake::greeting() {
-    const std::string magic(kProvenSessionMagic.begin(), kProvenSessionMagic.end());
-    const std::string text = credentials_->kind + dialler_nonce_;
-    if (!credentials_->encrypt) {
-        return magic + text;
+Handshake::Handshake(std::shared_ptr<const Keyring> keyring, Peer server)
+    : keyring_(std::move(keyring)), end_(Cipher::End::kClient), offers_(keyring_->offers(server)) {
+    for (const KeyOffer& offer : offers_) {
+        encoded_offers_ += static_cast<char>(offer.kind) + field(offer.hint);
     }
-    cipher_ = credentials_->encrypt(Cipher::End::kClient);
-    return magic + kEncrypted + cipher_->encrypt(text);
 }
 
-// What is proved: nobody can use it for another connection, in the other direction, or for another job.
-std::string Handshake::text(Role prover) const {
-    std::string text(kPurpose);
-    text += static_cast<char>(prover);
-    text += credentials_->kind;
-    text += dialler_nonce_ + answerer_nonce_ + field(dialler_job_);
-    return prover == Role::kDials ? text : text + field(answerer_job_);
-}
-
-HandshakeEnd Handshake::end_of_proven() const {
-    const bool other_job = !dialler_job_.empty() && !answerer_job_.empty() && dialler_job_ != answerer_job_;
-    return other_job ? HandshakeEnd::kOtherJob : HandshakeEnd::kProven;
+std::string Handshake::greeting() const {
+    return std::string(kProvenSessionMagic.begin(), kProvenSessionMagic.end()) + kOffers + field(encoded_offers_);
 }
 
 HandshakeStep Handshake::receive(std::string_view bytes) {
-    const bool is_first = !bytes.empty() && !std::exchange(has_heard_, true);
-    if (!is_first || !credentials_->encrypt) {
-        return cipher_ ? receive_encrypted(bytes) : receive_text(bytes);
+    if (cipher_) {
+        return confirm(bytes);
     }
-    if (bytes.front() != kEncrypted) {
-        // A token is never proved outside TLS. Any other first byte is judged as the other end's kind of credentials.
-        cipher_.reset();
-        return bytes.front() == credentials_->kind ? HandshakeStep{{}, HandshakeEnd::kNoHandshake}
-                                                   : receive_text(bytes);
+    input_ += bytes;
+    if (input_.empty()) {
+        return {};
     }
-    if (role_ == Role::kDials) {
-        return receive_encrypted(bytes.substr(1));
+    return end_ == Cipher::End::kServer ? choose_key() : follow_choice();
+}
+
+// The server takes the first key that it accepts. The client sends nothing more until it has heard the choice.
+HandshakeStep Handshake::choose_key() {
+    if (input_.front() != kOffers) {
+        return {{kUnknownHandshake}, HandshakeEnd::kOtherRelease};
     }
-    cipher_ = credentials_->encrypt(Cipher::End::kServer);
-    HandshakeStep step = receive_encrypted(bytes.substr(1));
-    step.reply.insert(0, 1, kEncrypted);
+    const Item all = item_at_start(input_);
+    if (all.state != Item::State::kWhole) {
+        return without_item(all);
+    }
+    std::string_view left = all.text;
+    // Each kind gets one try, because checking a MUNGE credential blocks the server.
+    for (std::string tried; !left.empty(); tried += static_cast<char>(kind_)) {
+        const Item offer = item_at_start(left);
+        if (offer.state != Item::State::kWhole || tried.find(left.front()) != std::string::npos || !all.rest.empty()) {
+            return {{}, HandshakeEnd::kNoHandshake};
+        }
+        kind_ = static_cast<KeyKind>(left.front());
+        if (const std::string key = keyring_->key_of(kind_, offer.text); !key.empty()) {
+            cipher_ = keyring_->encrypt(end_, key, all.text);
+            input_.clear();
+            return {{static_cast<char>(kind_)}, {}};
+        }
+        left = offer.rest;
+    }
+    return {kRefusal + field(keyring_->remedy()), HandshakeEnd::kNoCommonKey};
+}
+
+HandshakeStep Handshake::follow_choice() {
+    if (input_.front() == kRefusal) {
+        const Item refusal = item_at_start(input_);
+        if (refusal.state != Item::State::kWhole) {
+            return without_item(refusal);
+        }
+        remedy_ = refusal.text;
+        return {{}, HandshakeEnd::kNoCommonKey};
+    }
+    kind_ = static_cast<KeyKind>(input_.front());
+    const auto chosen = std::ranges::find(offers_, kind_, &KeyOffer::kind);
+    if (input_.size() > 1 || chosen == offers_.end()) {
+        const bool is_agent = input_.size() == 1 && kAnswersOfOtherReleases.find(input_) != std::string_view::npos;
+        return {{}, is_agent ? HandshakeEnd::kOtherRelease : HandshakeEnd::kNoHandshake};
+    }
+    cipher_ = keyring_->encrypt(end_, chosen->key, encoded_offers_);
+    input_.clear();
+    return {cipher_->encrypt({&kConfirmation, 1}), {}};
+}
+
+// Each end sends one byte within TLS, the client first. An end that receives it knows that the other has the key.
+HandshakeStep Handshake::confirm(std::string_view bytes) {
+    HandshakeStep step;
+    if (!cipher_->decrypt(bytes, input_, step.reply) || (!input_.empty() && input_.front() != kConfirmation)) {
+        step.end = HandshakeEnd::kNoHandshake;
+    } else if (!input_.empty()) {
+        input_.erase(0, 1);
+        step.reply += end_ == Cipher::End::kServer ? cipher_->encrypt({&kConfirmation, 1}) : "";
+        step.end = HandshakeEnd::kProven;
+    }
     return step;
-}
-
-HandshakeStep Handshake::receive_encrypted(std::string_view bytes) {
-    std::string text;
-    std::string reply;
-    if (!cipher_->decrypt(bytes, text, reply)) {
-        return {std::move(reply), HandshakeEnd::kWrongSecret};
-    }
-    const HandshakeStep step = receive_text(text);
-    return {reply + cipher_->encrypt(step.reply), step.end};
-}
-
-HandshakeStep Handshake::receive_text(std::string_view text) {
-    input_ += text;
-    switch (awaited_) {
-        case Awaited::kGreeting:
-            return greeted();
-        case Awaited::kChallenge:
-            return challenged();
-        case Awaited::kProof:
-            return proved();
-        case Awaited::kVerdict:
-            break;
-    }
-    return judged();
-}
-
-HandshakeStep Handshake::greeted() {
-    HandshakeReader fields(input_);
-    const char kind = fields.letter();
-    if (!fields.incomplete() && kind != credentials_->kind) {
-        return {std::string(1, credentials_->kind), HandshakeEnd::kNoSecret};
-    }
-    std::string nonce = fields.take(kNonceBytes);
-    if (fields.incomplete()) {
-        return {};
-    }
-    dialler_nonce_ = std::move(nonce);
-    input_ = fields.left();
-    awaited_ = Awaited::kProof;
-    return {credentials_->kind + answerer_nonce_, {}};
-}
-
-HandshakeStep Handshake::challenged() {
-    HandshakeReader fields(input_);
-    const char kind = fields.letter();
-    if (!fields.incomplete() && kind != credentials_->kind) {
-        const bool letter = kind == kNoProofs || (kind >= 'A' && kind <= 'Z');
-        return {{}, letter ? HandshakeEnd::kNoSecret : HandshakeEnd::kNoHandshake};
-    }
-    std::string nonce = fields.take(kNonceBytes);
-    if (fields.incomplete()) {
-        return {};
-    }
-    answerer_nonce_ = std::move(nonce);
-    input_ = fields.left();
-    awaited_ = Awaited::kVerdict;
-    return {field(dialler_job_) + field(credentials_->prove(text(Role::kDials))), {}};
-}
-
-HandshakeStep Handshake::proved() {
-    HandshakeReader fields(input_);
-    Claim claim = take_claim(fields);
-    if (fields.incomplete()) {
-        return without_claim(fields);
-    }
-    dialler_job_ = std::move(claim.job);
-    if (!credentials_->holds(text(Role::kDials), claim.proof)) {
-        return {std::string(1, kDenied), HandshakeEnd::kWrongSecret};
-    }
-    input_ = fields.left();
-    return {kAccepted + field(answerer_job_) + field(credentials_->prove(text(Role::kAnswers))), end_of_proven()};
-}
-
-HandshakeStep Handshake::judged() {
-    HandshakeReader fields(input_);
-    const char verdict = fields.letter();
-    if (!fields.incomplete() && verdict != kAccepted) {
-        return {{}, verdict == kDenied ? HandshakeEnd::kWrongSecret : HandshakeEnd::kNoHandshake};
-    }
-    Claim claim = take_claim(fields);
-    if (fields.incomplete()) {
-        return without_claim(fields);
-    }
-    answerer_job_ = std::move(claim.job);
-    if (!credentials_->holds(text(Role::kAnswers), claim.proof)) {
-        return {{}, HandshakeEnd::kWrongSecret};
-    }
-    input_ = fields.left();
-    return {{}, end_of_proven()};
-}
-
-std::string Handshake::explain(HandshakeEnd end) const {
-    const std::string& own = role_ == Role::kDials ? dialler_job_ : answerer_job_;
-    const std::string& other = role_ == Role::kDials ? answerer_job_ : dialler_job_;
-    switch (end) {
-        case HandshakeEnd::kNoSecret:
-            return std::string(proves_nothing(credentials_->kind));
-        case HandshakeEnd::kWrongSecret:
-            return credentials_->kind == kByMunge
-                       ? "failed MUNGE authentication as this user; start all agents as one user, and compare the "
-                         "hosts' clocks"
-                       : "has another token; give all nodes the same --token-file or DDLAUNCH_TOKEN";
-        case HandshakeEnd::kOtherJob:
-            return "belongs to job " + other + ", this one to " + own + "; check --rdzv-id and the endpoint";
-        case HandshakeEnd::kNoHandshake:
-        case HandshakeEnd::kProven:
-            break;
-    }
-    return "sent an invalid reply during token authentication";
-}
-
-std::string_view proves_nothing(char kind) {
-    return kind == kByMunge
-               ? "does not authenticate with MUNGE, but this one does; give all nodes the same DDLAUNCH_TOKEN"
-               : "has no token, but this one has; give all nodes the same --token-file or DDLAUNCH_TOKEN";
-}
-
-std::string_view proves_too_much(char kind) {
-    return kind == kByMunge
-               ? "authenticates with MUNGE, but this one does not; give all nodes the same DDLAUNCH_TOKEN"
-               : "has a token, but this one has none; give all nodes the same --token-file or DDLAUNCH_TOKEN";
-}
-
-bool same_in_constant_time(std::string_view a, std::string_view b) {
-    if (a.size() != b.size()) {
-        return false;
-    }
-    volatile unsigned difference = 0;
-    for (std::size_t i = 0; i < a.size(); ++i) {
-        difference =
-            difference | static_cast<unsigned>(static_cast<unsigned char>(a[i]) ^ static_cast<unsigned char>(b[i]));
-    }
-    return difference == 0;
 }
 
 }  // namespace ddl::wire

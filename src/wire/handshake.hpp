@@ -1,109 +1,118 @@
-// How two agents prove to each other, before either says anything else, that they belong to one job.
+// Opens a session between two agents, or between a command and an agent: the two ends find a key that both have, and
+// start TLS with it. README.md in this folder has the bytes.
 //
-// One Handshake for each end of a connection, owned by net/: it is fed the bytes that come and says what to send. Both
-// ends draw a nonce, and each proves a text of both nonces, its own role and the job's id; the end that dialled goes
-// first, so that whoever merely connects learns nothing that depends on the secret. Pure: nonces and proofs come from
-// outside. An end that has credentials never goes on without a proof of the other (README.md in this folder). With a
-// token all of this is sent within TLS, which the session then goes on with.
+// net/ owns one Handshake for each end of a connection. It feeds in the bytes that arrive, and sends the replies. The
+// keys and the cipher come from a Keyring. No session opens without a common key, and none is unencrypted.
 #pragma once
 
 #include <array>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "wire/cipher.hpp"
 
 namespace ddl::wire {
 
 inline constexpr std::array<std::uint8_t, 4> kProvenSessionMagic = {0xDD, 0x4C, 0x41, 0x02};
-inline constexpr std::size_t kNonceBytes = 32;
-inline constexpr std::size_t kMaxProofBytes = 2048;
-inline constexpr std::size_t kMaxJobIdBytes = 256;
-inline constexpr char kByToken = 'T';
-inline constexpr char kByMunge = 'M';
-inline constexpr char kEncrypted = 'E';  // in place of the kind: TLS follows, and the handshake within it
-inline constexpr char kNoProofs = '-';   // the answer of an agent that has no credentials
 
-// What an agent proves itself with; the same for all its connections.
-struct Credentials {
-    char kind = kByToken;  // both ends must have the same
-    std::string job_id;    // as it was typed; empty: any job's
-    std::function<std::string(std::string_view text)> prove;
-    std::function<bool(std::string_view text, std::string_view proof)> holds;
-    std::function<std::unique_ptr<Cipher>(Cipher::End)> encrypt{};  // unset: the session is not encrypted
+// The kinds of keys, from the one that proves most to the one that proves least. Each value is its letter on the wire.
+enum class KeyKind : char {
+    kToken = 't',    // Both ends have the same token.
+    kJob = 'j',      // Both ends have been given the key of the same launch.
+    kMunge = 'u',    // Slurm's MUNGE has carried the key from one process of a user to another.
+    kMeeting = 'm',  // Both ends state the same command and account name, which anybody could guess.
+    kPublic = 'p',   // Everybody has this key. Only a job with --allow-users=any accepts it.
 };
 
-// What is wrong, for people, with an agent that proves nothing where this one does by `kind`, and with one that offers
-// proofs of that kind where this one has none.
-[[nodiscard]] std::string_view proves_nothing(char kind);
-[[nodiscard]] std::string_view proves_too_much(char kind);
+struct KeyOffer {
+    KeyKind kind = KeyKind::kToken;
+    std::string hint;  // The client sends this, so that a server with the same key can recognise it.
+    std::string key;   // This is never sent.
+};
+
+// Tells a client which keys it may offer.
+enum class Peer : bool {
+    kUnknown,  // The server may not have the job's key yet.
+    kMember,   // The server has the job's key, so a client must not accept a guessable key from it.
+};
+
+class Keyring {
+public:
+    Keyring() = default;
+    Keyring(const Keyring&) = delete;
+    Keyring& operator=(const Keyring&) = delete;
+    virtual ~Keyring() = default;
+
+    // Returns the keys that a client offers on one connection, in the order of KeyKind.
+    [[nodiscard]] virtual std::vector<KeyOffer> offers(Peer server) const = 0;
+    // Returns the key that a client has offered with `hint`, or an empty string if this server does not accept it.
+    [[nodiscard]] virtual std::string key_of(KeyKind kind, std::string_view hint) const = 0;
+    // Starts TLS. It succeeds only if both ends pass the same key and the same `context`.
+    [[nodiscard]] virtual std::unique_ptr<Cipher> encrypt(Cipher::End end, std::string_view key,
+                                                          std::string_view context) const = 0;
+    // Returns what a refused client must do to get the job's token. It is sent unencrypted, and to anybody.
+    [[nodiscard]] virtual std::string remedy() const = 0;
+};
 
 enum class HandshakeEnd : std::uint8_t {
-    kProven,       // both have: the session begins
-    kNoSecret,     // the other end has no credentials, or others than these
-    kWrongSecret,  // a proof does not hold
-    kOtherJob,     // the proofs hold, but the other end belongs to another job
-    kNoHandshake,  // these bytes are none
+    kProven,        // The session begins.
+    kNoCommonKey,   // The server accepts none of the client's keys.
+    kOtherRelease,  // The other end is an agent that opens its sessions in another way.
+    kNoHandshake,   // The other end is no agent, or does not have the key that it has claimed.
 };
 
 struct HandshakeStep {
-    std::string reply;                // to be sent, whatever the end is
-    std::optional<HandshakeEnd> end;  // none: wait for more
+    std::string reply;                // The caller must send these bytes, even if the handshake has failed.
+    std::optional<HandshakeEnd> end;  // It is unset while more bytes are needed.
 };
 
 class Handshake {
 public:
-    enum class Role : char { kDials = 'd', kAnswers = 'a' };
+    // Makes the server's end. It is fed the bytes that follow kProvenSessionMagic.
+    explicit Handshake(std::shared_ptr<const Keyring> keyring);
+    // Makes the client's end. It must send greeting() first.
+    Handshake(std::shared_ptr<const Keyring> keyring, Peer server);
 
-    // `nonce`: kNonceBytes that were never used before.
-    Handshake(Role role, std::shared_ptr<const Credentials> credentials, std::string nonce);
-
-    // What the end that has dialled sends first.
-    [[nodiscard]] std::string greeting();
-    // The end that answers is fed what follows kProvenSessionMagic. Not to be called again after an end.
+    [[nodiscard]] std::string greeting() const;
+    // It must not be called again after it has returned an end.
     [[nodiscard]] HandshakeStep receive(std::string_view bytes);
 
-    // Bytes that came behind the handshake: the session's first ones.
+    // After kNoCommonKey at the client, this returns the server's Keyring::remedy().
+    [[nodiscard]] const std::string& remedy() const {
+        return remedy_;
+    }
+
+    // The following three methods are for the session, after kProven.
+    [[nodiscard]] KeyKind kind() const {
+        return kind_;
+    }
+    // Returns the decrypted bytes that came behind the handshake. They are the first of the session.
     [[nodiscard]] const std::string& rest() const {
         return input_;
     }
-    // For the session, after kProven; null: it is not encrypted.
     [[nodiscard]] std::unique_ptr<Cipher> take_cipher() {
         return std::move(cipher_);
     }
-    // One line about an end but kProven, for people: "has another token; …". The other end is its subject.
-    [[nodiscard]] std::string explain(HandshakeEnd end) const;
 
 private:
-    enum class Awaited : std::uint8_t { kGreeting, kChallenge, kProof, kVerdict };
+    [[nodiscard]] HandshakeStep choose_key();
+    [[nodiscard]] HandshakeStep follow_choice();
+    [[nodiscard]] HandshakeStep confirm(std::string_view bytes);
 
-    [[nodiscard]] HandshakeStep receive_encrypted(std::string_view bytes);
-    [[nodiscard]] HandshakeStep receive_text(std::string_view text);
-    [[nodiscard]] HandshakeStep greeted();
-    [[nodiscard]] HandshakeStep challenged();
-    [[nodiscard]] HandshakeStep proved();
-    [[nodiscard]] HandshakeStep judged();
-    [[nodiscard]] std::string text(Role prover) const;
-    [[nodiscard]] HandshakeEnd end_of_proven() const;
-
-    std::shared_ptr<const Credentials> credentials_;
-    std::unique_ptr<Cipher> cipher_;
-    bool has_heard_ = false;  // a byte from the other end
-    Awaited awaited_;
+    std::shared_ptr<const Keyring> keyring_;
+    Cipher::End end_;
+    std::vector<KeyOffer> offers_;
+    // The client's offers as they are sent. Both ends mix them into the key, so that nobody can remove one on the way.
+    std::string encoded_offers_;
+    KeyKind kind_ = KeyKind::kToken;
+    std::unique_ptr<Cipher> cipher_;  // It is null until the key has been chosen.
     std::string input_;
-    std::string dialler_nonce_;
-    std::string answerer_nonce_;
-    std::string dialler_job_;
-    std::string answerer_job_;
-    Role role_;
+    std::string remedy_;
 };
-
-// Takes the same time wherever the texts differ, so that a proof cannot be guessed byte by byte.
-[[nodiscard]] bool same_in_constant_time(std::string_view a, std::string_view b);
 
 }  // namespace ddl::wire

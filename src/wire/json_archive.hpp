@@ -23,12 +23,16 @@ enum class JsonMode : std::uint8_t {
     kExact,
 };
 
+inline constexpr std::array kJoiningNames = {"gathering", "by_place", "by_token"};
 inline constexpr std::array kStepActions = {"ask", "propose", "agree", "withdraw", "done"};
 inline constexpr std::array kStopReasons = {"failure", "membership"};
 inline constexpr std::array kExitOrigins = {"success", "worker", "launcher"};
 
 inline const auto& names_of(DeathKind /*tag*/) {
     return kCauseNames;
+}
+inline const auto& names_of(Joining /*tag*/) {
+    return kJoiningNames;
 }
 inline const auto& names_of(ScaleUp /*tag*/) {
     return kScaleUpNames;

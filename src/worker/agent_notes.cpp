@@ -13,7 +13,7 @@
 #include "os/unix_socket.hpp"
 #include "wire/worker_message.hpp"
 #include "worker/agent_link.hpp"
-#include "worker/deadline.hpp"
+#include "worker/stream.hpp"
 
 namespace ddl::worker {
 namespace {
@@ -24,12 +24,7 @@ constexpr std::chrono::seconds kNoteAnswerTimeout(5);
 // This timeout is very long, so that a slow agent is not mistaken for one that has no notes.
 constexpr std::chrono::hours kNoteListTimeout(24);
 
-std::optional<wire::NoteAnswer> exchange_note_request(wire::NoteRequest request) {
-    const Deadline deadline(request.action == NoteAction::kList ? kNoteListTimeout : kNoteAnswerTimeout);
-    const os::Fd agent = send_note_request(std::move(request));
-    if (!agent) {
-        return std::nullopt;
-    }
+std::optional<wire::NoteAnswer> receive_note_answer(const os::Fd& agent, const Deadline& deadline) {
     std::string answer;
     std::vector<char> piece(std::size_t{64} << 10U);
     while (!deadline.passed()) {
@@ -44,6 +39,16 @@ std::optional<wire::NoteAnswer> exchange_note_request(wire::NoteRequest request)
         }
     }
     return wire::decode_fields<wire::NoteAnswer>(answer);
+}
+
+std::optional<wire::NoteAnswer> exchange_note_request(wire::NoteRequest request) {
+    const Deadline deadline(request.action == NoteAction::kList ? kNoteListTimeout : kNoteAnswerTimeout);
+    const os::Fd agent = send_note_request(std::move(request));
+    return agent ? receive_note_answer(agent, deadline) : std::nullopt;
+}
+
+std::string first_text(const std::vector<wire::JobNote>& notes) {
+    return notes.empty() ? "" : notes.front().text;
 }
 
 }  // namespace
@@ -81,8 +86,18 @@ std::vector<wire::JobNote> notes_with_prefix(std::string_view prefix) {
 }
 
 std::string note_text(std::string_view prefix) {
-    const std::vector<wire::JobNote> notes = notes_with_prefix(prefix);
-    return notes.empty() ? "" : notes.front().text;
+    return first_text(notes_with_prefix(prefix));
+}
+
+std::optional<std::string> note_text(std::string_view prefix, const Deadline& deadline) {
+    const os::Fd agent = send_note_request({NoteAction::kList, {std::string(prefix)}});
+    if (!agent) {
+        return "";
+    }
+    if (!wait_ready(agent.get(), POLLIN, deadline)) {
+        return std::nullopt;
+    }
+    return first_text(receive_note_answer(agent, Deadline(kNoteAnswerTimeout)).value_or(wire::NoteAnswer()).notes);
 }
 
 }  // namespace ddl::worker

@@ -6,6 +6,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -14,6 +15,7 @@
 #include "base/message.hpp"
 #include "os/fd.hpp"
 #include "wire/job_note.hpp"
+#include "worker/deadline.hpp"
 
 namespace ddl::worker {
 
@@ -32,5 +34,7 @@ void put_note(std::uint64_t generation, std::string key, std::string text);
 [[nodiscard]] std::vector<wire::JobNote> notes_with_prefix(std::string_view prefix);
 // Returns the text of the first note whose key begins with `prefix`, or an empty string if there is no such note.
 [[nodiscard]] std::string note_text(std::string_view prefix);
+// Does the same, but returns nullopt if the agent has not answered by the deadline, or at Ctrl-C.
+[[nodiscard]] std::optional<std::string> note_text(std::string_view prefix, const Deadline& deadline);
 
 }  // namespace ddl::worker

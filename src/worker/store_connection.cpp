@@ -7,7 +7,9 @@
 #include <utility>
 
 #include "base/concat.hpp"
+#include "base/loopback.hpp"
 #include "base/text.hpp"
+#include "net/socket.hpp"
 #include "net/tls.hpp"
 #include "wire/first_bytes.hpp"
 #include "wire/store_refusal.hpp"
@@ -49,6 +51,11 @@ std::optional<Shape> shape_of_reply(const wire::Request& request) {
                                                          : Shape::kInteger;
 }
 
+bool leaves_host(int socket) {
+    const std::string server = ddl::net::peer_address(socket);
+    return !ddl::is_loopback(server) && server != ddl::net::own_address(socket);
+}
+
 // As many as fit a line; a wait may be for thousands.
 std::string some_of(const std::vector<std::string>& keys) {
     constexpr std::size_t kShown = 4;
@@ -77,13 +84,16 @@ void Store::Connection::connect() {
     const Deadline end = deadline(std::max(options.connect_timeout, Timeout::zero()));
     std::string key = ddl::worker::store_key();
     for (ddl::worker::Pauses pauses;;) {
-        cipher = key.empty() ? nullptr : ddl::net::open_tls(wire::Cipher::End::kClient, key, ddl::net::kStoreIdentity);
         dial(end);
+        const bool uses_agents_key = key.empty() && leaves_host(fd.get());
+        const std::string chosen = uses_agents_key ? ddl::worker::agent_store_key(host, port, end) : key;
+        cipher =
+            chosen.empty() ? nullptr : ddl::net::open_tls(wire::Cipher::End::kClient, chosen, ddl::net::kStoreIdentity);
         if (greet(end)) {
             return;
         }
         fd.reset();
-        if (cipher && cipher->is_server_plain()) {
+        if (!key.empty() && cipher->is_server_plain()) {
             key.clear();
         } else if (!pauses.sleep(end) || end.passed()) {
             throw StoreError(
@@ -139,6 +149,7 @@ bool Store::Connection::greet(const Deadline& end) {
             answer = bytes;
         } else if (got = ddl::worker::decrypt(fd.get(), *cipher, bytes, answer, end); !got) {
             if (cipher->is_server_plain() && !ddl::worker::is_store_tls_required()) {
+                lost = got.error().message;
                 return false;
             }
             throw StoreError(StoreErrc::kConnection,

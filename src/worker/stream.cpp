@@ -34,25 +34,6 @@ std::string error_text(int number) {
     return std::error_code(number, std::generic_category()).message();
 }
 
-// Whether the descriptor became ready before the end. Errors and hang-ups count as ready: the next call tells.
-// The deadline's alarm ends the connection.
-bool wait_ready(int fd, short events, const Deadline& deadline) {
-    while (true) {
-        std::array<pollfd, 2> entries{{{fd, events, 0}, {deadline.alarm(), POLLIN, 0}}};
-        const milliseconds slice = std::min(deadline.left(), kLookForInterrupt);
-        const int ready = ::poll(entries.data(), entries.size(), static_cast<int>(slice.count()));
-        if (entries[1].revents != 0) {
-            ::shutdown(fd, SHUT_RDWR);
-        }
-        if (ready > 0) {
-            return true;
-        }
-        if ((ready == 0 && deadline.passed()) || (ready < 0 && errno != EINTR) || is_interrupted()) {
-            return false;
-        }
-    }
-}
-
 struct Address {
     sockaddr_storage storage{};
     socklen_t size = 0;
@@ -119,6 +100,23 @@ void limit_retransmissions(int fd, milliseconds longest_pause, milliseconds in_a
 }
 
 }  // namespace
+
+bool wait_ready(int fd, short events, const Deadline& deadline) {
+    while (true) {
+        std::array<pollfd, 2> entries{{{fd, events, 0}, {deadline.alarm(), POLLIN, 0}}};
+        const milliseconds slice = std::min(deadline.left(), kLookForInterrupt);
+        const int ready = ::poll(entries.data(), entries.size(), static_cast<int>(slice.count()));
+        if (entries[1].revents != 0) {
+            ::shutdown(fd, SHUT_RDWR);
+        }
+        if (ready > 0) {
+            return true;
+        }
+        if ((ready == 0 && deadline.passed()) || (ready < 0 && errno != EINTR) || is_interrupted()) {
+            return false;
+        }
+    }
+}
 
 Result<os::Fd> dial_once(const std::string& host, std::uint16_t port, const Deadline& deadline) {
     const auto addresses = look_up(host, port);

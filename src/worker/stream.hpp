@@ -15,6 +15,10 @@
 
 namespace ddl::worker {
 
+// Whether the descriptor became ready before the end. Errors and hang-ups count as ready: the next call tells.
+// The deadline's alarm ends the connection.
+[[nodiscard]] bool wait_ready(int fd, short events, const Deadline& deadline);
+
 // Tries all addresses of the host again and again until one answers; pauses of 50 ms, doubled up to 1 s. The look-up
 // is repeated for every try (a name may appear later) and is the one thing that can outlast the deadline. An error
 // lists the last failure of each address.

@@ -1,6 +1,7 @@
 #include "worker/tls_keys.hpp"
 
 #include <fcntl.h>
+#include <sys/auxv.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -8,9 +9,13 @@
 
 #include "base/concat.hpp"
 #include "base/store_tls.hpp"
+#include "base/text.hpp"
 #include "ddlaunch/store.hpp"
 #include "net/tls.hpp"
 #include "os/fd.hpp"
+#include "wire/worker_key.hpp"
+#include "worker/agent_notes.hpp"
+#include "worker/keyboard_interrupt.hpp"
 
 namespace ddl::worker {
 namespace {
@@ -32,7 +37,7 @@ std::string usable_key(std::string_view variable, std::string key) {
         refuse_key(variable, "the key must have 32 to 256 bytes");
     }
     if (const Result<void> loaded = net::load_openssl(key_variable(kBundledOpenSsl)); !loaded) {
-        refuse_key(variable, concat({loaded.error().message, ", or set this variable to an empty value"}));
+        refuse_key(variable, loaded.error().message);
     }
     return key;
 }
@@ -64,8 +69,32 @@ bool is_store_tls_required() {
     return key_variable(kStoreTlsRequired) == "1";
 }
 
+std::string agent_store_key(const std::string& host, std::uint16_t port, const Deadline& deadline) {
+    // A fully static program has no dynamic linker, and cannot load OpenSSL safely.
+    if (host != key_variable("MASTER_ADDR") || ::getauxval(AT_BASE) == 0) {
+        return "";
+    }
+    const std::optional<std::string> key = note_text(wire::store_key_note(port), deadline);
+    if (!key) {
+        throw_if_interrupted();
+        throw ddlaunch::StoreError(
+            ddlaunch::StoreErrc::kTimeout,
+            concat({"store ", host_and_port(host, port), ": this node's agent has not sent the store's key in time"}));
+    }
+    return !key->empty() && net::load_openssl(key_variable(kBundledOpenSsl)) ? *key : "";
+}
+
 std::string checkpoint_key() {
-    const std::string key = key_variable(kCheckpointKey);
+    std::string key = key_variable(kCheckpointKey);
+    if (key.empty() && !key_variable("DDLAUNCH_GENERATION").empty()) {
+        const std::vector<wire::JobNote> answer = notes_with_prefix(wire::kWorkerKeyNote);
+        if (answer.empty()) {
+            refuse_key(kCheckpointKey,
+                       "this variable is missing and the agent cannot be asked for the key, so the state cannot be "
+                       "encrypted between nodes; let the wrapper around your program pass the variable on");
+        }
+        key = answer.front().text;
+    }
     return key.empty() ? key : usable_key(kCheckpointKey, key);
 }
 

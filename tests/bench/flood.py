@@ -75,13 +75,13 @@ def control_period(agent, outsider, bystander):
     return taken
 
 
-def slowdowns(variables):
+def slowdowns():
     """(flooded / quiet, flooded elsewhere / quiet) of each period."""
     with sandbox() as (folder, environment), hosts(4, folder, environment) as cluster:
         (folder / "train.py").write_text(PROGRAM)
         line = [launcher(), "--nnodes=2", "--rdzv-endpoint=h0", f"--store-port={STORE_PORT}", "--preload=off",
                 "--omp=1", f"--python={os.environ['TORCH_PYTHON']}", "train.py"]
-        agent, _ = [host.run(line, env={"GLOO_SOCKET_IFNAME": "eth0", **variables}) for host in cluster[:2]]
+        agent, _ = [host.run(line, env={"GLOO_SOCKET_IFNAME": "eth0"}) for host in cluster[:2]]
         agent.wait_for_text("\n", 120, "out")
         quiet, ratios = [quiet_period(agent)], []
         for _ in range(PAIRS):
@@ -93,12 +93,9 @@ def slowdowns(variables):
 
 
 def main():
-    cases = {"without a token": {}, "with a token": {"DDLAUNCH_TOKEN": os.urandom(16).hex()}}
-    rows = []
-    for name, variables in cases.items():
-        flooded, control = zip(*slowdowns(variables), strict=True)
-        rows += [median(f"Step time, flooded / quiet, {name}", list(flooded), "times", at_most=1.05),
-                 median(f"Step time, fourth host flooded / quiet, {name}", list(control), "times")]
+    flooded, control = zip(*slowdowns(), strict=True)
+    rows = [median("Step time, flooded / quiet", list(flooded), "times", at_most=1.05),
+            median("Step time, fourth host flooded / quiet", list(control), "times")]
     finish("A flood of connections", METHOD, rows, notes=[CONTROL])
 
 

@@ -1,4 +1,4 @@
-// All nodes of a job but the coordinator's, in one process: `many_nodes PORT`, with DDLAUNCH_TOKEN if the job has one.
+// All nodes of a job but the coordinator's, in one process: `many_nodes PORT`, with the job's token in DDLAUNCH_TOKEN.
 //
 // Each is a real core::Node with a connection from a loopback address of its own, so it beats, votes and loses its
 // lease as an agent does. Its workers are imagined, and it calls no other node. Each line of stdin is answered by a
@@ -23,8 +23,8 @@
 
 #include "core/node.hpp"
 #include "net/address.hpp"
+#include "net/keys.hpp"
 #include "net/socket.hpp"
-#include "net/token_credentials.hpp"
 #include "os/clock.hpp"
 #include "os/process.hpp"
 #include "wire/session_log.hpp"
@@ -54,7 +54,6 @@ core::NodeSettings settings_of(int node, const wire::JobConfig& terms) {
     agent.terms = settings.coordinator.terms = terms;
     agent.node.name = "node" + std::to_string(node);
     agent.node.incarnation = std::to_string(os::now().time_since_epoch().count()) + agent.node.name;
-    agent.node.user = {"ann"};
     agent.node.workers = kWorkers;
     agent.node.addresses = {address_of(1, node), address_of(2, node)};
     agent.node.announced_address = "127.0.0.1";  // with those addresses it would be taken for a forwarded port
@@ -93,6 +92,7 @@ struct Member {
     int number = 0;
     std::optional<core::Node> node;  // none in the first, which only asks for the job's terms
     Link link;
+    wire::JobKey job_key;
     std::optional<Instant> dial_at;
     Instant wake_at{};
     int base_rank = 0;
@@ -123,11 +123,9 @@ struct Tally {
 class Cluster {
 public:
     explicit Cluster(std::uint16_t port) : port_(port) {
-        if (const char* token = std::getenv("DDLAUNCH_TOKEN")) {
-            const auto credentials = net::token_credentials(token, "");
-            require(credentials.has_value(), "use a token");
-            credentials_ = *credentials;
-        }
+        const char* const token = std::getenv("DDLAUNCH_TOKEN");
+        require(token != nullptr && net::load_encryption(), "start without DDLAUNCH_TOKEN or OpenSSL");
+        keys_->token = token;
         dial(members_.emplace_back());
     }
 
@@ -246,16 +244,13 @@ private:
         }
         link.connected = true;
         watch(EPOLL_CTL_MOD, link.socket.get(), EPOLLIN, &member);
-        if (credentials_) {
-            link.send(
-                link.handshake.emplace(wire::Handshake::Role::kDials, credentials_, net::fresh_nonce()).greeting());
-        } else {
-            link.send({wire::kSessionMagic.begin(), wire::kSessionMagic.end()});
-            on_open(member);
-        }
+        link.send(link.handshake.emplace(keys_, wire::Peer::kUnknown).greeting());
     }
 
     void on_open(Member& member) {
+        if (member.job_key.joining != wire::Joining::kGathering) {
+            member.link.send(wire::encode(member.job_key));
+        }
         member.node ? step(member, core::LinkUp{address_of(1, member.number), "127.0.0.1", port_})
                     : member.link.send(wire::encode(wire::Seek{}));
     }
@@ -284,8 +279,8 @@ private:
         }
         std::string text;
         std::string reply;
-        require(!link.cipher || link.cipher->decrypt(bytes, text, reply), "decrypt");
-        link.reader.feed(link.cipher ? text : bytes);
+        require(link.cipher->decrypt(bytes, text, reply), "decrypt");
+        link.reader.feed(text);
         while (true) {
             auto message = link.reader.next();
             require(message.has_value(), "read a message");
@@ -309,6 +304,10 @@ private:
         if (member.link.log.on_received()) {
             member.link.send(wire::encode(wire::Resume{"", member.link.log.received()}));
         }
+        if (auto* key = std::get_if<wire::JobKey>(&message)) {
+            member.job_key = std::move(*key);
+            return;
+        }
         // Encoding costs time. The first two are voters, and one of them has rank 0 if the coordinator has not.
         if (member.number <= 2 || &member == &members_.back()) {
             tally_.largest = std::max(tally_.largest, wire::encode(message).size());
@@ -325,6 +324,7 @@ private:
 
     void start(Member& member, int number) {
         member.number = number;
+        member.job_key = {};
         member.node.emplace(settings_of(number, terms_), os::now());
         dial(member);
     }
@@ -398,7 +398,7 @@ private:
     }
 
     std::uint16_t port_;
-    std::shared_ptr<const wire::Credentials> credentials_;
+    std::shared_ptr<net::Keys> keys_ = std::make_shared<net::Keys>();
     os::Fd epoll_{::epoll_create1(0)};
     std::array<char, 65'536> buffer_{};
     wire::JobConfig terms_;

@@ -36,7 +36,7 @@ memory, are left out."""
 NOTES = ["""In the rows with Adam, the state is a model's parameters and their two moments. A sleep that is longer than
 the copy stands for the forward and backward pass. The stall includes the wait before the optimiser's step. The rows
 with 1,164 tensors are the same with AdamW on two ranks, each with half that size.""",
-         f"""The last rows are for two nodes, network namespaces with one rank each and no token. Each rank has
+         f"""The last rows are for two nodes, network namespaces with one rank each. Each rank has
 buffers of its own, which are copied to the other node. For the share of the time, steps sleep for {PACING_SECONDS} s
 in all, with `stall_budget=0.03`. The memory is the peak of what they add to a node."""]
 

@@ -125,7 +125,7 @@ Result<std::string> remote_dry_run(const plan::Requested& requested, const Input
     const plan::RemoteFacts facts{"/here", "/bin/ddlaunch",
                                   [&input](const std::string&) { return Result<std::string>(input.file); },
                                   [](const std::string&) { return true; },
-                                  [] {
+                                  [](const std::string& /*path*/) {
                                       return Result<std::string>(std::string(64, 'a'));
                                   }};
     const Result<plan::RemotePlan> plan = plan::make_remote_plan(requested, host_of(input), facts);

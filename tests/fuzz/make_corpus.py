@@ -255,9 +255,10 @@ def main():
     write(corpus / "hostfile", "filter", b"w0@w1:0,2\n# pool\nw0 slots=2\nw1 slots=4 max-slots=8\n")
     write(corpus / "starter_job", "job", b"ddlaunch-job 1 32\nd/a\0a--nnodes=2\0a--\0atrain.py\0eA=1\0")
     write(corpus / "starter_job", "farewell", b"done\n\x1eddlaunch-agent over 7 1 0\nexit code 7\n")
-    proof = b"\1\0j\4\0good"
-    write(corpus / "handshake", "answers", b"\xfeT" + 32 * b"d" + proof)
-    write(corpus / "handshake", "dials", b"\xffT" + 32 * b"a" + b"y" + proof)
+    write(corpus / "handshake", "server", b"\x1ck\x0c\0t\2\0noj\4\0goodkey|yhello")
+    write(corpus / "handshake", "server_refuses", b"\xfek\5\0t\2\0no")
+    write(corpus / "handshake", "client", b"\1tkey|ywelcome")
+    write(corpus / "handshake", "client_is_refused", b"\xffn\4\0copy")
     write(corpus / "hostfile", "bad", b"w1:0-2\nw1 slots= 2\nw1\n")
     for number, text in enumerate(etcd_texts()):
         write(corpus / "etcd", str(number), text)

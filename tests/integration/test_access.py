@@ -1,10 +1,11 @@
-"""Who can do what to a job: the table in docs/reference/security.md, and the ways of allowing more."""
-import json
+"""Who can do what to a job: the table in docs/reference/security.md, and the checks of the stores' clients."""
 import re
 import signal
 import tempfile
+from dataclasses import dataclass
 
 import pytest
+from harness import messages
 from harness.accounts import UIDS, SharedHosts
 from harness.fixtures import PYTHON, ROOT
 from harness.waiting import TIME_SCALE, wait_until
@@ -44,11 +45,14 @@ class Site(SharedHosts):
         assert asked.wait() in (0, 1), asked.describe()
         return asked
 
-    def joins(self, index, user, env=None, of=3):
-        node = self.node(index, user, env=env)
-        wait_until(lambda: f"of {of}\n" in node.err or not node.running, node.describe, 30)
-        assert node.running or node.wait() == 2, node.describe()
-        return node.running
+    def joins(self, index, user, *flags, env=None, sign):
+        """Starts a node of a job of two, and returns it once it has printed `sign`. Returns None if it is refused."""
+        node = self.node(index, user, *flags, env=env, nodes="2")
+        wait_until(lambda: sign in node.err or not node.running, node.describe, 30)
+        if node.running:
+            return node
+        assert messages.NEEDS_TOKEN in node.expect(2).err, node.describe()
+        return None
 
     def is_served(self, index, user, port):
         client = self.run(index, user, PYTHON, "-c", STORE_CLIENT, port)
@@ -62,84 +66,101 @@ def site(cluster, ddlaunch):
         yield Site(cluster(4), ddlaunch, folder)
 
 
-def documented_cells(heading):
-    """{row: whether it says yes} of one column of the manual's table."""
+def documented_rows(mode):
+    """Returns {person: {action: whether it is allowed}}, as the manual's table says for a job of that mode."""
     page = (ROOT / "docs/reference/security.md").read_text()
     lines = page.split("## Who can do what")[1].split("\n## ")[0].splitlines()
     table = [[cell.strip() for cell in line.strip("|").split("|")] for line in lines if line.startswith("|")]
-    column = table[0].index(heading)
-    return {row[0]: row[column].startswith("Yes") for row in table[2:]}
+    meanings = {"Yes": True, "No": False, "If open": mode == "open", "Unless strict": mode != "strict"}
+    actions = table[0][1:]
+    return {person: dict(zip(actions, (meanings[cell] for cell in cells), strict=True)) for person, *cells in table[2:]}
 
 
-@pytest.mark.parametrize("has_token", [False, True], ids=["plain", "token"])
-@pytest.mark.parametrize(("who", "user", "indices"),
-                         [("Owner", "ann", (0, 1)), ("Neighbour", "bob", (0, 1)), ("Outsider", "bob", (2,))])
-def test_every_cell_of_the_table(site, who, user, indices, has_token):
-    token = TOKEN if has_token else None
-    known = token if user == "ann" else None
-    agents = site.job(env=token)
+@dataclass
+class Person:
+    user: str
+    host: int
+    has_own_home: bool = False  # The person does not see the home that this user has on the job's nodes.
 
-    def everywhere(attempt):
-        outcomes = {attempt(index) for index in indices}
-        assert len(outcomes) == 1, "the store's node and another one differ"
-        return outcomes.pop()
+
+PEOPLE = {"Owner on a node": Person("ann", 1),
+          "Owner elsewhere, with the token": Person("ann", 2),
+          "Owner elsewhere, without the token": Person("ann", 3, has_own_home=True),
+          "Namesake": Person("ann", 3, has_own_home=True),
+          "Neighbour": Person("bob", 1),
+          "Outsider": Person("bob", 3)}
+
+
+def end(*agents):
+    for agent in agents:
+        agent.signal(signal.SIGTERM)
+    for agent in agents:
+        agent.wait()
+
+
+def try_everything(site, person, flags):
+    """Returns {action: whether it has worked} for a new job of ann's."""
+    env = {"HOME": str(site.folder / "ann/elsewhere")} if person.has_own_home else None
+    where = (person.host, person.user)
 
     def may(*words):
-        return everywhere(lambda index: site.ask(index, user, *words, "h0", env=known).wait() == 0)
+        return site.ask(*where, *words, "h0", env=env).wait() == 0
 
-    seen = {"See its status": may("status"),
-            "Read its stacks": may("status", "--stacks"),
-            "Use the worker store": everywhere(lambda index: site.is_served(index, user, STORE_PORT)),
-            "Use the store on the rendezvous port": everywhere(lambda index: site.is_served(index, user,
-                                                                                            ENDPOINT_PORT)),
-            "Restart its workers": may("restart"),
-            "Resize it": may("resize", "3"),
-            "Join it": site.joins(indices[-1], user, known)}
-    seen["Drain a node"] = site.ask(indices[-1], user, "drain", "2" if seen["Join it"] else "h1", "h0",
-                                    env=known).wait() == 0
-    seen["Stop it"] = site.ask(indices[-1], user, "stop", "h0", env=known).wait() == 0
-    assert seen == documented_cells(who + (", token" if has_token else ""))
-    if seen["Stop it"]:
-        agents[0].expect(66)
+    def start_first_node():
+        node = site.node(0, "ann", *flags, nodes="2")
+        wait_until(lambda: site.ask(0, "ann", "status").wait() == 0, node.describe, 30)
+        return node
+
+    first = start_first_node()
+    early = site.joins(*where, *flags, env=env, sign="of 2\n")
+    if early:
+        end(first, early)
+        first = start_first_node()
+    second = site.joins(1, "ann", *flags, sign="of 2\n")
+
+    attempts = {"Join while it gathers": {early is not None},
+                "Use its stores": {site.is_served(*where, port) for port in (STORE_PORT, ENDPOINT_PORT)},
+                "See it": {may("status"), may("status", "--stacks")}}
+    spare = site.joins(*where, *flags, env=env, sign="as a spare")
+    attempts["Join later"] = {spare is not None}
+    if spare:
+        end(spare)
+    attempts["Steer it"] = {may("restart"), may("stop")}
+    if attempts["Steer it"] == {True}:
+        first.expect(66)
     else:
-        assert json.loads(site.ask(0, "ann", "status", "--json").out)["generation"] == 1, "the job was not disturbed"
+        attempts["Steer it"] |= {may("drain", "h1"), may("resize", "2")}
+        assert first.running and first.err.count("of 2\n") == 1, "the job was disturbed"
+    end(first, second)
+    assert all(len(outcomes) == 1 for outcomes in attempts.values()), attempts
+    return {action: outcomes.pop() for action, outcomes in attempts.items()}
 
 
-def test_refusals_name_both_users_and_the_flag_and_steering_is_logged_with_its_address(site):
+@pytest.mark.parametrize("mode", ["default", "strict", "open"])
+def test_every_cell_of_the_table(site, mode):
+    if mode == "strict":
+        site.run(0, "ann", site.ddlaunch, "token").expect(0)
+    flags = ["--allow-users=any"] if mode == "open" else []
+    seen = {name: try_everything(site, person, flags) for name, person in PEOPLE.items()}
+    assert seen == documented_rows(mode)
+
+
+def test_the_flag_lets_an_account_use_the_store_and_nothing_else(site):
     first, _ = site.job()
-    for refused in (site.ask(2, "bob", "stop", "h0"), site.node(2, "bob").expect(2)):
-        assert re.search("ann.*bob.*--allow-users=bob", refused.err), refused.describe()
-    first.wait_for_text("bob on h2 (10.77.0.3)")
     assert not site.is_served(1, "bob", STORE_PORT)
-    first.wait_for_text(f"--allow-users={UIDS['bob']}")
-    site.ask(3, "ann", "stop", "h0").expect(0)
-    assert "ann on h3 (10.77.0.4)" in first.expect(66).err
-
-
-def test_users_of_the_first_round_stay_admitted_after_a_takeover_and_nobody_else_is(site):
-    agents = site.job(users=("ann", "bob", "bob"), nodes="3")
-    agents[1].wait_for_text("bob on h")
-    assert site.is_served(1, "bob", STORE_PORT) and not site.is_served(1, "carl", STORE_PORT)
-    agents[0].signal(signal.SIGKILL)
-    wait_until(lambda: any("is the new coordinator" in one.err for one in agents), agents[1].describe, 30)
-    site.node(0, "carl", nodes="3").expect(2)
-    site.node(0, "ann", nodes="3").wait_for_text("of 3\n", 30)
-
-
-@pytest.mark.parametrize("allowed", [f"carl,{UIDS['bob']}", "any"])
-def test_the_flag_allows_a_user_everything(site, allowed):
-    first, _ = site.job(f"--allow-users={allowed}")
+    wait_until(lambda: any(f"--allow-users={UIDS['bob']}" in one.err for one in site.agents), first.describe)
+    end(*site.agents)
+    site.job(f"--allow-users=carl,{UIDS['bob']}")
     assert site.is_served(0, "bob", STORE_PORT) and site.is_served(1, "bob", STORE_PORT)
-    assert site.joins(2, "bob")
-    site.ask(3, "bob", "stop", "h0").expect(0)
-    first.expect(66)
+    site.ask(1, "bob", "stop", "h0").expect(1)
+    site.node(2, "bob").expect(2)
 
 
-def test_the_token_admits_any_user(site):
-    first, _ = site.job(env=TOKEN)
-    assert site.joins(2, "bob", TOKEN)
+def test_the_token_admits_any_user_and_steering_is_logged_with_its_address(site):
+    first, _ = site.job(env=TOKEN, users=("ann", "bob"))
+    site.node(2, "bob", env=TOKEN).wait_for_text("of 3\n", 30)
     site.ask(3, "carl", "stop", "h0", env=TOKEN).expect(0)
-    first.expect(66)
+    assert "carl on h3 (10.77.0.4)" in first.expect(66).err
 
 
 def test_workers_that_change_their_user_reach_the_store(site):
@@ -199,27 +220,19 @@ def test_a_worker_that_proc_hides_reaches_the_store(site):
              f"--store-port={STORE_PORT}", "--no-python", *worker, STORE_PORT).expect(0)
 
 
-def test_a_token_in_the_standard_place_is_used_without_a_flag(site):
-    earlier = site.job()
-    makers = [site.run(index, "ann", site.ddlaunch, "token") for index in range(4)]
+def test_the_command_makes_one_token_and_keeps_the_secret_that_a_launch_has_made(site):
+    makers = [site.run(index, "bob", site.ddlaunch, "token") for index in range(4)]
     assert sum(maker.expect(0).out.startswith("Wrote") for maker in makers) == 1
-    (path,) = (site.folder / "ann/.config/ddlaunch").iterdir()
+    (path,) = (site.folder / "bob/.config/ddlaunch").iterdir()
     assert (path.name, path.stat().st_mode & 0o777) == ("token", 0o600)
-    assert str(path) in site.node(2, "ann").expect(2).err
-    site.ask(2, "ann", "stop", "h0").expect(0)
-    for agent in earlier:
-        agent.expect(66)
 
-    first, _ = site.job(env={"DDLAUNCH_REQUIRE_TOKEN": "1"})
-    site.ask(2, "bob", "status", "h0").expect(1)
-    site.ask(2, "bob", "status", "h0", env={"DDLAUNCH_TOKEN": path.read_text()}).expect(0)
-    site.node(2, "bob", env={"DDLAUNCH_REQUIRE_TOKEN": "1"}).expect(2)
+    first, _ = site.job()
+    site.run(0, "ann", site.ddlaunch, "token").expect(0)
+    site.ask(2, "ann", "status", "h0").expect(0)
+    site.run(0, "ann", site.ddlaunch, "token", "--force").expect(0)
+    site.ask(2, "ann", "status", "h0").expect(1)
     site.ask(1, "ann", "stop").expect(0)
     first.expect(66)
-
-    old = path.read_text()
-    site.run(0, "ann", site.ddlaunch, "token", "--force").expect(0)
-    assert len(path.read_text()) == len(old) and path.read_text() != old
 
 
 def resident_megabytes(process):
@@ -227,13 +240,12 @@ def resident_megabytes(process):
         return int(re.search(r"VmHWM:\s*(\d+)", status.read())[1]) / 1024
 
 
-@pytest.mark.parametrize("token", [None, TOKEN], ids=["plain", "token"])
-def test_a_flood_leaves_the_job_its_descriptors(site, token):
+def test_a_flood_leaves_the_job_its_descriptors(site):
     worker = "[ $TORCHELASTIC_RESTART_COUNT = 0 ] || exit 0; until [ -e go ]; do sleep 0.1; done; exit 3"
-    agents = site.job("--nproc-per-node=1", env=token, worker=worker, before=["prlimit", "--nofile=256"])
+    agents = site.job("--nproc-per-node=1", worker=worker, before=["prlimit", "--nofile=256"])
     flood = site.hosts[2].run([PYTHON, ROOT / "tests/integration/workers/flood.py", "h0", 2000, 0, ENDPOINT_PORT])
     flood.wait_for_text("open 2000", 60, "out")
-    site.ask(3, "ann", "status", "h0", env=token).expect(0)
+    site.ask(3, "ann", "status", "h0").expect(0)
     (site.folder / "go").touch()
     for agent in agents:
         assert "cannot accept" not in agent.expect(0).err

@@ -233,5 +233,5 @@ def test_the_ranks_of_a_node_may_name_different_directories(run, ddlaunch, digit
     """The agent must use rank 0's directory, which has the training's record, even if another rank reports first."""
     script = f"exec {digits} --epochs=1 --checkpoint saved$RANK"
     run(agent(ddlaunch, ["--no-python", "/bin/sh", "-c", script], workers_here=4)).expect(0, 60)
-    left = [(path.parts[-3], path.suffix) for path in tmp_path.glob("saved*/snapshots/*")]
+    left = [(path.parts[-3], path.suffix) for path in tmp_path.glob("saved*/snapshots/[!.]*")]
     assert left == [("saved0", ".finished")]

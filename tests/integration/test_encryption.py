@@ -1,4 +1,4 @@
-"""What can be read on the wire between the hosts of a job, with and without a token."""
+"""What can be read on the wire between the hosts of a job."""
 import secrets
 import signal
 
@@ -22,7 +22,10 @@ with open(sys.argv[1], "wb") as file:
 
 # In the first round rank 0 saves on its own disk and rank 1 fails. In the second, rank 1 gets the state from rank 0.
 PROGRAM = """
-import os, sys, time, ddlaunch
+import os, socket, struct, sys, time
+for name in os.environ.get("REMOVE", "").split():
+    del os.environ[name]
+import ddlaunch
 world = ddlaunch.World.from_environment()
 checkpoints = ddlaunch.Checkpoints(world, f"disk{world.rank}")
 state = b"weights of the model " * 100_000
@@ -34,14 +37,19 @@ elif world.rank == 0:
     checkpoints.save(1, state)
     store.set("saved", "a value in the store")
 elif store.get("saved", 60):
+    if "TORCH_TCPSTORE_TLS_PSK" not in os.environ:  # Set a value in plain text, as an older PyTorch does.
+        plain = socket.create_connection((world.master_addr, world.master_port))
+        value = b"a plain client's value"
+        plain.sendall(bytes.fromhex("00cef7853c01") + 2 * (struct.pack("<Q", len(value)) + value) + b"\\x07")
+        plain.recv(8)
     sys.exit("the loss is not a number")
 time.sleep(600)
 """
 
 OF_DDLAUNCH = {"job id": b"project-apollo", "program": b"private_model.py", "host name": b"secret-host",
                "role": b"hidden-role", "error text": b"the loss is not a number", "steering": b"requested by",
-               "checkpoint": b"weights of the model"}
-OF_WORKERS = {"store value": b"a value in the store"}
+               "checkpoint": b"weights of the model", "store value": b"a value in the store"}
+OF_PYTORCH = {"plain store value": b"a plain client's value"}
 
 
 def readable_in_a_job(hosts, ddlaunch, folder, track, *flags, env):
@@ -67,21 +75,40 @@ def readable_in_a_job(hosts, ddlaunch, folder, track, *flags, env):
     capture.expect(0)
     frames = (folder / "frames").read_bytes()
     assert len(frames) > 2_100_000, "the checkpoint has crossed the bridge"
-    secret = {**OF_DDLAUNCH, **OF_WORKERS, "argument": b"patients",
+    secret = {**OF_DDLAUNCH, **OF_PYTORCH, "argument": b"patients",
               "token": env.get("DDLAUNCH_TOKEN", "?" * 16).encode()}
     return {name for name, text in secret.items() if text in frames}
 
 
-@pytest.mark.parametrize(("has_token", "flags", "readable"), [
-    (False, [], {*OF_DDLAUNCH, *OF_WORKERS}),
-    (True, [], set(OF_WORKERS)),
-    (True, ["--store-tls"], set()),
-    (True, ["--store-tls", "--rdzv-backend=static"], set()),
-], ids=["plain", "token", "store-tls", "static"])
-def test_what_a_capture_on_the_bridge_shows(cluster, ddlaunch, tmp_path, track, has_token, flags, readable):
-    hosts = cluster(3)
-    env = {"DDLAUNCH_TOKEN": secrets.token_hex(16)} if has_token else {}
-    assert readable_in_a_job(hosts, ddlaunch, tmp_path, track, *flags, env=env) == readable
+TOKEN = {"DDLAUNCH_TOKEN": secrets.token_hex(16)}
+
+
+@pytest.mark.parametrize(("env", "flags", "readable"), [
+    ({}, [], set(OF_PYTORCH)),
+    ({**TOKEN, "REMOVE": "DDLAUNCH_CHECKPOINT_KEY"}, ["--rdzv-backend=static"], set(OF_PYTORCH)),
+    (TOKEN, ["--store-tls"], set()),
+    (TOKEN, ["--store-tls", "--rdzv-backend=static"], set()),
+], ids=["default", "without the key's variable", "store-tls", "static"])
+def test_what_a_capture_on_the_bridge_shows(cluster, ddlaunch, tmp_path, track, env, flags, readable):
+    assert readable_in_a_job(cluster(3), ddlaunch, tmp_path, track, *flags, env=env) == readable
+
+
+def test_a_worker_that_cannot_get_the_key_sends_no_checkpoint(cluster, ddlaunch):
+    env = {"PYTHONPATH": python_package(), "REMOVE": "DDLAUNCH_CHECKPOINT_KEY DDLAUNCH_AGENT_SOCKET"}
+    agents = [host.run([ddlaunch, "--nnodes=2", "--rdzv-endpoint=h0:29400", "--no-python", PYTHON, "-c", PROGRAM],
+                       env=env) for host in cluster(2)]
+    assert "DDLAUNCH_CHECKPOINT_KEY: this variable is missing" in "".join(agent.expect(1).err for agent in agents)
+
+
+def test_a_programs_own_store_on_another_node_gets_no_tls(cluster, ddlaunch):
+    hosts = cluster(2)
+    hosts[0].run([ddlaunch, "store", "--port=29700", "--everywhere"])
+    program = ("import os, ddlaunch; os.environ['MASTER_PORT'] = '29700'\n"
+               "ddlaunch.World.from_environment().connect_store(30).barrier('met', 2, 30)")
+    agents = [host.run([ddlaunch, "--nnodes=2", "--rdzv-endpoint=h0:29400", "--no-python", PYTHON, "-c", program],
+                       env={"PYTHONPATH": python_package()}) for host in hosts]
+    for agent in agents:
+        agent.expect(0)
 
 
 USES_THE_STORE = """

@@ -161,9 +161,10 @@ def test_a_hanging_home_holds_up_neither_the_exit_nor_a_pipe(run, ddlaunch, tmp_
 
 @pytest.mark.tier("full")
 @pytest.mark.release_only
-def test_a_wait_for_the_token_on_a_hanging_home_names_that_file(run, ddlaunch, tmp_path, name, loopback_port):
-    launch = ["--nnodes=2", f"--rdzv-endpoint=127.0.0.1:{loopback_port}", "--no-python", "true"]
+def test_a_wait_for_the_token_on_a_hanging_home_names_that_file(run, ddlaunch, tmp_path, loopback_port):
+    endpoint = f"127.0.0.1:{loopback_port}"
+    launch = ["--nnodes=2", f"--rdzv-endpoint={endpoint}", "--no-python", "true"]
     with HangingMount(tmp_path / "home") as home:
         env = {"HOME": str(home.path), "XDG_CONFIG_HOME": ""}
-        for waiting in [run([ddlaunch, *arguments], env=env) for arguments in (launch, ["status", name])]:
+        for waiting in [run([ddlaunch, *arguments], env=env) for arguments in (launch, ["status", endpoint])]:
             waiting.wait_for_text(f"token file {home.path}/.config/ddlaunch/token", 20)

@@ -302,18 +302,17 @@ def test_nobody_copies_the_state_of_a_former_spare(hosts, start, ask, status, pr
     assert len(list(tmp_path.glob("logs/*/*/*/0/stdout.log"))) == 4, "logs that are still written are not pruned"
 
 
-def test_steering_needs_the_token(hosts, start, ask, status, tmp_path):
+def test_commands_from_elsewhere_need_the_token(hosts, start, ask, status, tmp_path):
     (tmp_path / "token").write_text(TOKEN)
     on = hosts(3)
     running = start(on, "2", "--token-file=token", "--rdzv-id=j", agents=2)
     running.wait_for_round(2)
-    for env, why in (({}, "needs the job's token"), ({"DDLAUNCH_TOKEN": TOKEN.upper()}, "the token is wrong")):
-        assert why in ask(on[1], "stop", code=1, env=env).err
+    for env in ({}, {"DDLAUNCH_TOKEN": TOKEN.upper()}):
         for verb in ("status", "stop"):
             assert "token" in ask(on[2], verb, "h0", "--rdzv-id=j", code=1, env=env).err
     ask(on[2], "stop", "h0", "--rdzv-id=other", "--token-file=token", code=1)
     status(on[1], ranks=4)
-    ask(on[1], "resize", "2", env={"DDLAUNCH_TOKEN": TOKEN})
+    ask(on[1], "resize", "2")
     ask(on[2], "stop", "h0", "--rdzv-id=j", "--token-file=token")
     for agent in running.agents.values():
         agent.expect(66)

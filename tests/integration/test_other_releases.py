@@ -13,16 +13,13 @@ from harness.waiting import TIME_SCALE, wait_until
 MAGIC = b"\xddLA\x01"
 # The recorded job has run this program on two nodes.
 PROGRAM = ["--no-python", "/bin/sh", "-c", "echo runs; until [ -e go ]; do sleep 0.05; done"]
-# An agent of 0.6.0 names no release. The other case is its message as a later release might send it.
-OTHER_RELEASES = pytest.mark.parametrize("release, changes", [
-    ("0.6.0", {}),
-    ("99.0.0", {"release": "99.0.0", "restart_count": "a field of another type", "remedy_bytes": None}),
-], ids=["recorded", "changed"])
+OTHER_RELEASE = "0.6.0"
+# An agent of 0.6.0 that has no token answers every handshake with this byte.
+UNKNOWN_HANDSHAKE = b"-"
 
 
-def recorded(name, changes):
-    message = json.loads(Path(ROOT, "tests/data/agents_0.6.0", name + ".json").read_text())
-    text = json.dumps(message | changes).encode()
+def recorded(name):
+    text = Path(ROOT, "tests/data/agents_0.6.0", name + ".json").read_bytes().strip()
     return struct.pack("<I", len(text)) + text
 
 
@@ -50,16 +47,16 @@ def answer_to(message, port):
         return read_message(stream)
 
 
-def refuse_until(condition, port, changes):
-    """Answers every hello at the port with the recorded refusal, until the condition holds."""
+def refuse_until(condition, port):
+    """Answers every handshake at the port as 0.6.0 does, until the condition holds."""
     def serve_one():
         try:
             connection, _ = server.accept()
         except TimeoutError:
             return condition()
-        with connection, connection.makefile("rb") as stream:
-            if stream.read(4) == MAGIC and (read_message(stream) or {}).get("type") == "hello":
-                connection.sendall(recorded("refused", changes))
+        with connection:
+            if connection.recv(65536):
+                connection.sendall(UNKNOWN_HANDSHAKE)
         return condition()
 
     with once_it_works(lambda: socket.create_server(("127.0.0.1", port)), "the port is free") as server:
@@ -79,9 +76,9 @@ def node(run, ddlaunch, loopback_port):
 
 @pytest.fixture
 def names_both(run, ddlaunch):
-    """names_both(text, release) tells whether one line of the text names that release and this one."""
+    """names_both(text) tells whether one line of the text names the other release and this one."""
     own = run([ddlaunch, "--version"]).expect(0).out.split()[1]
-    return lambda text, release: any(release in line and own in line for line in text.splitlines())
+    return lambda text: any(OTHER_RELEASE in line and own in line for line in text.splitlines())
 
 
 def start_job(node):
@@ -90,43 +87,38 @@ def start_job(node):
     return agents
 
 
-@OTHER_RELEASES
-def test_a_running_job_refuses_a_node_and_goes_on(node, names_both, loopback_port, tmp_path, release, changes):
+def test_a_running_job_refuses_a_node_and_goes_on(node, names_both, loopback_port, tmp_path):
     agents = start_job(node)
-    answer = answer_to(recorded("hello", changes), loopback_port)
-    assert answer["type"] == "refused" and names_both(answer["reason"], release), answer
+    answer = answer_to(recorded("hello"), loopback_port)
+    assert answer["type"] == "refused" and names_both(answer["reason"]), answer
     assert isinstance(answer["job_id"], str), "an agent of 0.6.0 needs this key to read the refusal"
-    answer_to(recorded("hello_of_member", changes), loopback_port)
+    answer_to(recorded("hello_of_member"), loopback_port)
     (tmp_path / "go").touch()
     assert [one.expect(0).out for one in agents] == ["runs\n"] * 2
-    assert names_both(agents[0].err, release), agents[0].describe()
+    assert "another release" in agents[0].err, agents[0].describe()
 
 
-@OTHER_RELEASES
-def test_a_refused_node_exits_with_both_releases(node, names_both, loopback_port, release, changes):
+def test_a_refused_node_exits_with_both_releases(node, names_both, loopback_port):
     newcomer = node(is_host=False)
-    refuse_until(lambda: not newcomer.running, loopback_port, changes)
-    assert names_both(newcomer.expect(2).err, release), newcomer.describe()
+    refuse_until(lambda: not newcomer.running, loopback_port)
+    assert names_both(newcomer.expect(2).err), newcomer.describe()
     no_trace(newcomer)
 
 
-@OTHER_RELEASES
-def test_a_job_outlives_a_refusal_at_its_endpoint(node, names_both, loopback_port, tmp_path, release, changes):
+def test_a_job_outlives_a_refusal_at_its_endpoint(node, names_both, loopback_port, tmp_path):
     host, member = start_job(node)
     host.signal(signal.SIGKILL)
     host.wait()
-    refuse_until(lambda: names_both(member.err, release), loopback_port, changes)
+    refuse_until(lambda: names_both(member.err), loopback_port)
     (tmp_path / "go").touch()
     node(is_host=True).expect(0, 60)
     assert member.expect(0).out == "runs\n" * 2
 
 
-@OTHER_RELEASES
-def test_a_restarted_host_gives_way_to_the_running_job(node, names_both, loopback_port, release, changes):
+def test_a_node_that_proves_no_key_cannot_end_a_waiting_host(node, loopback_port, tmp_path):
     host = node(is_host=True)
-    answer = answer_to(recorded("hello_of_member", changes), loopback_port)
-    if changes:
-        assert answer["type"] == "refused"
-    else:
-        assert answer is None, "an agent of 0.6.0 would exit at a refusal"
-    assert names_both(host.expect(2, 30).err, release), host.describe()
+    assert answer_to(recorded("hello_of_member"), loopback_port) is None, "an agent of 0.6.0 would exit at a refusal"
+    host.wait_for_text("another release")
+    (tmp_path / "go").touch()
+    node(is_host=False).expect(0)
+    host.expect(0)

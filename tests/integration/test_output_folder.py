@@ -81,7 +81,8 @@ def test_only_a_removal_starts_anew(launch, top, first, change, line):
 @pytest.mark.parametrize("then", ["", "save()"])
 def test_a_finished_training_is_found(launch, top, then):
     assert launch(THEN=f"snapshots.finish(); {then}") + launch("--resume=latest") == ["0"]
-    assert [path.suffix for path in top.glob("out/_snapshots/*" if then else ".out.snapshots/*")] == [".finished"]
+    snapshots = top / ("out/_snapshots" if then else ".out.snapshots")
+    assert [path.suffix for path in snapshots.glob("[!.]*")] == [".finished"]
     assert not then or os.listdir(top) == ["out"]
 
 

@@ -3,9 +3,11 @@ import signal
 import time
 
 import pytest
+from harness import messages
+from harness.environment import NO_HOME
 from harness.waiting import TIME_SCALE, wait_until
 
-POD = {"KUBERNETES_SERVICE_HOST": "10.77.0.200"}
+POD = {"KUBERNETES_SERVICE_HOST": "10.77.0.200", **NO_HOME}
 # Notes its place, and ends as the file "code" says, once that is there.
 WORKER = ["--no-python", "/bin/sh", "-c",
           'echo "$RANK/$WORLD_SIZE" >> "was.$POD"; until [ -s code ]; do sleep 0.05; done; exit "$(cat code)"']
@@ -14,19 +16,34 @@ DYNAMIC = ["--rdzv-endpoint=train-0.train:29400"]
 
 
 class Pods:
-    """Each pod gets a host, and so an address, of its own."""
+    """Each pod gets a host, and so an address, of its own. The pods have no token in common."""
 
     def __init__(self, hosts, ddlaunch, folder):
         self.hosts, self.ddlaunch, self.folder = hosts, ddlaunch, folder
+        self._endpoint_records = [""] * hosts.count  # Each host may see other addresses behind the endpoint's name.
+        self._published = {}
+        self.variables = dict(POD)
 
     def point(self, addresses, *on, name="train-0.train"):
         records = "".join(f"10.77.0.{host + 1} {name}\n" for host in addresses)
         for host in on or range(self.hosts.count):
-            self.hosts[host].set_hosts("127.0.0.1 localhost\n" + records)
+            self._endpoint_records[host] = records
+        self._write_hosts_files()
 
-    def start(self, host, name, *flags):
+    def publish(self, name, host):
+        """Makes the name of a pod other than the head resolve to that host."""
+        self._published[name] = f"10.77.0.{host + 1} {name}\n"
+        self._write_hosts_files()
+
+    def _write_hosts_files(self):
+        for host, records in zip(self.hosts, self._endpoint_records, strict=True):
+            host.set_hosts("127.0.0.1 localhost\n" + records + "".join(self._published.values()))
+
+    def start(self, host, name, *flags, is_published=True):
+        if is_published and not name.endswith("-0"):
+            self.publish(f"{name}.train", host)
         self.hosts[host].run(["hostname", name]).expect(0)
-        return self.hosts[host].run([self.ddlaunch, *flags, *WORKER], env={**POD, "POD": str(host)})
+        return self.hosts[host].run([self.ddlaunch, *flags, *WORKER], env={**self.variables, "POD": str(host)})
 
     def start_all(self, *flags):
         """A pod on every host; returns their agents once they form one world."""
@@ -81,6 +98,38 @@ def test_a_fixed_job_waits_for_the_replacement(pods, size, meeting, how, victim)
         agent.expect(0)
 
 
+def test_a_further_pod_of_a_pytorchjob_joins_once_its_name_leads_to_it(pods):
+    job = pods(5)
+    flags = ["--nnodes=2:3", "--rdzv-endpoint=bert-worker-0:23456", "--rdzv-conf=last_call_timeout=0.2"]
+    job.point([0], name="bert-worker-0")
+    head, _, last = (job.start(index, f"bert-worker-{index}", *flags, is_published=False) for index in range(3))
+    job.wait_for_world(0, 1, 2)
+    last.signal(signal.SIGTERM)
+    job.wait_for_world(0, 1)
+    job.publish("gpt-worker-4", 4)
+    job.start(4, "gpt-worker-4", *flags, is_published=False)
+    job.start(3, "bert-worker-3", *flags, is_published=False)
+    for address in ("10.77.0.4", "10.77.0.5"):
+        head.wait_for_text(f"from {address}")
+    job.publish("bert-worker-3", 3)
+    job.wait_for_world(0, 1, 3)
+    assert not job.places(4)
+
+
+@pytest.mark.tier("release")
+def test_a_refused_pod_does_not_fail_its_job(pods):
+    job = pods(3)
+    flags = ["--nnodes=2", *DYNAMIC]
+    job.point([0])
+    agents = [job.start(index, f"train-{index}", *flags) for index in range(2)]
+    job.wait_for_world(0, 1)
+    refused = job.start(2, "unknown", *flags, "--rdzv-conf=join_timeout=45")
+    refused.wait_for_text(messages.KEEPS_TRYING, 60)
+    job.finish()
+    for agent in [*agents, refused]:
+        agent.expect(0, 60)
+
+
 def test_an_evicted_static_head_uses_up_no_restart(pods):
     job = pods(3)
     flags = ["--nnodes=2", "--max-restarts=0", *STATIC]
@@ -114,9 +163,11 @@ def test_a_new_head_does_not_train_alone_while_the_others_have_its_old_address(p
     assert len(job.places(3)) == 1
 
 
-@pytest.mark.parametrize("ids", [False, True])
-def test_a_stale_name_does_not_lead_into_another_job(pods, ids):
+@pytest.mark.parametrize(("ids", "has_token"), [(False, True), (True, True), (False, False)])
+def test_a_stale_name_does_not_lead_into_another_job(pods, ids, has_token):
     job = pods(4)
+    if has_token:
+        job.variables["DDLAUNCH_TOKEN"] = "the same in both jobs"
     job.point([0], 0, 1, name="other-0.other")
     others = [job.start(index, f"other-{index}", "--nnodes=2", "--rdzv-endpoint=other-0.other:29400",
                         *["--rdzv-id=other"] * ids) for index in range(2)]
@@ -124,7 +175,7 @@ def test_a_stale_name_does_not_lead_into_another_job(pods, ids):
     flags = ["--nnodes=2", *DYNAMIC, *["--rdzv-id=train"] * ids]
     job.point([0], 2, 3)
     agents = [job.start(2 + index, f"train-{index}", *flags) for index in range(2)]
-    others[0].wait_for_text("was refused")
+    others[0].wait_for_text("was refused" if has_token else messages.LACKS_TOKEN)
     job.point([2], 2, 3)
     job.wait_for_world(2, 3)
     job.finish()

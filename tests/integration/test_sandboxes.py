@@ -125,4 +125,4 @@ def test_snapshots_need_no_rename(bucket, script):
     script(resume + "snapshots.take_replicated(1, state)\nassert snapshots.wait()", "--max-restarts=1").expect(0)
     assert not [name for name in bucket.files if ".partial" in name]
     script(resume + "assert newest.replicated.data == state\nsnapshots.finish()", "--max-restarts=1").expect(0)
-    assert [name.split(".")[-1] for name in bucket.files] == ["finished"]
+    assert [name.split(".")[-1] for name in bucket.files] == ["gitignore", "finished"]

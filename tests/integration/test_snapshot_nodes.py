@@ -1,6 +1,5 @@
 """Snapshots on several hosts: lost nodes, spares, the copies between nodes, and disks that are not shared."""
 import os
-import secrets
 import signal
 
 import pytest
@@ -341,19 +340,17 @@ time.sleep(600)
     assert 3 * size < max(peaks) < 4.1 * size
 
 
-@pytest.mark.parametrize("has_token", [False, True])
-def test_a_token_hides_the_copies(probes, cluster, track, has_token):
+def test_the_copies_are_encrypted(probes, cluster, track):
     hosts = cluster(2)
     capture = track(Process(hosts.switch.inside(PYTHON, "-c", CAPTURE, probes.folder / "frames"), probes.folder,
                             "capture", hosts.environment))
     capture.wait_for_text("capturing", 30, "out")
-    env = {"DDLAUNCH_TOKEN": secrets.token_hex(16)} if has_token else {}
-    probes.launch_on(hosts, holding(), workers=[1, 1], env=env)
+    probes.launch_on(hosts, holding(), workers=[1, 1])
     probes.next_round(2)
     capture.signal(signal.SIGTERM)
     capture.expect(0)
     frames = (probes.folder / "frames").read_bytes()
-    assert len(frames) > 4 * 300_000 and (b"<rank 1 at step 2>" in frames) != has_token
+    assert len(frames) > 4 * 300_000 and b"<rank 1 at step 2>" not in frames
 
 
 CALLER = """

@@ -93,7 +93,7 @@ def test_test_says_what_is_wrong(run, ddlaunch):
 
 def test_env_tells_the_machine_and_no_secrets(run, ddlaunch):
     process = run([ddlaunch, "env"], env={"DDL_ETCD_PASSWORD": "hush", "PET_RDZV_CONF": "user=a,password=hush",
-                                          "NCCL_DEBUG": "INFO"}).expect(0, 60)
+                                          "DDL_ON_JOB_END": "tell hush", "NCCL_DEBUG": "INFO"}).expect(0, 60)
     no_trace(process)
     names = {line.split(" ")[0] for line in process.out.splitlines()}
     assert names >= {"ddlaunch", "module", "kernel", "distribution", "cpus", "memory", "cgroup", "limits", "interface",

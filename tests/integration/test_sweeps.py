@@ -24,7 +24,7 @@ def stop_in_step(job, step):
 
 
 def files_in(folder):
-    return {path.name: path.read_bytes() for path in folder.glob("snapshots/*") if ".owner" not in path.name}
+    return {path.name: path.read_bytes() for path in folder.glob("snapshots/[!.]*") if ".owner" not in path.name}
 
 
 @pytest.fixture

@@ -1,4 +1,4 @@
-"""Jobs whose agents must know a token: who gets in, who does not, and that nobody is shown it."""
+"""Tokens that the user gives: how they are read, and that nobody is shown them. test_joining.py has the others."""
 import os
 import signal
 
@@ -88,22 +88,18 @@ def test_a_missing_converter_is_named(run, ddlaunch, token_file, tmp_path, envir
     assert f"{token_file} is in UTF-16LE" in refused.err and "no converter" in refused.err
 
 
-@pytest.mark.parametrize("ours, theirs, said, heard", [
-    (TOKEN, OTHER, "has another token", "has another token"),
-    (TOKEN, None, "has no token", "this node has none"),
-    (None, TOKEN, messages.ONLY_PEER_HAS_TOKEN, messages.ONLY_WE_HAVE_TOKEN),
-], ids=["another", "none", "too many"])
-def test_wrong_one_is_refused_at_both_ends(cluster, ddlaunch, ours, theirs, said, heard):
+@pytest.mark.parametrize("ours, theirs", [(TOKEN, OTHER), (TOKEN, None), (None, TOKEN)],
+                         ids=["another", "none", "too many"])
+def test_wrong_one_is_refused_at_both_ends(cluster, ddlaunch, ours, theirs):
     hosts = cluster(2)
     env = {"DDLAUNCH_TOKEN": ours} if ours else {}
     first = hosts[0].run(node(ddlaunch), env=env)
     stranger = hosts[1].run(node(ddlaunch), env={"DDLAUNCH_TOKEN": theirs} if theirs else {})
     stranger.expect(2, 30)
-    blame = [line for line in stranger.err.splitlines() if heard in line]
-    assert blame and all("DDLAUNCH_TOKEN" in line and "--token-file" in line for line in blame), stranger.describe()
+    assert ("DDLAUNCH_TOKEN of h0" if ours else "ddlaunch/token from h0") in stranger.err, stranger.describe()
     assert stranger.out == ""
-    first.wait_for_text(said)
-    assert sum(said in line for line in first.err.splitlines()) == 1, first.describe()
+    first.wait_for_text(messages.LACKS_TOKEN)
+    assert first.err.count(messages.LACKS_TOKEN) == 1, first.describe()
     stays_true(lambda: first.running, "the job is untouched", 0.2)
     friend = hosts[1].run(node(ddlaunch), env=env)
     for process in (first, friend):
@@ -138,19 +134,15 @@ def test_store_clients_need_an_address(cluster, ddlaunch):
 def test_missing_library_is_one_line(cluster, ddlaunch, mark, tmp_path):
     for name in ("libssl.so.3", "libssl.so.1.1"):
         (tmp_path / name).touch()
-    done = cluster(1)[0].run(node(ddlaunch), env={"DDLAUNCH_TOKEN": TOKEN, "LD_LIBRARY_PATH": str(tmp_path)})
+    done = cluster(1)[0].run(node(ddlaunch), env={"LD_LIBRARY_PATH": str(tmp_path)})
     done.expect(2, 20)
     assert len(done.err.splitlines()) == 1 and "libssl3" in done.err, done.describe()
     assert marked(mark) == []
 
 
 @pytest.mark.release_only
-def test_without_a_token_nothing_is_loaded(cluster, ddlaunch):
-    hosts = cluster(1)
-    for env, there in (({}, False), ({"DDLAUNCH_TOKEN": TOKEN}, True)):
-        waiting = hosts[0].run(node(ddlaunch), env=env)
-        hosts[0].run(COUNT_KEYS).expect(0, 30)  # it listens, so it has loaded what it needs
-        with open(f"/proc/{waiting.pid}/maps", encoding="utf-8") as maps:
-            assert ("libcrypto" in maps.read()) == there, env
-        waiting.signal(signal.SIGTERM)
-        waiting.expect(143, 20)
+def test_a_job_of_one_node_loads_no_library_and_makes_no_token(run, ddlaunch, tmp_path):
+    worker = ["--no-python", "/bin/sh", "-c", "cat /proc/$PPID/maps"]
+    done = run(agent(ddlaunch, worker, workers_here=1), env={"XDG_CONFIG_HOME": str(tmp_path / "config")}).expect(0)
+    assert "ddlaunch" in done.out and "libcrypto" not in done.out
+    assert not (tmp_path / "config").exists()

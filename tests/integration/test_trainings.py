@@ -60,7 +60,7 @@ class Project:
         return self.run([self.ddlaunch, "snapshots", *words]).expect(status, 60)
 
     def files(self):
-        return {path.name: path.read_bytes() for path in self.directory.iterdir()}
+        return {path.name: path.read_bytes() for path in self.directory.iterdir() if path.name != ".gitignore"}
 
 
 @pytest.fixture
@@ -333,7 +333,10 @@ def test_the_list_shows_identities_without_secrets(probes, project):
         probes.save(f"identity=open('{number}').read()", ranks=1)
     table, line = (project.command("list", "snapshots", *flags).out for flags in ([], ["--json"]))
     assert 'fold "1" {}' in table and "hunter2" not in table + line
-    assert {one["identity"] for one in json.loads(line)["trainings"]} == {'fold "1" {}', "***"}
+    hidden, plain = sorted(one["identity"] for one in json.loads(line)["trainings"])
+    assert hidden.startswith("***") and plain == 'fold "1" {}'
+    assert not any(b"hunter2" in content for content in project.files().values())
+    assert probes.load("identity=open('1').read()", ranks=1) == {("disk", 2)}
     assert json.loads(project.command("list", ".", "--json").out) == {"trainings": []}
     project.command("discard", "snapshots", "--json", status=2)
 

@@ -9,7 +9,8 @@ from pathlib import Path
 
 import pytest
 from harness.fixtures import ROOT
-from harness.kubernetes import EXAMPLES, PATIENCE, TOOLS, ExampleJob, Kubernetes, why_no_kubernetes, why_no_tools
+from harness.kubernetes import (EXAMPLES, LABEL, PATIENCE, TOOLS, ExampleJob, Kubernetes, why_no_kubernetes,
+                                why_no_tools)
 from harness.repeats import in_release
 
 sys.path.append(str(ROOT / "tests/docs"))
@@ -56,10 +57,10 @@ def apply(lab, tmp_path):
     """apply(name, script): the Job of that manifest, with the script as its train.py. Pods' logs stay in tmp_path."""
     jobs = []
 
-    def start(name, script):
+    def start(name, script, has_token=True):
         lab.build_image(script)
         jobs.append(ExampleJob(lab, name, f"team{next(namespace_numbers)}"))
-        applied = jobs[-1].apply()
+        applied = jobs[-1].apply(has_token)
         assert name != "fixed" or applied == named_block("docs/guide/kubernetes.md", "applied").text
         return jobs[-1]
 
@@ -103,10 +104,10 @@ def lose(job, size, fault, index):
 
 @newest_torch
 @short_dns_cache
-@pytest.mark.parametrize(("name", "size", "evicted", "killed"), [
-    in_release("fixed", 8, HEAD, 5), ("elastic", 4, 2, HEAD)])
-def test_a_job_survives_an_eviction_and_a_kill(apply, name, size, evicted, killed):
-    job = apply(name, WITHOUT_TORCH)
+@pytest.mark.parametrize(("name", "size", "evicted", "killed", "has_token"), [
+    in_release("fixed", 8, HEAD, 5, True), ("elastic", 4, 2, HEAD, True), in_release("elastic", 4, 2, HEAD, False)])
+def test_a_job_survives_an_eviction_and_a_kill(apply, name, size, evicted, killed, has_token):
+    job = apply(name, WITHOUT_TORCH, has_token)
     job.wait_for_world(size)
     lose(job, size, job.evict, evicted)
     lose(job, size, job.kill, killed)
@@ -114,6 +115,8 @@ def test_a_job_survives_an_eviction_and_a_kill(apply, name, size, evicted, kille
     job.wait_for_output(f'"world_size":{size},', 1, "ddlaunch", "status", "--json")
     other = f"http://{name}-3.{name}:9400"
     job.wait_for_output(f"\nddlaunch_world_size {size}\n", 1, "python", "-c", FETCH, f"{other}/metrics")
+    metrics = job.kubectl("exec", job.pod(1)["metadata"]["name"], "--", "python", "-c", FETCH, f"{other}/metrics")
+    assert job.pod(1)["metadata"]["labels"][f"{LABEL}controller-uid"] not in metrics, "that is the job's token"
     job.wait_for_output("status 200\n", 1, "python", "-c", FETCH, f"{other}/healthz")
 
     (job.volume / "finish").touch()

@@ -52,7 +52,7 @@ def test_the_ported_loop_ends_with_the_bits_of_an_unbroken_run(launch, recorded,
     assert steps_in(folder) == steps_in(recorded)[RECORDED_STEP:], job.describe()
     (resume,) = json.loads((folder / "result.json").read_text())["resumes"]
     assert (resume["step"], resume["check"]) == (RECORDED_STEP, verdict), job.describe()
-    assert [path.suffix for path in folder.glob("ddlaunch-snapshots/*")] == [".finished"], job.describe()
+    assert [path.suffix for path in folder.glob("ddlaunch-snapshots/[!.]*")] == [".finished"], job.describe()
 
 
 @pytest.mark.tier("release")

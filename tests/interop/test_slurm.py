@@ -11,6 +11,7 @@ import subprocess
 import pytest
 
 from harness import messages
+from harness.environment import NO_HOME
 from harness.hooked import HOOKED, write_program
 from harness.procfs import assert_nothing_left, command, environment as variables_of, marked, workers
 from harness.slurm import GPUS, KILL_WAIT
@@ -126,17 +127,32 @@ def munge(slurm, ddlaunch):
     inside("umount", "-l", "/run")
 
 
-def test_munge_where_there_is_no_token(slurm, munge):
-    step = slurm([*THREE, munge, *SHOW]).expect(0)
-    assert step.err.count("each other with MUNGE") == 1, step.describe()
-    assert len(step.out.splitlines()) == 6
+def test_nodes_on_a_shared_home_make_one_token(slurm, ddlaunch, tmp_path):
+    """The token is required, so the nodes have no other way to meet."""
+    variables = {"XDG_CONFIG_HOME": str(tmp_path / "config"), "DDLAUNCH_REQUIRE_TOKEN": "1"}
+    assert len(slurm([*THREE, ddlaunch, *SHOW], env=variables).expect(0).out.splitlines()) == 6
+    assert os.listdir(tmp_path / "config/ddlaunch") == ["token"]
 
 
-def test_another_user_is_told_by_munge(slurm, munge):
-    start = 'test $SLURM_PROCID = 0 && exec "$@"; exec setpriv --reuid=65534 --regid=65534 --clear-groups "$@"'
-    step = slurm(["srun", "-N2", "--ntasks-per-node=1", "--kill-on-bad-exit=1", "sh", "-c", start, "sh", munge, *SLEEP])
-    assert step.wait(30) in (2, *ENDED_BY_SRUN), step.describe()
-    assert messages.OTHER_MUNGE_USER in step.err and "exit code 2" in step.err, step.describe()
+def test_munge_joins_nodes_without_a_shared_home(slurm, munge):
+    """The nodes' arguments differ, so they could not meet without MUNGE."""
+    step = slurm([*THREE, "sh", "-c", '"$@" $SLURM_PROCID', "sh", munge, *SHOW], env=NO_HOME).expect(0)
+    assert len(step.out.splitlines()) == 6 and "token" not in step.err, step.describe()
+
+
+def test_nodes_meet_without_a_shared_home_or_munge(slurm, ddlaunch):
+    assert len(slurm([*THREE, ddlaunch, *SHOW], env=NO_HOME).expect(0).out.splitlines()) == 6
+
+
+def test_munge_refuses_another_user_whose_task_does_not_end_the_step(slurm, munge, tmp_path):
+    start = 'test $SLURM_PROCID != 2 && exec "$@"; exec setpriv --reuid=65534 --regid=65534 --clear-groups "$@"'
+    worker = ["--no-python", "/bin/sh", "-c", f"echo $WORLD_SIZE; until [ -e {tmp_path}/go ]; do sleep 0.05; done"]
+    step = slurm([*THREE, "--kill-on-bad-exit=1", "sh", "-c", start, "sh", munge, "--nnodes=2:3", "--nproc-per-node=1",
+                  "--rdzv-conf=last_call_timeout=1", *worker], env=NO_HOME)
+    step.wait_for_text(messages.KEEPS_TRYING, 30)
+    step.wait_for_text("2\n2\n", 30, "out")
+    (tmp_path / "go").touch()
+    assert messages.LACKS_TOKEN in step.expect(0, 60).err
 
 
 @pytest.mark.parametrize("tasks, flags", [

@@ -140,15 +140,13 @@ def test_a_heterogeneous_job(site):
 
 
 def test_several_steps_with_their_own_endpoint_and_token(site):
-    token = {"DDLAUNCH_TOKEN": "0123456789abcdef"}
     launch = "srun --overlap ddlaunch --nproc-per-node=1 --nnodes=2"
-    job = site.submit("#SBATCH -N2", f"export DDLAUNCH_TOKEN={token['DDLAUNCH_TOKEN']}",
+    job = site.submit("#SBATCH -N2", "export DDLAUNCH_TOKEN=0123456789abcdef",
                       f"{launch} --rdzv_endpoint=h1:29400 --rdzv_id=one {WORKER} &",
                       f"{launch} --rdzv_endpoint=h0:29401 --rdzv_id=two {WORKER}; wait", workers=4)
     step = re.search(rf"({job}\.\d) = two ", site.ask("stop", job, code=1).err)[1]
     assert site.status(job, "--rdzv-id=one")["job_id"] == "one"
-    assert "DDLAUNCH_TOKEN" in site.ask("stop", step, code=1).err
-    assert "job two" in site.ask("stop", step, env=token).out
+    assert "job two" in site.ask("stop", step).out
 
 
 def test_jobs_that_cannot_be_asked(site):

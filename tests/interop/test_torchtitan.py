@@ -56,4 +56,4 @@ def test_the_newer_of_snapshot_and_checkpoint_gives_the_same_bits_after_a_kill(t
     assert steps == [*range(1, 9), *range(7, 12), *range(9, STEPS + 1)], job.err
     assert [note for note in notes if note["digest"] != expected[note["rank"], note["step"]]] == [], job.err
     assert "step 6 was exact" in job.err and "is not named" not in job.err, job.err
-    assert [path.suffix for path in tmp_path.glob("snapshots/*")] == [".finished"]
+    assert [path.suffix for path in tmp_path.glob("snapshots/[!.]*")] == [".finished"]

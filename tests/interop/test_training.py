@@ -275,7 +275,7 @@ def test_trainings_in_a_row_survive_a_fault_in_one_and_a_fault_behind_the_last(l
     assert told(job, "start") in ([0, 0, 6, step, 0, 6, 6, 6] for step in (3, 4)), job.err
     plain = run([env["PYTHON_EXEC"], SCRIPTS / "training_faults.py", "folds"], env=env)
     assert told(job, "result") == told(plain, "result")
-    assert [path.suffix for path in tmp_path.glob("snapshots/*")] == [".finished"] * 3
+    assert [path.suffix for path in tmp_path.glob("snapshots/[!.]*")] == [".finished"] * 3
 
 
 @pytest.mark.parametrize(("method", "ranks"), [("fork", 2), in_release("spawn", 1)])

@@ -71,7 +71,6 @@ void Cluster::start(const NodeOptions& options) {
     agent.hosts = options.host;
     agent.node.name = options.name;
     agent.node.incarnation = options.name + "." + std::to_string(++incarnations_);
-    agent.node.user = {"ann"};
     agent.node.addresses = {address_of(index)};
     node.agent.emplace(agent, now_);
     if (options.host) {
@@ -262,7 +261,7 @@ void Cluster::use_store(const std::string& name) {
 void Cluster::cannot_launch(const std::string& name, int exit_code, const std::string& why) {
     const auto peer = static_cast<PeerId>(next_peer_++);
     put(core::PeerArrived{peer, address_of(number_in(name))});
-    put(core::PeerSaid{peer, through_bytes(wire::Unable{"", name, exit_code, why, {"ann"}})});
+    put(core::PeerSaid{peer, through_bytes(wire::Unable{"", name, exit_code, why})});
     put(core::PeerGone{peer, "connection closed"});
     settle();
 }

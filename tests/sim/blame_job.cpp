@@ -69,7 +69,6 @@ core::AgentSettings settings_of(const Round& round, int node) {
     settings.terms.hang_timeout = round.hang_timeout;
     settings.terms.node_failure_limit = 3;
     settings.node.name = settings.node.incarnation = node_name(node);
-    settings.node.user = {"ann"};
     settings.node.addresses = {"10.0.0." + std::to_string(node + 1)};
     settings.node.workers = round.ranks_per_node;
     settings.hosts = node == 0;

@@ -134,7 +134,6 @@ void World::start(int slot) {
     terms.node_failure_limit = settings_.node_failure_limit;
     settings.agent.node.name = host_name(slot);
     settings.agent.node.incarnation = process.incarnation;
-    settings.agent.node.user = {"ann"};
     settings.agent.node.workers = 2;
     settings.agent.node.addresses = {host_name(slot)};
     settings.agent.endpoint_text = "h0:29400";

@@ -14,7 +14,6 @@
 #include "commands/subcommands.hpp"
 #include "core/rounds/restart_policy.hpp"
 #include "net/agent_sessions.hpp"
-#include "net/token_credentials.hpp"
 #include "os/host.hpp"
 #include "os/inherited.hpp"
 #include "os/own_program.hpp"
@@ -22,6 +21,7 @@
 #include "os/signals.hpp"
 #include "plan/hosts/remote_plan.hpp"
 #include "plan/make_plan.hpp"
+#include "run/access/token_file.hpp"
 #include "run/output/event_log.hpp"
 
 namespace ddl::commands {
@@ -55,10 +55,8 @@ std::vector<std::string> launcher_environment(const plan::RemotePlan& plan, std:
 }
 
 plan::RemoteFacts remote_facts(const plan::HostFacts& host) {
-    const auto draw_token = []() -> Result<std::string> {
-        constexpr int kTokenBytes = 32;
-        const Result<void> usable = net::can_use_tokens();
-        return usable ? Result<std::string>(os::random_hex(kTokenBytes)) : unexpected(usable.error());
+    const auto make_token = [](std::string path) {
+        return run::make_automatic_token(path);
     };
     const auto addresses_of = [](const std::string& name) {
         return net::resolve_now(name).value_or(std::vector<std::string>());
@@ -67,7 +65,7 @@ plan::RemoteFacts remote_facts(const plan::HostFacts& host) {
             os::own_program(),
             read_small_file,
             [&host](const std::string& program) { return is_installed(program, host); },
-            draw_token,
+            make_token,
             addresses_of};
 }
 

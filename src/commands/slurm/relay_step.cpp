@@ -52,13 +52,12 @@ std::string agent_lines(std::int64_t task, std::string_view node) {
     return lines + wire::encode_relay_line({LineKind::kListed, task, "", std::string(node)});
 }
 
-wire::RelayLine pass_to_agent(const wire::RelayLine& line, const std::string& token) {
+wire::RelayLine pass_to_agent(const wire::RelayLine& line) {
     control::Message message = message_of_text(line.text);
     auto* const request = std::get_if<control::Request>(&message.body);
     if (request == nullptr) {
         return {LineKind::kGone, line.task, line.socket, "the request was damaged on its way through srun"};
     }
-    request->token = token;
     JobAnswer answer = ask_job({line.socket}, *request);
     if (!answer) {
         const LineKind kind = answer.error().may_be_there ? LineKind::kSilent : LineKind::kGone;
@@ -69,8 +68,7 @@ wire::RelayLine pass_to_agent(const wire::RelayLine& line, const std::string& to
 
 // Returns the srun command that starts one relay on each node of `node_list`. The step shares the job's resources
 // (--overlap), so it neither waits for resources nor delays the job's later steps.
-std::vector<std::string> relay_command(const QueuedJob& job, const std::string& node_list, std::size_t nodes,
-                                       const std::string& token_file) {
+std::vector<std::string> relay_command(const QueuedJob& job, const std::string& node_list, std::size_t nodes) {
     std::vector<std::string> command = {"srun",
                                         "--jobid=" + job.srun_job_id(),
                                         "--job-name=ddlaunch-status",
@@ -93,15 +91,12 @@ std::vector<std::string> relay_command(const QueuedJob& job, const std::string& 
     }
     std::error_code ignored;
     command.insert(command.end(), {os::own_program(), "status"});
-    if (!token_file.empty()) {
-        command.push_back("--token-file=" + std::filesystem::absolute(token_file, ignored).string());
-    }
     return command;
 }
 
 }  // namespace
 
-void serve_relay(const std::string& token, const std::vector<std::string>& environment) {
+void serve_relay(const std::vector<std::string>& environment) {
     // Ignore these signals, because Slurm sends a job's signals to all of its steps. If a relay were killed by one,
     // sacct would show that as a failure of the job.
     for (const int number : {SIGTERM, SIGINT, SIGHUP, SIGUSR1, SIGUSR2, SIGPIPE}) {
@@ -112,12 +107,12 @@ void serve_relay(const std::string& token, const std::vector<std::string>& envir
     for (std::string text; can_write && std::getline(std::cin, text);) {
         const std::optional<wire::RelayLine> line = wire::decode_relay_line(text);
         if (line && line->kind == LineKind::kRequest && line->task == task) {
-            can_write = print(wire::encode_relay_line(pass_to_agent(*line, token))) == 0;
+            can_write = print(wire::encode_relay_line(pass_to_agent(*line))) == 0;
         }
     }
 }
 
-Result<std::shared_ptr<RelayStep>> RelayStep::start(const QueuedJob& job, const std::string& token_file) {
+Result<std::shared_ptr<RelayStep>> RelayStep::start(const QueuedJob& job) {
     constexpr std::size_t kMaxJobNodes = 1U << 20U;
     const Result<std::vector<std::string>> nodes = expand_node_list(job.nodes, kMaxJobNodes);
     if (!nodes) {
@@ -126,7 +121,7 @@ Result<std::shared_ptr<RelayStep>> RelayStep::start(const QueuedJob& job, const 
     std::string node_list = job.nodes;
     for (std::size_t count = nodes->size();;) {
         auto step = std::make_shared<RelayStep>();
-        const Result<void> spawned = step->spawn(relay_command(job, node_list, count, token_file));
+        const Result<void> spawned = step->spawn(relay_command(job, node_list, count));
         const std::vector<std::string> answered = spawned ? step->read_agents(count) : std::vector<std::string>();
         if (answered.empty()) {
             return fail("cannot run ddlaunch on the nodes of Slurm job " + job.id + " (" +
@@ -208,10 +203,8 @@ std::vector<std::string> RelayStep::read_agents(std::size_t nodes) {
 JobAnswer RelayStep::ask(const wire::RelayLine& agent, const control::Request& request) {
     // This timeout is longer than the time that the relay itself waits for the agent.
     constexpr Duration kAnswerTimeout = std::chrono::seconds(20);
-    control::Request without_token = request;
-    without_token.token.clear();
     const wire::RelayLine question{LineKind::kRequest, agent.task, agent.socket,
-                                   text_of_message({without_token, ++last_id_})};
+                                   text_of_message({request, ++last_id_})};
     has_ended_ = has_ended_ || !os::send_whole(stream_.get(), wire::encode_relay_line(question));
     const Instant deadline = os::now() + kAnswerTimeout;
     while (const std::optional<wire::RelayLine> line = read_line(deadline)) {

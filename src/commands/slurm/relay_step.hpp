@@ -22,13 +22,12 @@ namespace ddl::commands {
 inline constexpr std::string_view kRelayVariable = "DDLAUNCH_SLURM_RELAY";
 
 // Runs the relay: lists the local agents on stdout, and then forwards requests from stdin to them until the input ends.
-// The relay itself adds `token` to each request, so the token never passes through srun's streams.
-void serve_relay(const std::string& token, const std::vector<std::string>& environment);
+void serve_relay(const std::vector<std::string>& environment);
 
 class RelayStep {
 public:
-    // Starts the step, and returns once the relays have listed the agents on their nodes. `token_file` may be empty.
-    [[nodiscard]] static Result<std::shared_ptr<RelayStep>> start(const QueuedJob& job, const std::string& token_file);
+    // Starts the step, and returns once the relays have listed the agents on their nodes.
+    [[nodiscard]] static Result<std::shared_ptr<RelayStep>> start(const QueuedJob& job);
     RelayStep() = default;  // only start() calls this; make_shared needs it to be public
     RelayStep(const RelayStep&) = delete;
     RelayStep& operator=(const RelayStep&) = delete;

@@ -94,7 +94,7 @@ Result<JobAddress> find_slurm_job(const SlurmJobId& id, const plan::AskJob& comm
     std::vector<FoundAgent> agents;
     bool is_complete = true;
     for (const QueuedJob& allocation : *allocations) {
-        const Result<std::shared_ptr<RelayStep>> step = RelayStep::start(allocation, command.token_file);
+        const Result<std::shared_ptr<RelayStep>> step = RelayStep::start(allocation);
         if (!step) {
             return unexpected(step.error());
         }

@@ -53,8 +53,8 @@ private:
     sigset_t before_{};
 };
 
-void kill_worker_if_due(const std::string& job_id, const plan::HostFacts& host, FirstRound& round) {
-    const control::Request request{control::GetStatus{}, "ddlaunch test", host.user(), job_id};
+void kill_worker_if_due(const std::string& job_id, FirstRound& round) {
+    const control::Request request{control::GetStatus{}, "ddlaunch test", job_id};
     for (const FoundAgent& agent : local_agents(false)) {
         if (agent.job_id != job_id) {
             continue;
@@ -90,8 +90,7 @@ Result<run::CommandResult> run_polled(run::CommandRequest request, const std::fu
     return result;
 }
 
-JobEvidence run_in(const std::string& folder, run::CommandRequest launch, const std::vector<std::string>& program,
-                   const plan::HostFacts& host) {
+JobEvidence run_in(const std::string& folder, run::CommandRequest launch, const std::vector<std::string>& program) {
     const std::string job_id = "test-" + os::random_hex(4);
     const std::string events = folder + "/events.jsonl";
     const std::string result = folder + "/result.json";
@@ -101,9 +100,9 @@ JobEvidence run_in(const std::string& folder, run::CommandRequest launch, const 
     launch.limit = kJobLimit;
     launch.separates_stderr = true;
     JobEvidence evidence;
-    const Result<run::CommandResult> ended = run_polled(std::move(launch), [&job_id, &host, &evidence] {
+    const Result<run::CommandResult> ended = run_polled(std::move(launch), [&job_id, &evidence] {
         if (!evidence.first_round.has_killed()) {
-            kill_worker_if_due(job_id, host, evidence.first_round);
+            kill_worker_if_due(job_id, evidence.first_round);
         }
     });
     if (!ended) {
@@ -131,7 +130,7 @@ JobEvidence run_killed_job(run::CommandRequest launch, const ProgramMaker& make_
     }
     const Result<std::vector<std::string>> program = make_program(folder);
     JobEvidence evidence =
-        program ? run_in(folder, std::move(launch), *program, host) : JobEvidence{.failure = program.error().message};
+        program ? run_in(folder, std::move(launch), *program) : JobEvidence{.failure = program.error().message};
     std::error_code ignored;
     std::filesystem::remove_all(folder, ignored);
     return evidence;

@@ -123,7 +123,8 @@ void Agent::on_message(const wire::Message& message) {
 void Agent::on_time() {
     stop_notice_.on_time(context_);
     if (const std::optional<std::string> why = search_.on_time(context_, session_ != Session::kDown)) {
-        finish_with(own_verdict(search_.member() ? kExitTooFewNodes : kExitJoinTimeout, *why));
+        const int code = search_.member() ? kExitTooFewNodes : kExitJoinTimeout;
+        finish_with(own_verdict(search_.refusal().empty() ? code : 0, *why));
         return;
     }
     if (checkpoint_.on_time(context_, round_)) {
@@ -162,10 +163,6 @@ bool Agent::idle() const {
     return state_ != State::kInRound && state_ != State::kEnding;
 }
 
-Users Agent::job_users() const {
-    return job_.users.empty() ? context_.settings.node.users() : job_.users;
-}
-
 // ---- finding and losing the coordinator --------------------------------------------------------------------------
 
 void Agent::seek() {
@@ -191,7 +188,6 @@ void Agent::greet() {
     hello.last = round_.generation();
     hello.last_group_rank = round_.group_rank();
     hello.restart_count = job_.restart_count;
-    hello.job_users = job_.users;
     if (wire::JobRecord record = ledger_.record(context_.now); record.account.rounds > 0) {
         hello.record = std::move(record);
     }
@@ -219,10 +215,12 @@ void Agent::on_session_retry(const SessionRetry& event) {
 
 // Whoever has been in a round is not sent away by a password that was changed meanwhile.
 void Agent::on_join_forbidden(const JoinForbidden& event) {
-    if (state_ == State::kSeeking && !search_.member()) {
-        finish_with(own_verdict(kExitUsage, event.why));
-    } else {
+    if (state_ != State::kSeeking || search_.member()) {
         search_.attempt_failed(event.why);
+    } else if (event.may_wait) {
+        search_.wait_after_refusal(context_, event.why);
+    } else {
+        finish_with(own_verdict(kExitUsage, event.why));
     }
 }
 
@@ -440,7 +438,7 @@ void Agent::on_assignment(const wire::Assignment& assignment) {
         state_ = State::kInRound;
         interruption_.begin_round(context_, assignment.config.is_final);
         search_.begin_round(assignment.config.is_final);
-        remember_job(assignment.restart_count, assignment.restart_ages, assignment.job_users, assignment.record);
+        remember_job(assignment.restart_count, assignment.restart_ages, assignment.record);
         job_.round = assignment.round();
         fault_.clear();
         stopped_for_failure_ = false;
@@ -458,17 +456,16 @@ void Agent::on_assignment(const wire::Assignment& assignment) {
 // A spare may be the only one that is left to tell the next coordinator how much of the budget has been used.
 void Agent::on_propose(const wire::Propose& propose) {
     if (propose.agreed && propose.config.revision == 0) {  // a revision only names voters
-        remember_job(propose.restart_count, propose.restart_ages, propose.job_users, propose.record);
+        remember_job(propose.restart_count, propose.restart_ages, propose.record);
     }
 }
 
-void Agent::remember_job(int restart_count, const std::vector<Duration>& restart_ages, const Users& users,
+void Agent::remember_job(int restart_count, const std::vector<Duration>& restart_ages,
                          const std::optional<wire::JobRecord>& record) {
     if (record) {
         ledger_.follow_round(*record, context_.now);
     }
     search_.become_member();
-    job_.users = users;
     job_.restart_count = restart_count;
     job_.restarts_at.clear();
     for (const Duration age : restart_ages) {
@@ -821,8 +818,8 @@ void Agent::leave_as_faulty(const std::string& fault, bool by_hardware) {
 
 void Agent::on_system_failed(const SystemFailed& event) {
     if (session_ == Session::kGreeted && !outcome_) {  // the others need not wait for a node that is not coming
-        context_.send(wire::Unable{context_.settings.terms.job_id, context_.settings.node.name, kExitInternal,
-                                   event.what, context_.settings.node.user});
+        context_.send(
+            wire::Unable{context_.settings.terms.job_id, context_.settings.node.name, kExitInternal, event.what});
     }
     finish_with(own_verdict(kExitInternal, event.what));
 }

@@ -66,8 +66,7 @@ public:
 
     [[nodiscard]] std::vector<AgentEffect> step(const AgentEvent& event, Instant now);
     [[nodiscard]] std::optional<Instant> next_deadline() const;
-    [[nodiscard]] bool idle() const;        // nothing of a round runs on this node
-    [[nodiscard]] Users job_users() const;  // the owner first; before the first round, those that this node knows
+    [[nodiscard]] bool idle() const;                  // nothing of a round runs on this node
     [[nodiscard]] const std::string& fault() const {  // why this node is excluded; empty: it is not
         return fault_;
     }
@@ -92,7 +91,6 @@ private:
         std::string id;
         int restart_count = 0;
         std::vector<Instant> restarts_at;
-        Users users;
         int round = 0;  // counted 1, 2, 3
     };
     struct Outcome {
@@ -128,7 +126,7 @@ private:
     void on_hardware_checked(const wire::HardwareFault& fault);
     void on_assignment(const wire::Assignment& assignment);
     void on_propose(const wire::Propose& propose);
-    void remember_job(int restart_count, const std::vector<Duration>& restart_ages, const Users& users,
+    void remember_job(int restart_count, const std::vector<Duration>& restart_ages,
                       const std::optional<wire::JobRecord>& record);
     void on_progress_seen(const wire::RoundProgress& progress);
     void on_notice(const wire::Notice& notice);

@@ -35,6 +35,8 @@ struct SessionRetry {  // dialling failed and goes on
 };
 struct JoinForbidden {  // whatever leads to the coordinator does not accept this node
     std::string why;
+    // If this is true, the node keeps trying, because its platform would take an error exit for the job's failure.
+    bool may_wait = false;
 };
 struct FromCoordinator {
     wire::Message message;

@@ -9,6 +9,7 @@ namespace {
 constexpr auto kFirstSeekNotice = std::chrono::seconds(2);
 constexpr auto kSeekNotice = std::chrono::seconds(10);
 constexpr auto kElectionAway = std::chrono::seconds(5);  // an election that fails is tried again within this time
+constexpr auto kWaitAfterRefusal = std::chrono::seconds(15);
 constexpr auto kLongestFinalWait = std::chrono::seconds(60);
 constexpr const char* kHelloUnanswered =
     "connected, but no answer (another program may own that port, or ddlaunch there may be frozen)";
@@ -26,7 +27,18 @@ void CoordinatorSearch::begin(const AgentContext& context) {
 }
 
 void CoordinatorSearch::end() {
+    refusal_.clear();
     give_up_at_.reset();
+    say_at_.reset();
+}
+
+void CoordinatorSearch::wait_after_refusal(AgentContext& context, const std::string& why) {
+    if (std::exchange(refusal_, why) != why) {
+        context.say(Severity::kWarning, why + "; this node keeps trying while that job runs");
+    }
+    // A pod's coordinator may be gone for minutes while it is replaced.
+    const AgentSettings& settings = context.settings;
+    give_up_at_ = context.now + (settings.terms.nodes_are_replaced ? limit(settings) : kWaitAfterRefusal);
     say_at_.reset();
 }
 
@@ -46,6 +58,10 @@ std::optional<std::string> CoordinatorSearch::on_time(AgentContext& context, boo
     }
     const std::string failure = last_failure_.empty() ? "no answer" : last_failure_;
     const std::string why = connected && !election_away ? kHelloUnanswered : failure;
+    if (*give_up_at_ <= context.now && !refusal_.empty()) {
+        give_up_at_.reset();
+        return "this node has not taken part, and the job that refused it no longer answers: " + refusal_;
+    }
     if (*give_up_at_ <= context.now) {
         end();
         return "no coordinator at " + settings.endpoint_text + " within " +

@@ -25,6 +25,12 @@ public:
     void attempt_failed(std::string why) {
         last_failure_ = std::move(why);
     }
+    // A job has refused this newcomer, which waits for as long as the job goes on doing so.
+    void wait_after_refusal(AgentContext& context, const std::string& why);
+    // Returns the reason of that refusal, or an empty string if there was none or the node has been welcomed since.
+    [[nodiscard]] const std::string& refusal() const {
+        return refusal_;
+    }
     void hello_unanswered();
     void election_failed(Instant now) {
         election_failed_at_ = now;
@@ -45,6 +51,7 @@ private:
     std::optional<Instant> give_up_at_;
     std::optional<Instant> say_at_;
     std::string last_failure_;
+    std::string refusal_;
     std::optional<Instant> election_failed_at_;
 };
 

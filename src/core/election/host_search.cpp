@@ -152,7 +152,6 @@ void HostSearch::on_port_taken() {
 
 void HostSearch::on_connected() {
     host_at_.reset();
-    refused_since_.reset();
 }
 
 void HostSearch::on_nobody_listens(Instant now) {
@@ -161,12 +160,12 @@ void HostSearch::on_nobody_listens(Instant now) {
     }
 }
 
-bool HostSearch::doubts_refusal(bool other_job, Instant now) {
+bool HostSearch::doubts_refusal(Instant now) {
     if (!plan_.rendezvous.endpoint_name.empty()) {
         refused_since_ = refused_since_.value_or(now);
         return now < *refused_since_ + kStaleNameLasts;
     }
-    return other_job && endpoints_.front().second_port != 0 && now <= began_ + kHostComes;
+    return endpoints_.front().second_port != 0 && now <= began_ + kHostComes;
 }
 
 }  // namespace ddl::core

@@ -54,8 +54,8 @@ public:
         is_formed_ = true;
     }
     // Called when a server has refused this agent's authentication. Returns true if that server may not belong to this
-    // job, so that the refusal is not final. `other_job` is true if the refusal itself names another job.
-    [[nodiscard]] bool doubts_refusal(bool other_job, Instant now);
+    // job, so that the refusal is not final.
+    [[nodiscard]] bool doubts_refusal(Instant now);
 
     [[nodiscard]] const std::vector<plan::Endpoint>& endpoints() const {
         return endpoints_;

@@ -28,8 +28,7 @@ DDL_FIELDS(AgentSettings, terms, node, endpoint_text, line_for_seekers, hosts, o
            job_signals, keep_children, join_timeout, restart_grace, shutdown_timeout, teardown_timeout, waits_for_saves,
            uses_early_warning, ends_at, end_notice, inference, checks_hardware, is_replaceable_pod, is_under_slurm)
 DDL_FIELDS(CoordinatorSettings, terms, endpoint_host, endpoint_text, local_name, line_for_others, join_timeout,
-           farewell_timeout, restart_grace, announced_nodes, node_names, self, is_authenticated, inference,
-           own_addresses)
+           farewell_timeout, restart_grace, announced_nodes, node_names, self, inference, own_addresses)
 DDL_FIELDS(NodeSettings, agent, coordinator, endpoints, shares_ports)
 
 // ---- events ---------------------------------------------------------------------------------------------------------
@@ -40,7 +39,7 @@ DDL_FIELDS(SessionUp, own_address, local)
 DDL_FIELDS(SessionDown, why, replaced)
 DDL_FIELDS(RoundAwaited, last)
 DDL_FIELDS(SessionRetry, why, nobody_knows)
-DDL_FIELDS(JoinForbidden, why)
+DDL_FIELDS(JoinForbidden, why, may_wait)
 DDL_FIELDS(FromCoordinator, message)
 DDL_FIELDS(StorePrepared, port)
 DDL_FIELDS(WorkerStarted, local_rank, pid)

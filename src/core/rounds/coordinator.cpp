@@ -283,9 +283,6 @@ void Coordinator::on_hello(PeerId id, const wire::Hello& hello) {
         refuse(id, hello.node.name, admission_.objection(job_, hello));
         return;
     }
-    if (id != PeerId::kLocal && turn_away_other_user(id, hello)) {
-        return;
-    }
     greeted_.insert(hello.node.name);
     mandate_->succession().note_return(hello);
     // It has left its first connection, and this end has not noticed. That one's hello may be the later to arrive.
@@ -323,11 +320,8 @@ void Coordinator::turn_away_other_release(PeerId id, const wire::Hello& hello) {
         refuse(id, hello.node.name, reason, is_of_this_job && is<Gathering>() && !history_.has_begun());
         return;
     }
-    // The node looks for the lost coordinator of its running job. If it does not name its release, it would exit at a
-    // refusal, although that job can go on.
-    if (!hello.release.empty()) {
-        job_.send(id, wire::Refused{reason.line()});
-    }
+    // The node looks for the lost coordinator of its running job, and goes on looking after this refusal.
+    job_.send(id, wire::Refused{reason.line()});
     drop(id, reason.what);
     // If this node has been restarted in that coordinator's place, it ends. Otherwise it might begin a second job, or
     // keep the others from electing a coordinator.
@@ -341,25 +335,7 @@ void Coordinator::turn_away_other_release(PeerId id, const wire::Hello& hello) {
     }
 }
 
-// A refusal would end a member of another job, which has only lost its coordinator and looks for it at this port.
-bool Coordinator::turn_away_other_user(PeerId id, const wire::Hello& hello) {
-    if (users_.is_of_another_job(job_, hello)) {
-        drop(id, "it is a node of another user's job");
-    } else if (!users_.admits(job_, hello.node.user)) {
-        refuse(id, hello.node.name, {refusal_of_user(hello.node.user, users_.all())});
-    }
-    return !job_.roster.contains(id);
-}
-
 void Coordinator::welcome(PeerId id, const wire::Hello& hello) {
-    for (const PeerId foreign : users_.learn_from(job_, hello)) {
-        if (job_.roster.contains(foreign)) {
-            static_cast<void>(turn_away_other_user(foreign, wire::Hello(*job_.roster.at(foreign).hello)));
-        }
-    }
-    if (is_over()) {
-        return;
-    }
     Succession& succession = mandate_->succession();
     job_.roster.greet(id, hello);
     history_.adopt(job_, id, succession.trusts(job_, hello));
@@ -646,7 +622,7 @@ void Coordinator::on_unable(PeerId id, const wire::Unable& unable) {
     drop(id, how);
     const wire::JobConfig& terms = job_.settings.terms;
     const bool other_job = terms.job_id_typed && !unable.job_id.empty() && unable.job_id != terms.job_id;
-    if (is<Gathering>() && !other_job && users_.admits(job_, unable.user) && !job_.roster.is_present(unable.node)) {
+    if (is<Gathering>() && !other_job && !job_.roster.is_present(unable.node)) {
         admission_.report_unable(job_, unable.node, how);
         absences_.note_unable(job_, unable.node, how, unable.exit_code);
         end_if_too_few_can_come();
@@ -916,7 +892,6 @@ void Coordinator::open_round() {
         round.config, Growth(static_cast<int>(round.order.size()), history_.largest_round()), RoundStandstill(job_)});
     job_.roster.update_all([](PeerState& peer) { peer.survivor_of = -1; });
     members_by_address_ = members_by_address(job_, round);
-    users_.on_round_opened(job_);
     policy_.work() = {};
     ledger_.open_round(job_.now);
     update_exclusions(job_, ledger_, round.left_out, round.order);
@@ -932,7 +907,6 @@ void Coordinator::open_round() {
         assignment.lease_limit = leases_.grant(id, mandate_->until(), job_.now);
         assignment.restart_count = policy_.restart_count();
         assignment.restart_ages = policy_.ages(job_.now);
-        assignment.job_users = users_.all();
         assignment.record = record;
         assignment.without_forks = policy_.has_blamed_forks();
         job_.send(id, std::move(assignment));
@@ -952,13 +926,9 @@ void Coordinator::open_round() {
 void Coordinator::tell_spare(PeerId id) {
     const Running& round = std::get<Running>(phase_);
     if (!round.config.voters.empty()) {
-        job_.send(id, wire::Propose{round.config,
-                                    {},
-                                    true,
-                                    policy_.restart_count(),
-                                    policy_.ages(job_.now),
-                                    users_.all(),
-                                    ledger_.record(job_.now)});
+        job_.send(
+            id, wire::Propose{
+                    round.config, {}, true, policy_.restart_count(), policy_.ages(job_.now), ledger_.record(job_.now)});
     }
     if (job_.roster.at(id).ready) {
         round.growth.tell_newcomer(job_, id);

@@ -40,7 +40,6 @@
 #include "core/rounds/gathering.hpp"
 #include "core/rounds/growth.hpp"
 #include "core/rounds/job.hpp"
-#include "core/rounds/job_users.hpp"
 #include "core/rounds/leases.hpp"
 #include "core/rounds/ledger.hpp"
 #include "core/rounds/overview.hpp"
@@ -113,7 +112,6 @@ private:
     void on_snapshot_needs(const SnapshotNeeds& needs);
     void on_time();
 
-    [[nodiscard]] bool turn_away_other_user(PeerId id, const wire::Hello& hello);
     void turn_away_other_release(PeerId id, const wire::Hello& hello);
     void welcome(PeerId id, const wire::Hello& hello);
     void refuse(PeerId id, const std::string& name, const UserMessage& reason, bool awaited = false);
@@ -165,7 +163,6 @@ private:
     Leases leases_;
     SilentNodes silent_;
     Admission admission_;
-    JobUsers users_;
     std::unordered_map<std::string, PeerId> members_by_address_;
     Absences absences_;
     std::set<std::string> greeted_;   // names of all nodes that have ever said hello

@@ -39,8 +39,6 @@ struct CoordinatorSettings {
     std::vector<std::string> node_names{};
     // The address at which other agents reach this agent.
     wire::Contact self;
-    // Whether agents authenticate with a token or with MUNGE. If so, the user that an agent claims is not checked.
-    bool is_authenticated = false;
     // If the job's nodes were inferred from environment variables, this hint names the variables and says how to run on
     // one node alone. Otherwise it is empty.
     std::string inference{};

@@ -32,11 +32,16 @@ std::string master_address(const Job& job, const Candidate& first) {
     return first.owns_endpoint ? job.settings.endpoint_host : seen_by_all(job, first.facts.connection_address);
 }
 
+// Whether the coordinator sees the node under another address than the node's own, as it does behind NAT.
+bool is_translated(const Job& job, const Candidate& node) {
+    return node.peer != PeerId::kLocal && job.roster.at(node.peer).address != node.facts.connection_address;
+}
+
 std::vector<std::string> store_clients(const Job& job, const std::vector<Candidate>& order) {
     std::set<std::string> addresses;
     for (const Candidate& candidate : order) {
         const std::string& seen = job.roster.at(candidate.peer).address;
-        if (candidate.peer != PeerId::kLocal && seen != candidate.facts.connection_address) {
+        if (is_translated(job, candidate)) {
             addresses.emplace(wire::kSeenTranslated);
         }
         addresses.insert(seen);
@@ -104,11 +109,20 @@ std::vector<wire::Assignment> assignments_of(const Job& job, const Proposal& rou
 }
 
 // Maps each address of the round's nodes to its peer. Several nodes may list the same address, such as that of a
-// container bridge. The node that has actually connected from the address then takes precedence.
+// container bridge. The node that has actually connected from the address then takes precedence. If several
+// have, a node behind NAT comes first, because only its agent knows that the sockets at this address may be out of
+// sight.
 std::unordered_map<std::string, PeerId> members_by_address(const Job& job, const Proposal& round) {
     std::unordered_map<std::string, PeerId> members;
+    std::set<std::string> translated;
     for (const Candidate& node : round.order) {
-        members[job.roster.at(node.peer).address] = node.peer;
+        const std::string& seen = job.roster.at(node.peer).address;
+        if (!translated.contains(seen)) {
+            members[seen] = node.peer;
+        }
+        if (is_translated(job, node)) {
+            translated.insert(seen);
+        }
         for (const std::string& address : node.facts.addresses) {
             members.try_emplace(address, node.peer);
         }

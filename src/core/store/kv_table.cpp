@@ -350,13 +350,11 @@ bool KvTable::fits(std::size_t more) {
         const auto machine = std::exchange(limits_.machine, nullptr);
         limits_.total_bytes = std::min(limits_.total_bytes, std::max(machine(), kNeverTooMuch));
     }
-    const std::size_t limit = std::min(limits_.total_bytes, ceiling_);
-    return more <= limit && bytes() <= limit - more;
+    return more <= limits_.total_bytes && bytes() <= limits_.total_bytes - more;
 }
 
 std::string KvTable::full() const {
-    return "the store's memory limit of " + std::to_string(std::min(limits_.total_bytes, ceiling_)) +
-           " bytes is reached";
+    return "the store's memory limit of " + std::to_string(limits_.total_bytes) + " bytes is reached";
 }
 
 void KvTable::clear() {

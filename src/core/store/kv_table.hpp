@@ -88,10 +88,6 @@ public:
     [[nodiscard]] std::size_t bytes() const {
         return bytes_ + *meter_;
     }
-    // A lower limit for the requests that follow; SIZE_MAX: none.
-    void set_ceiling(std::size_t bytes) {
-        ceiling_ = bytes;
-    }
     [[nodiscard]] bool fits(std::size_t more);
     [[nodiscard]] std::string full() const;  // why something does not fit
 
@@ -130,7 +126,6 @@ private:
     [[nodiscard]] bool present(const std::string& key);
 
     KvLimits limits_;
-    std::size_t ceiling_ = SIZE_MAX;
     std::size_t bytes_ = 0;                                       // without values and items
     wire::MemoryMeter meter_ = std::make_shared<std::size_t>(0);  // of those, also where only a reply still has them
     std::uint64_t next_order_ = 0;

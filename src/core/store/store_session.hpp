@@ -82,9 +82,6 @@ public:
     // The connection ended: its waits, watches and half a request are forgotten.
     void closed(ConnectionId connection);
 
-    void set_ceiling(std::size_t bytes) {
-        table_.set_ceiling(bytes);
-    }
     [[nodiscard]] bool drop_some_keys() {
         return table_.drop_some();
     }

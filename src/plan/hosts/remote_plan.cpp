@@ -4,6 +4,7 @@
 #include <array>
 #include <numeric>
 
+#include "base/secrets.hpp"
 #include "base/text.hpp"
 #include "plan/config/shell_value.hpp"
 #include "plan/dry_run.hpp"
@@ -18,7 +19,6 @@
 #include "plan/program/program_choice.hpp"
 #include "plan/program/python_call.hpp"
 #include "plan/rendezvous/token.hpp"
-#include "plan/secrets.hpp"
 #include "plan/shell_words.hpp"
 #include "plan/supervision_derivation.hpp"
 
@@ -240,7 +240,7 @@ private:
         return {};
     }
 
-    // The user's, or one that nobody but these agents will ever know.
+    // All hosts get this host's token, so that its commands reach the job.
     Result<void> share_token() {
         const std::optional<Setting>& file = requested_[Flag::kTokenFile];
         const Result<Token> given = find_token_or_standard(file ? std::optional(file->text) : std::nullopt, host_);
@@ -251,15 +251,13 @@ private:
         if (hosts_.size() == 1) {
             return {};  // nobody to prove it to
         }
-        const Result<std::string> token = given->text.empty() ? facts_.draw_token() : given->text;
-        if (token) {
-            const std::string start = std::string(kTokenVariable) + "=";
-            std::erase_if(environment_, [&start](const std::string& one) { return one.starts_with(start); });
-            environment_.push_back(start + *token);
-        } else {
-            plan_.notes.push_back("anyone who can reach the first host's port can join this job: " +
-                                  token.error().message);
+        const Result<std::string> token = given->text.empty() ? facts_.make_token(given->file) : given->text;
+        if (!token) {
+            return unexpected(token.error());
         }
+        const std::string start = std::string(kTokenVariable) + "=";
+        std::erase_if(environment_, [&start](const std::string& one) { return one.starts_with(start); });
+        environment_.push_back(start + *token);
         return {};
     }
 

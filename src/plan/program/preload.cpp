@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <set>
 
+#include "base/store_tls.hpp"
 #include "base/text.hpp"
 #include "plan/config/env_file.hpp"
 #include "plan/host_facts.hpp"
@@ -36,7 +37,8 @@ PreloadEnvironment divide_environment(const LaunchPlan& plan, const std::vector<
     other.restart_count = other.rank = other.group_rank = other.role_rank = other.state_source = 1;
     other.world_size = other.group_world_size = other.role_world_size = 2;
     other.master_addr = other.error_file = other.job_id = other.agent_socket = "other";
-    std::set<std::string> varying = {std::string(kGlooInterface)};
+    std::set<std::string> varying = {std::string(kGlooInterface), std::string(kCheckpointKey),
+                                     std::string(kStoreTlsKey)};
     for (; other.local_rank < plan.workers; ++other.local_rank) {
         for (const Variable& variable : worker_environment(plan, other, inherited)) {
             if (std::find(first.begin(), first.end(), variable) == first.end() || has_placeholder(variable.value)) {

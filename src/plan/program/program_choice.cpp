@@ -5,6 +5,7 @@
 #include <optional>
 #include <utility>
 
+#include "base/secrets.hpp"
 #include "base/text.hpp"
 #include "plan/config/env_file.hpp"
 #include "plan/launchers/launcher_line.hpp"
@@ -88,7 +89,7 @@ std::string behind_starter(const std::vector<std::string>& program) {
     for (auto next = program.begin() + 1; next != program.end(); ++next) {
         const auto line = find_launcher_line({*next}, false);
         if (is_python_name(*next) || (line && *line)) {
-            return command_line({program.begin(), next}) + " ddlaunch " + shell_word(*next) + " ...";
+            return command_line(without_secrets({program.begin(), next})) + " ddlaunch " + shell_word(*next) + " ...";
         }
     }
     return "";

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "base/store_tls.hpp"
 #include "base/text.hpp"
 #include "base/unicode.hpp"
 #include "plan/quoted.hpp"
@@ -12,7 +11,6 @@ namespace ddl::plan {
 namespace {
 
 constexpr std::size_t kMaxAllowedUsers = 32;
-constexpr const char* kHowToGetAToken = "make one with ddlaunch token, or set DDLAUNCH_TOKEN";
 
 Result<Users> parse_users(std::string_view text) {
     Users users;
@@ -25,7 +23,7 @@ Result<Users> parse_users(std::string_view text) {
         users.push_back(uid ? User{"", uid} : User{escape_invalid_bytes(name == "any" ? kAnyUser : name)});
     }
     if (users.size() > kMaxAllowedUsers) {
-        return fail("more than " + std::to_string(kMaxAllowedUsers) + " users; give them a token instead");
+        return fail("more than " + std::to_string(kMaxAllowedUsers) + " users; try any");
     }
     return users;
 }
@@ -43,21 +41,22 @@ void plan_token(Asked& asked, const HostFacts& host, LaunchPlan& plan) {
     if (is_alone) {
         return asked.note_no_effect(Flag::kTokenFile);
     }
-    plan.rendezvous.token = token->text;
-    plan.rendezvous.token_is_standard = token->is_standard;
-    if (!token->text.empty()) {
-        plan.sources["token"] = token->source;
-    } else if (const std::string demand = token_demand(host); !demand.empty()) {
-        asked.refuse(demand + ": this site requires a token for every job that opens a rendezvous port; " +
-                     kHowToGetAToken);
+    RendezvousPlan& job = plan.rendezvous;
+    job.token = token->text;
+    job.token_file = token->file;
+    job.token_is_standard = token->is_standard;
+    plan.sources["token"] = token->source;
+    const std::string demand = token_demand(host);
+    job.allows_meetings = token->is_standard && token->is_automatic && demand.empty() && job.max_nodes > 1;
+    if (std::ranges::count(plan.allowed_users, kAnyUser, &User::name) == 0) {
+        return;
     }
-}
-
-bool is_set_to_nothing(std::string_view name, const HostFacts& host, const LaunchPlan& plan) {
-    const auto& typed = plan.inherited_environment;
-    const auto last = std::find_if(typed.rbegin(), typed.rend(), [name](const Variable& v) { return v.name == name; });
-    const Lookup value = last == typed.rend() ? lookup(host.environment, name) : Lookup{true, last->value};
-    return value.found && value.value.empty();
+    job.is_open_to_all = demand.empty() && token->is_standard;
+    if (!job.is_open_to_all) {
+        plan.notes.push_back("--allow-users=any opens only the workers' store: " +
+                             (demand.empty() ? token->source + " gives" : demand + " requires") +
+                             " a token, which nodes and commands must have");
+    }
 }
 
 }  // namespace
@@ -66,12 +65,7 @@ void derive_access(Asked& asked, const HostFacts& host, LaunchPlan& plan) {
     plan.user = host.user ? host.user() : User();
     plan.allowed_users = asked.value(Flag::kAllowUsers, Users(), parse_users);
     plan_token(asked, host, plan);
-    const bool has_token = !plan.rendezvous.token.empty();
-    plan.encrypts_checkpoints = has_token && !is_set_to_nothing(kCheckpointKey, host, plan);
     plan.store_tls = asked.on(Flag::kStoreTls);
-    if (plan.store_tls && !has_token && plan.rendezvous.kind != Rendezvous::kLocal) {
-        asked.refuse(Flag::kStoreTls, std::string("needs a token to derive its key from; ") + kHowToGetAToken);
-    }
 }
 
 }  // namespace ddl::plan

@@ -13,15 +13,6 @@ constexpr std::size_t kLongest = 4096;
 constexpr char kDemandVariable[] = "DDLAUNCH_REQUIRE_TOKEN";
 constexpr char kDemandFile[] = "/etc/ddlaunch/require-token";
 
-Result<Token> checked_token(Token token) {
-    if (token.text.size() < kShortest || token.text.size() > kLongest) {
-        return fail(token.source + ": " + std::to_string(token.text.size()) +
-                    " characters is not a valid length; a token needs " + std::to_string(kShortest) + " to " +
-                    std::to_string(kLongest) + "; try: openssl rand -hex 32");
-    }
-    return token;
-}
-
 std::shared_ptr<void> name_a_long_wait(const std::string& path, const HostFacts& host) {
     const std::string line = "waiting for the token file " + printable(path) + ", whose file system does not answer";
     return host.say_if_slow ? host.say_if_slow(line) : nullptr;
@@ -32,7 +23,13 @@ Result<Token> read_token(const std::string& path, const std::string& source, boo
     if (!secret) {
         return fail((is_standard ? "token file: " : "--token-file: ") + secret.error().message);
     }
-    Token token{std::string(trim(secret->text)), source, is_standard};
+    Result<Token> parsed = parse_token(secret->text, source);
+    if (!parsed) {
+        return parsed;
+    }
+    Token& token = *parsed;
+    token.is_standard = is_standard;
+    token.file = path;
     if (secret->others_read) {
         token.notes.push_back(source + ": other users can read this file; try: chmod 600");
     }
@@ -40,10 +37,21 @@ Result<Token> read_token(const std::string& path, const std::string& source, boo
         token.notes.push_back(source + ": the file has a byte order mark, so the token is its text in UTF-8, not its " +
                               "bytes; save it as UTF-8 without a mark");
     }
-    return checked_token(std::move(token));
+    return parsed;
 }
 
 }  // namespace
+
+Result<Token> parse_token(std::string_view text, const std::string& source) {
+    text = trim(text);
+    const bool is_automatic = text.starts_with(kAutomaticMark);
+    text.remove_prefix(is_automatic ? kAutomaticMark.size() : 0);
+    if (text.size() < kShortest || text.size() > kLongest) {
+        return fail(source + ": " + std::to_string(text.size()) + " characters is not a valid length; a token needs " +
+                    std::to_string(kShortest) + " to " + std::to_string(kLongest) + "; try: openssl rand -hex 32");
+    }
+    return Token{.text = std::string(text), .source = source, .is_automatic = is_automatic};
+}
 
 Result<Token> find_token(const std::optional<std::string>& file, const HostFacts& host) {
     if (file) {
@@ -52,8 +60,7 @@ Result<Token> find_token(const std::optional<std::string>& file, const HostFacts
     }
     const Lookup variable = lookup(host.environment, kTokenVariable);
     // A variable that was filled from a token file must give the same token as that file.
-    const std::string text(trim(without_utf8_mark(variable.value)));
-    return variable.found ? checked_token({text, kTokenVariable}) : Token();
+    return variable.found ? parse_token(without_utf8_mark(variable.value), kTokenVariable) : Token();
 }
 
 Result<Token> find_token_or_standard(const std::optional<std::string>& file, const HostFacts& host) {
@@ -63,15 +70,21 @@ Result<Token> find_token_or_standard(const std::optional<std::string>& file, con
     }
     const std::string path = standard_token_path(host);
     const std::shared_ptr<void> wait = name_a_long_wait(path, host);
-    return !path.empty() && host.probe(path).exists ? read_token(path, path, true, host) : Token();
+    if (path.empty() || !host.probe(path).exists) {
+        return Token{.text = "", .source = path, .is_standard = true, .is_automatic = true, .file = path};
+    }
+    return read_token(path, path, true, host);
 }
 
 // The XDG Base Directory Specification: a relative path in its variable is ignored.
 std::string standard_token_path(const HostFacts& host) {
     const std::string config(lookup(host.environment, "XDG_CONFIG_HOME").value);
-    const std::string home(lookup(host.environment, "HOME").value);
     if (config.starts_with('/')) {
         return config + "/ddlaunch/token";
+    }
+    std::string home(lookup(host.environment, "HOME").value);
+    if (home.empty() && host.home_of_account) {
+        home = host.home_of_account();
     }
     return home.empty() ? "" : home + "/.config/ddlaunch/token";
 }

@@ -7,6 +7,7 @@
 
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "base/result.hpp"
@@ -16,25 +17,34 @@ namespace ddl::plan {
 
 inline constexpr char kTokenVariable[] = "DDLAUNCH_TOKEN";
 
+// The standard file's text begins with this mark if a launch has made it, and not the user. The mark is no part of the
+// secret, so a copy of the file is the same token wherever it is put.
+inline constexpr std::string_view kAutomaticMark = "made-by-ddlaunch:";
+
 struct Token {
     std::string text;          // without blanks and newlines around it; empty: there is none
     std::string source;        // "--token-file PATH", "DDLAUNCH_TOKEN" or the standard file's path
     bool is_standard = false;  // nobody has named it
     // These warnings tell the user what is unusual about the token's file.
     std::vector<std::string> notes{};
+    bool is_automatic = false;  // The text had kAutomaticMark.
+    std::string file{};         // The token's file, or where a standard token would be. It is empty for a variable.
 };
+
+// Makes a Token of the text of a file or a variable. `source` names that in an error.
+[[nodiscard]] Result<Token> parse_token(std::string_view text, const std::string& source);
 
 // `file`: of --token-file, which goes before the variable. An empty token is an error: whoever gave one wanted a
 // secret.
 [[nodiscard]] Result<Token> find_token(const std::optional<std::string>& file, const HostFacts& host);
 
-// The same, or else the standard file's if there is one.
+// The same, or else the standard file's. If that file does not exist, the token's text is empty.
 [[nodiscard]] Result<Token> find_token_or_standard(const std::optional<std::string>& file, const HostFacts& host);
 
 // ~/.config/ddlaunch/token, or below XDG_CONFIG_HOME; empty: there is no home.
 [[nodiscard]] std::string standard_token_path(const HostFacts& host);
 
-// What demands a token of every job that has a port for other nodes: a variable or a file. Empty: nothing does.
+// Returns the variable or file by which the site forbids nodes to join without a token, or an empty string.
 [[nodiscard]] std::string token_demand(const HostFacts& host);
 
 }  // namespace ddl::plan

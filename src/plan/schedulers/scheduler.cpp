@@ -198,8 +198,6 @@ void supply(const TaskGroup& group, const TypedJob& job, Fit fit, Scheduler& sch
     }
     if (fit == Fit::kFits) {
         supply_job(group, job, scheduler);
-    } else if (fit != Fit::kAlone && group.has_munge && group.index == 0) {
-        scheduler.why_no_munge = "nodes may come from outside " + group.name;
     }
 }
 

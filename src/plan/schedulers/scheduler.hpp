@@ -40,7 +40,6 @@ struct Scheduler {
     std::string default_id{};           // instead of a made-up job id; other nodes need not know it
     std::int64_t job_ends = 0;          // seconds since 1970; 0: not known
     bool munge = false;                 // all nodes of the job can be asked for a proof by MUNGE
-    std::string why_no_munge{};         // where the group alone could have been; on the first node only
     int nodes = 0;                      // that it has started with this one, itself included; 0: not known
     std::string switches{};             // above this node, from the top; empty: not known
     std::vector<std::string> node_names{};  // that it has started, in its order; empty: not known

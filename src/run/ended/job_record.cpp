@@ -8,7 +8,6 @@
 #include "base/text.hpp"
 #include "core/agent/last_words.hpp"
 #include "core/rounds/restart_policy.hpp"
-#include "plan/secrets.hpp"
 #include "wire/json_text.hpp"
 
 namespace ddl::run {
@@ -80,7 +79,7 @@ std::string place_text(const wire::Frames& frames) {
 
 }  // namespace
 
-JobRecord failure_record(const wire::Death& death, const std::vector<std::string>& secrets) {
+JobRecord failure_record(const wire::Death& death) {
     constexpr std::size_t kMaxErrorColumns = 400;
     const core::LastWords words = core::last_words(death);
     const bool has_ended_itself = death.kind == wire::DeathKind::kExited || death.kind == wire::DeathKind::kSignalled;
@@ -92,7 +91,7 @@ JobRecord failure_record(const wire::Death& death, const std::vector<std::string
                                     ? traceback_of(death, error)
                                     : wire::without_wrappers(death.stack.frames);
     // If there are no frames, `stack.source` holds a hint on how to get a stack, which is recorded instead.
-    return {{"error", cut_to_columns(printable(plan::line_without_secrets(error, secrets)), kMaxErrorColumns)},
+    return {{"error", cut_to_columns(printable(error), kMaxErrorColumns)},
             {"place", frames.empty() ? death.stack.source : place_text(frames)}};
 }
 

@@ -8,7 +8,6 @@
 #include <map>
 #include <string>
 #include <string_view>
-#include <vector>
 
 #include "wire/agent_message.hpp"
 
@@ -21,8 +20,8 @@ using JobRecord = std::map<std::string, std::string>;
 // command line. Such text could hold a secret.
 [[nodiscard]] std::string unquoted_reason(const wire::JobOver& over);
 
-// Returns the keys "error" and "place" for a job's first failure. The error is one line, in which secrets are hidden.
-[[nodiscard]] JobRecord failure_record(const wire::Death& death, const std::vector<std::string>& secrets);
+// Returns the keys "error" and "place" for a job's first failure. The error is one line.
+[[nodiscard]] JobRecord failure_record(const wire::Death& death);
 
 // Returns the record as a line of JSON, made of `launch` and selected keys of `result`. `result` is the text of the
 // result file, or empty while the job runs.

@@ -12,7 +12,6 @@
 #include "os/unix_socket.hpp"
 #include "os/wall_clock.hpp"
 #include "plan/host_facts.hpp"
-#include "plan/secrets.hpp"
 #include "run/ended/record_folder.hpp"
 
 namespace ddl::run {
@@ -37,15 +36,6 @@ JobRecord describe_launch(const plan::LaunchPlan& plan, const std::string& job_i
         launch["slurm_task"] = task.empty() ? "" : variable("SLURM_ARRAY_JOB_ID") + "_" + task;
     }
     return launch;
-}
-
-std::vector<std::string> secrets_of(const plan::LaunchPlan& plan, std::vector<std::string> words) {
-    for (const plan::Variable& variable : plan.inherited_environment) {
-        words.push_back(variable.name + "=" + variable.value);
-    }
-    words.push_back("token=" + plan.rendezvous.token);
-    words.insert(words.end(), plan.program.argv.begin(), plan.program.argv.end());
-    return plan::secrets_among(words);
 }
 
 // The main loop of the helper ddl-record: it stores each packet, which is a complete record. The helper may outlive the
@@ -80,7 +70,6 @@ void JobRecorder::begin(Children& children, const plan::LaunchPlan& plan, const 
         return;
     }
     launch_ = describe_launch(plan, job_id, environment);
-    secrets_ = secrets_of(plan, environment);
     if (auto helper = children.fork("ddl-record", [&folder](const os::Fd& socket) { serve_records(socket, folder); })) {
         helper_ = std::move(*helper);
         write("", false);
@@ -90,7 +79,7 @@ void JobRecorder::begin(Children& children, const plan::LaunchPlan& plan, const 
 void JobRecorder::note_reason(const wire::JobOver& over) {
     launch_["why"] = unquoted_reason(over);
     if (!over.deaths.empty()) {
-        launch_.merge(failure_record(over.deaths.front(), secrets_));
+        launch_.merge(failure_record(over.deaths.front()));
     }
 }
 

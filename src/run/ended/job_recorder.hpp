@@ -7,7 +7,6 @@
 
 #include <optional>
 #include <string>
-#include <vector>
 
 #include "plan/launch_plan.hpp"
 #include "run/children/children.hpp"
@@ -28,7 +27,6 @@ public:
 private:
     std::optional<Instant> began_;
     JobRecord launch_;
-    std::vector<std::string> secrets_;  // These values are hidden if an error quotes them.
     Helper helper_;
 };
 

@@ -1,15 +1,18 @@
 #include "run/live/client_checks.hpp"
 
+#include <algorithm>
 #include <chrono>
 #include <utility>
 
 #include "base/text.hpp"
-#include "os/clock.hpp"
 
 namespace ddl::run {
 namespace {
 
-constexpr auto kClientCheckLimit = std::chrono::seconds(5);
+// A question or its answer is lost if a session ends, so open questions are repeated. The pause doubles, because the
+// repetitions pile up in the queue of an agent that is only slow.
+constexpr Duration kFirstRepeatPause = std::chrono::seconds(2);
+constexpr Duration kLongestRepeatPause = std::chrono::seconds(30);
 constexpr std::size_t kMostOpenQuestions = 1024;
 
 }  // namespace
@@ -25,14 +28,28 @@ void ClientChecks::ask(const net::SocketEnd& client, const net::SocketEnd& serve
 
 void ClientChecks::send_waiting() {
     while (!waiting_.empty() && open_.size() < kMostOpenQuestions) {
-        if (!std::exchange(is_timed_, true)) {
-            timer_.start(kClientCheckLimit, [this] { on_time(); });
+        if (open_.empty()) {
+            repeat_after(kFirstRepeatPause);
         }
-        Question& question = open_[++last_id_] = std::move(waiting_.front());
+        const Question& question = open_[++last_id_] = std::move(waiting_.front());
         waiting_.pop_front();
-        question.until = os::now() + kClientCheckLimit;
-        send_(node_.coordinates() ? core::kThisNode : core::kRemoteCoordinator, {question.message, last_id_});
+        send(last_id_, question);
     }
+}
+
+void ClientChecks::send(std::uint64_t id, const Question& question) {
+    send_(node_.coordinates() ? core::kThisNode : core::kRemoteCoordinator, {question.message, id});
+}
+
+void ClientChecks::repeat_after(Duration pause) {
+    timer_.start(pause, [this, pause] {
+        for (const auto& [id, question] : open_) {
+            send(id, question);
+        }
+        if (!open_.empty()) {
+            repeat_after(std::min(2 * pause, kLongestRepeatPause));
+        }
+    });
 }
 
 void ClientChecks::on_question(core::Party from, std::uint64_t id, control::CheckClient question) {
@@ -45,8 +62,9 @@ void ClientChecks::on_question(core::Party from, std::uint64_t id, control::Chec
     } else if (const auto member = node_.member_at(question.client_address); member && member != PeerId::kLocal) {
         question.asker = from.peer;
         send_({core::Party::Way::kPort, *member}, {std::move(question), id});
-    } else {
-        on_answer(core::kThisNode, id, {from.peer, member ? objection() : ""});
+    } else if (member || node_.coordinated_round().counter > 0) {  // Between rounds, the question is asked again.
+        on_answer(core::kThisNode, id,
+                  {from.peer, member ? objection() : "because no node of the job has this address; see --store-allow"});
     }
 }
 
@@ -57,17 +75,6 @@ void ClientChecks::on_answer(core::Party from, std::uint64_t id, const control::
         question.mapped().done(printable(answer.objection));
         send_waiting();
     }
-}
-
-void ClientChecks::on_time() {
-    while (!open_.empty() && open_.begin()->second.until <= os::now()) {
-        open_.extract(open_.begin()).mapped().done("");
-    }
-    is_timed_ = !open_.empty();
-    if (is_timed_) {
-        timer_.start(open_.begin()->second.until - os::now(), [this] { on_time(); });
-    }
-    send_waiting();
 }
 
 }  // namespace ddl::run

@@ -2,8 +2,8 @@
 // to the job.
 //
 // LiveJob owns this object. Questions and answers travel through the coordinator, which knows the nodes' addresses and
-// keeps no state for them. A client is admitted if no node has its address, or if that node's agent does not answer in
-// time. These messages can delay heartbeats, so the number of open questions is limited and further clients wait.
+// keeps no state for them. A client waits until the answer comes, and is refused if no node has its address. These
+// messages can delay heartbeats, so the number of open questions is limited and further clients wait.
 #pragma once
 
 #include <cstdint>
@@ -36,18 +36,17 @@ private:
     struct Question {
         net::ClientVerdict done;
         control::CheckClient message;
-        Instant until{};
     };
 
     void send_waiting();
-    void on_time();
+    void send(std::uint64_t id, const Question& question);
+    void repeat_after(Duration pause);
 
     const core::Node& node_;
     Neighbours& neighbours_;
     Send send_;
     net::Timer timer_;
-    bool is_timed_ = false;
-    // The questions that were sent and await an answer, by id and thus oldest first.
+    // The questions that were sent and await an answer, by id.
     std::map<std::uint64_t, Question> open_;
     std::deque<Question> waiting_;
     std::uint64_t last_id_ = 0;

@@ -17,9 +17,6 @@ ImportRelay::ImportRelay(net::Loop& loop, core::Node& node, int max_nodes, Send 
 // Takes the record that this node's workers have produced. A coordinator that is not the first node ignores its own
 // record and waits for the first node's, because a spare must import everything again if it gets two that differ.
 void ImportRelay::offer(const std::string& record, bool is_first_node) {
-    if (node_.job_users().size() != 1) {
-        return;
-    }
     if (is_first_node || !node_.coordinates()) {
         on_record({record});
         is_from_first_node_ = is_first_node;
@@ -62,7 +59,7 @@ void ImportRelay::on_record(const control::ImportRecord& record) {
     }
     record_ = record.encoded;
     digest_ = digest(record_);
-    if (take_ && node_.job_users().size() == 1) {
+    if (take_) {
         take_(record_);
     }
 }

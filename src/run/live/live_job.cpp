@@ -97,17 +97,7 @@ void LiveJob::on_port_said(core::PortSaid said) {
 void LiveJob::on_local_call(os::Fd fd, std::string_view bytes) {
     const core::Party caller{Way::kLocal, PeerId{++last_local_}};
     const auto asked = [this, peer = caller.peer](const control::Message& message) {
-        const core::Party from{Way::kLocal, peer};
-        const auto& request = std::get<control::Request>(message.body);
-        const std::string& token = parts_.plan.rendezvous.token;
-        if (request.steers() && !token.empty() && !parts_.by_starter && request.token != token) {
-            const char* const why = request.token.empty()
-                                        ? "this needs the job's token, in DDLAUNCH_TOKEN or --token-file"
-                                        : "the token is wrong; give the one that the job was started with";
-            send(from, {control::Refusal{why}, message.id});
-        } else {
-            on_request(from, message.id, request);
-        }
+        on_request({Way::kLocal, peer}, message.id, std::get<control::Request>(message.body));
     };
     auto& call = calls_[caller.peer];
     call =
@@ -184,19 +174,8 @@ void LiveJob::on_message(core::Party from, control::Message message) {
 void LiveJob::on_request_from_outside(const core::PortArrived& caller, core::Party from, std::uint64_t id,
                                       control::Request request) {
     constexpr std::size_t kMaxAskerBytes = 100;
-    constexpr int kRefusalsSaid = 8;
     request.by = request.by.substr(0, kMaxAskerBytes) + " (" + caller.address + ")";
-    const bool is_private = request.steers() || request.wants_stacks();
-    const Users users = parts_.node.job_users();
-    if (!is_private || parts_.is_authenticated || is_admitted(request.user, users)) {
-        on_request(from, id, request);
-        return;
-    }
-    const std::string why = refusal_of_user(request.user, users);
-    send(from, {control::Refusal{why}, id});
-    if (++refused_requests_ <= kRefusalsSaid) {
-        parts_.say_here(LogLevel::kWarning, {"refused a request of " + printable(request.by) + ": " + why});
-    }
+    on_request(from, id, request);
 }
 
 void LiveJob::on_request(core::Party from, std::uint64_t id, const control::Request& request) {

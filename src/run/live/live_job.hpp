@@ -44,11 +44,6 @@ struct LiveParts {
     Neighbours& neighbours;
     ProgressWatch& progress;
     WorkWatch& work;
-    // Whether another ddlaunch process started this agent. The token may then be a generated one that no person knows,
-    // so local requests do not need it.
-    bool by_starter;
-    // Whether every connection to the agent's port has been authenticated, so that its user needs no further check.
-    bool is_authenticated;
     std::function<void(core::NodeEvent)> happened;
     std::function<void(const std::string&)> say;
     // Prints a message on this node and logs it as an event, even if other nodes print the same message.
@@ -123,7 +118,6 @@ private:
     net::Timer awaited_timer_;
     bool is_awaited_ = false;
     std::optional<int> exit_code_;
-    int refused_requests_ = 0;
     // The connections to the agent's port that have not yet sent an agent's message. core::Node is told of a connection
     // only when it sends such a message.
     std::map<PeerId, core::PortArrived> strangers_;

@@ -1,7 +1,8 @@
 // --debug-log FILE: what core was told, when, and what it answered, so that a job can be replayed without it.
 //
 // Owned by run::Driver; core/replay/record.hpp has the lines, tests/scenario/replay.hpp replays the file. It holds no
-// secrets of the launcher's: core knows none. What workers wrote to stderr before they failed is in it.
+// secrets of the launcher's: core knows none. What workers wrote to stderr before they failed is in it, as
+// run/workers/secret_filter.hpp has left it.
 #pragma once
 
 #include <memory>

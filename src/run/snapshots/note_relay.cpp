@@ -13,6 +13,7 @@
 #include "wire/release.hpp"
 #include "wire/size_note.hpp"
 #include "wire/spare_notes.hpp"
+#include "wire/worker_key.hpp"
 
 namespace ddl::run {
 namespace {
@@ -75,7 +76,7 @@ std::string NoteRelay::on_request(std::string_view request) {
     return "";
 }
 
-// Two notes are this agent's own, and are not among those that the agents share.
+// Some notes are this agent's own, and are not among those that the agents share.
 std::vector<wire::JobNote> NoteRelay::list(std::string_view prefix) const {
     if (prefix == wire::kFaultHistoryKey) {
         return {fault_history_};
@@ -83,7 +84,15 @@ std::vector<wire::JobNote> NoteRelay::list(std::string_view prefix) const {
     if (prefix == wire::kAgentFactsKey) {
         return {note_of_agent_facts()};
     }
+    if (prefix == wire::kWorkerKeyNote || prefix == wire::store_key_note(store_port_)) {
+        return {{std::string(prefix), worker_key_}};
+    }
     return memory_.notes().with_prefix(prefix);
+}
+
+void NoteRelay::set_worker_key(std::string key, std::uint16_t store_port) {
+    worker_key_ = std::move(key);
+    store_port_ = store_port;
 }
 
 void NoteRelay::put(const wire::JobNote& note) {

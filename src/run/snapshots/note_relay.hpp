@@ -43,6 +43,8 @@ public:
     void record(wire::EventKind kind, const std::string& warning);
 
     void on_round(const wire::Assignment& round);
+    // Sets the key for which workers may ask (wire/worker_key.hpp). `store_port` is 0 if no agent serves the store.
+    void set_worker_key(std::string key, std::uint16_t store_port);
     void on_welcome();  // Call this when a coordinator has admitted this node.
     // The coordinator calls on_node_ready() when one of its nodes is ready, and on_node_gone() when a node disconnects.
     void on_node_ready(PeerId node);
@@ -84,6 +86,8 @@ private:
     core::SnapshotNeeds needs_;
     bool has_warned_ = false;
     wire::JobNote fault_history_;
+    std::string worker_key_;
+    std::uint16_t store_port_ = 0;
     std::set<std::string> own_differences_;  // The warnings about differing resumes that this node has printed.
     std::set<PeerId> nodes_;                 // The nodes that this node coordinates.
     // The keys of the marks that have changed since the last broadcast of marks.

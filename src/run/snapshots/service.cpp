@@ -50,8 +50,8 @@ SnapshotService::Resources::Resources(SnapshotService& service, const core::Seri
 SnapshotService::SnapshotService(Children& children, const plan::LaunchPlan& plan, core::SeriesTable::Settings settings,
                                  std::string staging_directory, Callbacks callbacks)
     : children_(children),
+      plan_(plan),
       callbacks_(std::move(callbacks)),
-      workers_(plan.workers),
       table_(std::move(settings)),
       memory_(std::move(staging_directory)),
       memory_timer_(children.loop()),
@@ -91,11 +91,12 @@ void SnapshotService::answer(int connection, const wire::PartRequest& sent, os::
 void SnapshotService::begin_round(const wire::Assignment& round) {
     const std::uint64_t generation = round.generation.number();
     perform(table_.begin_round(
-        {generation, static_cast<std::uint64_t>(round.base_rank), static_cast<std::uint64_t>(workers_)}));
+        {generation, static_cast<std::uint64_t>(round.base_rank), static_cast<std::uint64_t>(plan_.workers)}));
     wait_timer_.cancel();
     watch_memory();
     spare_.begin_round(generation);
     notes_.on_round(round);
+    notes_.set_worker_key(plan_.store_key, plan_.worker_store == plan::WorkerStore::kAgent ? round.master_port : 0);
 }
 
 // Has the newest snapshots written to disk if the next round does not begin soon. A timer decides, because a node that

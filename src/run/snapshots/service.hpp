@@ -97,8 +97,8 @@ private:
     void await_disk(int signals, const std::function<bool()>& hurry);
 
     Children& children_;
+    const plan::LaunchPlan& plan_;
     Callbacks callbacks_;
-    int workers_;
     core::SeriesTable table_;
     std::set<std::string> warned_;
     MemoryAdvisor memory_;

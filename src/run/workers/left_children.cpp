@@ -3,10 +3,10 @@
 #include <algorithm>
 #include <array>
 
+#include "base/secrets.hpp"
 #include "os/bounded_read.hpp"
 #include "os/procfs.hpp"
 #include "plan/quoted.hpp"
-#include "plan/secrets.hpp"
 
 namespace ddl::run {
 namespace {
@@ -19,7 +19,7 @@ constexpr std::array kWorkersHelpers = {".resource_tracker import", "multiproces
 std::string shown_command_of(pid_t pid) {
     const std::string text = os::read_whole("/proc/" + std::to_string(pid) + "/cmdline").value_or("");
     const std::vector<std::string_view> arguments = split(text, '\0');
-    return std::string(trim(join(plan::without_secrets({arguments.begin(), arguments.end()}), " ")));
+    return std::string(trim(join(without_secrets({arguments.begin(), arguments.end()}), " ")));
 }
 
 }  // namespace

@@ -16,7 +16,6 @@
 #include "state/peers/agreement.hpp"
 #include "state/peers/transfer.hpp"
 #include "worker/host_memory.hpp"
-#include "worker/tls_keys.hpp"
 
 namespace ddl::state {
 namespace {
@@ -58,7 +57,7 @@ struct LoadAttempt {
 
 LoadAttempt try_to_load(const ddlaunch::World& world, CheckpointDirectory& directory, const AgentMemory& memory,
                         LoadAgreement& agreement, const LoadRules& rules, const WaitLimit& limit) {
-    RankListener server(world, world.world_size > 1 ? worker::checkpoint_key() : "");
+    RankListener server(world, key_between_ranks(world));
     Offer offer{node_key(world), {}, server.contact()};
     if (is_first_on_node(world)) {
         // Read the mark (the agent's record of the last save) before listing the directory. A file is written before

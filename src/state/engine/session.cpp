@@ -5,9 +5,9 @@
 
 #include "base/concat.hpp"
 #include "state/format/checksum.hpp"
+#include "state/peers/transfer.hpp"
 #include "worker/agent_link.hpp"
 #include "worker/agent_notes.hpp"
-#include "worker/tls_keys.hpp"
 #include "worker/world_variables.hpp"
 
 namespace ddl::state {
@@ -49,9 +49,7 @@ SnapshotSession::SnapshotSession(ddlaunch::World own_world, const std::string& d
       named_directory(directory),
       agent(world.generation, absolute_directory(directory), wire::TrainingKey{checksum_of(options.identity)}),
       marks(directory),
-      tls_key(world.source == ddlaunch::WorldSource::kDdlaunch && world.local_world_size < world.world_size
-                  ? worker::checkpoint_key()
-                  : "") {
+      tls_key(world.source == ddlaunch::WorldSource::kDdlaunch ? key_between_ranks(world) : "") {
     if (!(options.stall_budget >= 0 && options.stall_budget <= 1) || options.disk_interval.count() < 0) {
         throw std::invalid_argument(
             "snapshots: the stall budget must be from 0 to 1, and the disk interval not negative");

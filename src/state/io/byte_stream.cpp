@@ -14,13 +14,28 @@ void throw_peer_lost(const std::string& what) {
     throw ddlaunch::StoreError(ddlaunch::StoreErrc::kConnection, "checkpoint: " + what + ": connection closed by peer");
 }
 
-bool ByteStream::decrypt_more(const WaitLimit& limit) {
-    const Result<worker::Transfer> got =
-        worker::receive_some(fd(), cipher_.get(), arrived_, worker::Deadline(std::chrono::seconds(0)));
-    if (got && *got == worker::Transfer::kTimeout) {
+// Reads once, and decrypts straight into `buffer`, which shrinks to the part that is still free. Returns false at the
+// end of the stream. Text beyond the buffer has to be copied twice more, so the read is not much larger than the
+// buffer.
+bool ByteStream::decrypt_more(std::span<char>& buffer, const WaitLimit& limit) {
+    constexpr std::size_t kMinReadBytes = std::size_t{16} << 10U;  // The text of one TLS record.
+    const std::size_t wanted = std::clamp(buffer.size(), kMinReadBytes, kChunkBytes);
+    encrypted_.resize(std::max(encrypted_.size(), wanted));
+    const ssize_t count = ::read(fd(), encrypted_.data(), wanted);
+    if (count < 0 && errno == EAGAIN) {
         limit.wait(fd(), POLLIN, name_);
+        return true;
     }
-    return got.has_value();
+    if (count <= 0) {
+        return count < 0 && errno == EINTR;
+    }
+    std::string reply;
+    const std::size_t missing = buffer.size();
+    const bool is_intact =
+        cipher_->decrypt_into({encrypted_.data(), static_cast<std::size_t>(count)}, buffer, arrived_, reply);
+    // If the reply cannot be sent, the next read reports the lost connection.
+    static_cast<void>(worker::send_all(fd(), reply, worker::Deadline(std::chrono::seconds(0))));
+    return is_intact || buffer.size() < missing || !arrived_.empty();
 }
 
 bool ByteStream::has_input() {
@@ -37,7 +52,7 @@ bool ByteStream::fill(std::span<char> buffer, const WaitLimit& limit) {
             arrived_.erase(0, count);
             buffer = buffer.subspan(count);
         } else if (cipher_) {
-            if (!decrypt_more(limit)) {
+            if (!decrypt_more(buffer, limit)) {
                 return false;
             }
         } else if (const ssize_t count = ::read(fd(), buffer.data(), buffer.size()); count > 0) {
@@ -73,7 +88,9 @@ void ByteStream::send(std::string_view bytes, const WaitLimit& limit) {
         return;
     }
     for (std::size_t at = 0; at < bytes.size(); at += kChunkBytes) {
-        send_as_is(cipher_->encrypt(bytes.substr(at, kChunkBytes)), limit);
+        encrypted_.clear();
+        cipher_->encrypt_onto(bytes.substr(at, kChunkBytes), encrypted_);
+        send_as_is(encrypted_, limit);
     }
 }
 

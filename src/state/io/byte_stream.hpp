@@ -40,13 +40,16 @@ public:
     }
 
 private:
-    [[nodiscard]] bool decrypt_more(const WaitLimit& limit);
+    [[nodiscard]] bool decrypt_more(std::span<char>& buffer, const WaitLimit& limit);
     void send_as_is(std::string_view bytes, const WaitLimit& limit);
 
     os::Fd fd_;
     std::string name_;
     std::unique_ptr<wire::Cipher> cipher_;
     std::string arrived_;
+    // The encrypted bytes of one read or one write. The memory is reused, because new memory costs a page fault per
+    // page.
+    std::string encrypted_;
 };
 
 }  // namespace ddl::state

@@ -116,6 +116,10 @@ os::Fd dial_rank(const ddlaunch::World& world, const Contact& contact, const std
 
 }  // namespace
 
+std::string key_between_ranks(const ddlaunch::World& world) {
+    return world.local_world_size < world.world_size ? worker::checkpoint_key() : "";
+}
+
 RankListener::RankListener(const ddlaunch::World& world, std::string key)
     : contact_{random_word(), random_word(), 0, {}}, key_(std::move(key)) {
     if (world.world_size == 1) {
@@ -226,7 +230,7 @@ Image fetch_image(const ddlaunch::World& world, const Contact& contact, std::uin
         }
         return Image(std::move(passed));
     }
-    ByteStream remote = call_rank(world, worker::checkpoint_key(), contact, rank, "the copy from " + source, limit);
+    ByteStream remote = call_rank(world, key_between_ranks(world), contact, rank, "the copy from " + source, limit);
     auto image = Image::read(remote, stamp, limit);
     if (!image && image.error().is_missing) {
         throw_peer_lost(image.error().message);

@@ -2,8 +2,8 @@
 // between hosts its bytes are sent over TCP.
 //
 // A client first sends a greeting, which is the secret from the server's Contact and the client's rank. A connection
-// without the secret gets no data, and does not delay other clients. If the job has a key (worker/tls_keys.hpp), TCP
-// connections use TLS. A client first tries the server's address on the network that the user has chosen
+// without the secret gets no data, and does not delay other clients. Under ddlaunch, connections between nodes use TLS
+// (worker/tls_keys.hpp). A client first tries the server's address on the network that the user has chosen
 // (location.hpp). If that fails, it warns and uses the server's address on the route to the store.
 #pragma once
 
@@ -19,6 +19,9 @@
 #include "wire/cipher.hpp"
 
 namespace ddl::state {
+
+// Returns the key for the connections between the ranks of `world`. The ranks of a single node need none.
+[[nodiscard]] std::string key_between_ranks(const ddlaunch::World& world);
 
 class RankListener {
 public:

@@ -6,6 +6,7 @@
 #include <span>
 
 #include "base/concat.hpp"
+#include "base/secrets.hpp"
 #include "base/text.hpp"
 
 namespace ddl::state {
@@ -19,7 +20,6 @@ constexpr std::array<std::string_view, 5> kPlacementFlags{"local-rank", "node-ra
 // These flags usually give the size of the job, but they may also be settings of a model. So such a flag is ignored in
 // a comparison only if its value equals the job's number of ranks or nodes.
 constexpr std::array<std::string_view, 3> kSizeFlags{"world-size", "nnodes", "num-nodes"};
-constexpr std::array<std::string_view, 5> kSecretFlagEndings{"token", "password", "secret", "api-key", "access-key"};
 constexpr std::array<std::string_view, 14> kLabelWords{"name",   "id",  "tag",     "time",       "timestamp",
                                                        "stamp",  "run", "exp",     "experiment", "out",
                                                        "output", "log", "logging", "logdir"};
@@ -57,12 +57,53 @@ std::string flag_name_of(std::string_view argument) {
     return name;
 }
 
-// Returns the text that is recorded in place of a secret: "***" and five digits of its digest. That is too little to
-// reveal the secret, but enough to notice that a value such as that of --pad-token has changed.
-std::string hidden_value(std::string_view value) {
-    constexpr std::size_t kDigits = 5;
+constexpr std::size_t kDigestDigits = 5;
+
+std::string short_digest(std::string_view value) {
     const std::string whole = digest(value);
-    return "***" + whole.substr(whole.size() - kDigits);
+    return whole.substr(whole.size() - kDigestDigits);
+}
+
+// Returns the digits if the text ends with a result of hidden_value(), and otherwise "".
+std::string_view digits_of_hidden(std::string_view text) {
+    const std::string_view digits = text.substr(text.find_last_not_of("0123456789abcdef") + 1);
+    const bool is_hidden = text.substr(0, text.size() - digits.size()).ends_with(kHiddenSecret);
+    return is_hidden && digits.size() % kDigestDigits == 0 ? digits : "";
+}
+
+// Returns the text that is recorded in place of a secret: "***" and one to three short digests. They are too little to
+// reveal the secret, but enough to notice that a value such as that of --label_key has changed.
+std::string hidden_value(std::string_view /*name*/, std::string_view value) {
+    constexpr std::size_t kLongValue = 20;
+    const std::string_view digits = digits_of_hidden(value);
+    if (!digits.empty() && value.size() == kHiddenSecret.size() + digits.size()) {
+        return std::string(value);
+    }
+    std::string hidden = concat({kHiddenSecret, short_digest(value)});
+    if (!digits.empty()) {
+        return hidden;
+    }
+    // Releases up to 0.6.0 hid only what follows the "=" in a value such as "https://host/?token=x". Their record gets
+    // this digest when it is read.
+    if (const std::size_t end = value.find('=') + 1; end > 0) {
+        hidden += short_digest(concat({value.substr(0, end), kHiddenSecret, short_digest(value.substr(end))}));
+    }
+    // The last digest ignores timestamps. It also tells apart the many long settings of a sweep.
+    if (const std::string lasting = without_timestamps(std::string(value));
+        lasting != value || value.size() > kLongValue) {
+        hidden += short_digest(digest(lasting));
+    }
+    return hidden;
+}
+
+// Releases up to 0.6.0 recorded a single digest, and for some values that are no secrets too.
+bool is_same_argument(std::string_view recorded, std::string_view now) {
+    const std::string_view digits = digits_of_hidden(recorded);
+    if (recorded == now || digits.size() != kDigestDigits) {
+        return recorded == now;
+    }
+    const std::string_view name = recorded.substr(0, recorded.size() - digits.size() - kHiddenSecret.size());
+    return now.starts_with(name) && hidden_value("", now.substr(name.size())).find(digits) != std::string::npos;
 }
 
 bool is_digit_at(std::string_view text, std::size_t at) {
@@ -139,12 +180,18 @@ bool is_label(const std::vector<std::string>& arguments, std::size_t at) {
 // Both commands must have the same number of arguments.
 std::vector<std::size_t> lasting_differences(const Description& one, const Description& other) {
     const auto lasting_text = [](const Description& launch, std::size_t at) {
-        const std::string text = without_job(without_timestamps(launch.arguments[at]), launch.job);
+        const std::string& argument = launch.arguments[at];
+        if (const std::string_view digits = digits_of_hidden(argument); !digits.empty()) {
+            return concat(
+                {argument.substr(0, argument.size() - digits.size()), digits.substr(digits.size() - kDigestDigits)});
+        }
+        const std::string text = without_job(without_timestamps(argument), launch.job);
         return is_label(launch.arguments, at) ? without_forms(text, kTimeFormsInLabels) : text;
     };
     std::vector<std::size_t> places;
     for (std::size_t at = 0; at < one.arguments.size(); ++at) {
-        if (one.arguments[at] != other.arguments[at] && lasting_text(one, at) != lasting_text(other, at)) {
+        if (!is_same_argument(one.arguments[at], other.arguments[at]) &&
+            lasting_text(one, at) != lasting_text(other, at)) {
             places.push_back(at);
         }
     }
@@ -162,24 +209,34 @@ std::vector<std::string> comparable_arguments(const std::vector<std::string>& ar
         const std::size_t equals = argument.find('=');
         const bool is_value_next =
             equals == std::string::npos && at + 1 < arguments.size() && !arguments[at + 1].starts_with("--");
-        const bool is_secret =
-            std::ranges::any_of(kSecretFlagEndings, [&name](std::string_view end) { return name.ends_with(end); });
         const std::string value = is_value_next ? arguments[at + 1] : argument.substr(equals + 1);
         const bool is_placement = std::ranges::count(kPlacementFlags, name) > 0 ||
                                   (std::ranges::count(kSizeFlags, name) > 0 && job_sizes.contains(value)) ||
                                   (name == "init-method" && value.find("://") != std::string::npos);
         if (is_placement) {
             at += is_value_next ? 1 : 0;
-        } else if (is_secret && is_value_next) {
-            kept.push_back(argument);
-            kept.push_back(hidden_value(arguments[++at]));
-        } else if (is_secret && equals != std::string::npos) {
-            kept.push_back(argument.substr(0, equals + 1) + hidden_value(argument.substr(equals + 1)));
         } else {
             kept.push_back(argument);
         }
     }
-    return kept;
+    return without_secrets(std::move(kept), hidden_value);
+}
+
+// An identity is free text, so it is hidden as a whole if any word in it suggests a secret.
+std::string recorded_identity(const std::string& identity) {
+    const bool quotes_secret = text_without_secrets(identity, {}) != identity;
+    return quotes_secret ? hidden_value("", identity) : without_secret(identity, identity, hidden_value);
+}
+
+Description recorded_description(Description description) {
+    description.identity = recorded_identity(description.identity);
+    description.checkpoint = without_secret("", description.checkpoint, hidden_value);
+    description.arguments = without_secrets(std::move(description.arguments), hidden_value);
+    return description;
+}
+
+bool are_same_arguments(std::span<const std::string> recorded, std::span<const std::string> now) {
+    return std::ranges::equal(recorded, now, is_same_argument);
 }
 
 std::vector<std::string> without_resume_switch(std::vector<std::string> arguments) {
@@ -209,8 +266,8 @@ bool is_child_command_of(const std::vector<std::string>& recorded, const std::ve
         recorded[1].find("from multiprocessing.") == std::string::npos) {
         return false;
     }
-    const int skipped = recorded.size() > 2 && recorded[2] == "--multiprocessing-fork" ? 3 : 2;
-    return std::equal(recorded.begin() + skipped, recorded.end(), now.begin() + 1, now.end());
+    const std::size_t skipped = recorded.size() > 2 && recorded[2] == "--multiprocessing-fork" ? 3 : 2;
+    return are_same_arguments(std::span(recorded).subspan(skipped), std::span(now).subspan(1));
 }
 
 std::string without_timestamps(std::string text) {

@@ -6,6 +6,7 @@
 #pragma once
 
 #include <set>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -18,6 +19,14 @@ namespace ddl::state {
 // those values.
 [[nodiscard]] std::vector<std::string> comparable_arguments(const std::vector<std::string>& arguments,
                                                             const std::set<std::string>& job_sizes);
+
+// These return what a record holds, which has digests in place of secrets (base/secrets.hpp). Applying them twice
+// changes nothing, so they also serve for reading the record of a release that stored secrets in clear.
+[[nodiscard]] std::string recorded_identity(const std::string& identity);
+[[nodiscard]] Description recorded_description(Description description);
+
+// Whether a record of any release has the arguments `now`, which come from comparable_arguments().
+[[nodiscard]] bool are_same_arguments(std::span<const std::string> recorded, std::span<const std::string> now);
 
 // Returns the arguments without the program's own flag for resuming from its newest state, such as `--resume` or
 // `--resume=auto`. The flag is kept if it names a particular checkpoint or step.

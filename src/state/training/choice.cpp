@@ -79,7 +79,7 @@ bool speaks_of_checkpoint(std::string_view text) {
 class TrainingChooser {
 public:
     TrainingChooser(const std::vector<StoredTraining>& stored, const ChoiceRequest& request)
-        : stored_(stored), request_(request), now_(request.description) {
+        : stored_(stored), request_(request), now_(recorded_description(request.description)) {
         for (const StoredTraining& training : stored) {
             if (is_own_task(training) || !request.ignores_other_tasks) {
                 (may_be_this_call(training) ? candidates_ : of_other_calls_).push_back(&training);
@@ -130,8 +130,8 @@ private:
 
     [[nodiscard]] bool has_equal_arguments(const StoredTraining& one) const {
         const std::vector<std::string>& earlier = one.record.description.arguments;
-        return earlier == now_.arguments || is_child_command_of(earlier, now_.arguments) ||
-               (!one.is_finished && earlier == without_resume_switch(now_.arguments));
+        return are_same_arguments(earlier, now_.arguments) || is_child_command_of(earlier, now_.arguments) ||
+               (!one.is_finished && are_same_arguments(earlier, without_resume_switch(now_.arguments)));
     }
     // Whether this launch has the same arguments as the stored training. After a requeue, or with an explicit --resume
     // as in a chain of jobs, timestamps and job ids are ignored, because the same batch script passes new ones each
@@ -647,7 +647,7 @@ private:
 
     const std::vector<StoredTraining>& stored_;
     const ChoiceRequest& request_;
-    const Description& now_;
+    const Description now_;
     // The stored trainings that could be this call's training, with the most likely one first.
     Trainings candidates_;
     Trainings of_other_calls_;

@@ -10,9 +10,11 @@
 
 #include "base/concat.hpp"
 #include "os/durable_file.hpp"
+#include "os/snapshot_directory.hpp"
 #include "os/write_all.hpp"
 #include "state/check/sample.hpp"
 #include "state/io/io.hpp"
+#include "state/training/arguments.hpp"
 
 namespace ddl::state {
 namespace {
@@ -105,13 +107,17 @@ Result<TrainingRecord> read_training_record(const std::string& path) {
         return unexpected(text.error());
     }
     Result<TrainingRecord> record = decode_training_record(*text);
-    return record ? std::move(record) : fail(concat({path, " ", record.error().message}));
+    if (!record) {
+        return fail(concat({path, " ", record.error().message}));
+    }
+    record->description = recorded_description(std::move(record->description));
+    return record;
 }
 
 bool write_training_record(const std::string& directory, const TrainingRecord& record) {
     // An error here is ignored, because writing the file then fails too and reports a more useful error.
     std::error_code ignored;
-    std::filesystem::create_directories(directory, ignored);
+    os::create_snapshot_directory(directory, ignored);
     const std::string path = record_path(directory, record.history.key);
     const std::string text = encode_training_record(record);
     const auto fill = [&text](int file, bool /*in_order*/) {

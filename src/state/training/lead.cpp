@@ -11,6 +11,7 @@
 #include "base/concat.hpp"
 #include "state/format/checksum.hpp"
 #include "state/io/io.hpp"
+#include "state/training/arguments.hpp"
 #include "state/training/launch_facts.hpp"
 #include "worker/planned_stop.hpp"
 
@@ -20,7 +21,7 @@ namespace {
 // Makes up a StoredTraining for a training that has no record file. Its key shows that it belongs to this call, so it
 // gets this call's description.
 StoredTraining without_record(const ChoiceRequest& request, wire::TrainingKey key) {
-    StoredTraining training{{request.description, {.key = key}}};
+    StoredTraining training{{recorded_description(request.description), {.key = key}}};
     training.record.description.call = request.call_number_of_0_4;
     return training;
 }

@@ -9,6 +9,7 @@
 #include "base/concat.hpp"
 #include "ddlaunch/report.hpp"
 #include "state/pieces/part_file.hpp"
+#include "state/training/arguments.hpp"
 #include "state/training/directory.hpp"
 
 namespace ddl::state {
@@ -24,7 +25,7 @@ namespace {
 // example because the user has copied only the snapshot's files.
 bool is_of_other_identity(const SnapshotSession& session, const std::string& directory, wire::TrainingKey key) {
     const Result<TrainingRecord> record = read_training_record(record_path(directory, key));
-    return record && record->description.identity != session.options.identity;
+    return record && record->description.identity != recorded_identity(session.options.identity);
 }
 
 wire::SnapshotId newest_snapshot_of_step(const SnapshotSession& session, const std::string& step) {

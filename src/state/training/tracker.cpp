@@ -6,6 +6,7 @@
 
 #include "base/concat.hpp"
 #include "state/format/checksum.hpp"
+#include "state/training/arguments.hpp"
 
 namespace ddl::state {
 namespace {
@@ -48,7 +49,9 @@ TrainingTracker::TrainingTracker(ChoiceRequest request, std::uint64_t generation
       note_{.directory = request_.directory,
             .name = checksum_of(concat({request_.is_byte_interface ? "-" : "+", request_.description.identity})),
             .model = checksum_of(request_.description.model)},
-      record_{.description = request_.description, .profile = request_.call.profile, .origin = request_.origin} {
+      record_{.description = recorded_description(request_.description),
+              .profile = request_.call.profile,
+              .origin = request_.origin} {
     // Drop the notes of trainings whose round ended during the resume or on probation. Their choice is made again.
     std::erase_if(launch_,
                   [generation](const TrainingNote& note) { return !note.has_started && note.generation < generation; });

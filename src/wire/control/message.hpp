@@ -45,9 +45,7 @@ using Command = std::variant<Unknown, Identify, GetStatus, StopJob, DrainNode, R
 struct Request {
     Command command;
     std::string by{};      // Who sends the request, such as "ann on login1". It is not verified.
-    User user{};           // The user that the sender claims to be. It is not verified.
     std::string job_id{};  // If this is not empty, only the job with this id may obey the request.
-    std::string token{};   // Authorises a request at the agent's Unix socket. The agent never forwards it.
 
     [[nodiscard]] bool steers() const {
         return !std::holds_alternative<Identify>(command) && !std::holds_alternative<GetStatus>(command);

@@ -1,4 +1,5 @@
 """Hosts on which programs run as ordinary users."""
+import os
 import shutil
 from pathlib import Path
 
@@ -15,6 +16,9 @@ class SharedHosts:
         self.hosts, self.folder = hosts, Path(folder)
         self.folder.chmod(0o1777)
         self.ddlaunch = shutil.copy(ddlaunch, folder)
+        for user, uid in UIDS.items():
+            (self.folder / user).mkdir(0o700)
+            os.chown(self.folder / user, uid, uid)
         for host in hosts:
             host.mount_own_shm()
 

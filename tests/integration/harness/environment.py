@@ -16,8 +16,15 @@ RECORDS = f"{tempfile.gettempdir()}/test-records-{uuid.uuid4().hex}"
 atexit.register(shutil.rmtree, RECORDS, ignore_errors=True)
 os.environ["XDG_STATE_HOME"] = "/dev/null"
 
+# All programs of one test file share a folder for the token, as on a shared home. None uses the caller's own.
+os.environ["XDG_CONFIG_HOME"] = tempfile.mkdtemp(prefix="test-config-")
+atexit.register(shutil.rmtree, os.environ["XDG_CONFIG_HOME"], ignore_errors=True)
+
+# With these variables, an agent has no token in common with any other, as on a fresh machine or in a pod.
+NO_HOME = {"XDG_CONFIG_HOME": "/dev/null/config"}
+
 
 def clean_environment(**more):
     kept = {name: value for name, value in os.environ.items() if not name.startswith(FOREIGN)}
     kept["XDG_STATE_HOME"] = f"{RECORDS}/{uuid.uuid4().hex}"
-    return {**kept, "XDG_CONFIG_HOME": "/dev/null/config", **more}  # no token can be there, or be put there
+    return {**kept, **more}

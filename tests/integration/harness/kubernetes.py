@@ -162,9 +162,11 @@ class ExampleJob:
         self.kubectl("create", "-f", "-",
                      stdin=json.dumps({"apiVersion": "v1", "kind": kind, "metadata": metadata, **fields}).encode())
 
-    def apply(self):
+    def apply(self, has_token=True):
+        manifest = (EXAMPLES / f"{self.name}.yaml").read_bytes()
+        manifest = manifest if has_token else manifest.replace(b"name: DDLAUNCH_TOKEN", b"name: UNUSED")
         self._wait(lambda: self.kubectl("get", "serviceaccounts", "-o", "name"), "the namespace is usable", every=0.5)
-        return self.kubectl("apply", "-f", "-", stdin=(EXAMPLES / f"{self.name}.yaml").read_bytes())
+        return self.kubectl("apply", "-f", "-", stdin=manifest)
 
     def delete(self):
         self.kubectl("delete", "jobs", "--all", "--wait=false")

@@ -29,8 +29,8 @@ COMPARE_MEMBERS(EtcdPlan, tls, user, password, ca_file, certificate_file, key_fi
 COMPARE_MEMBERS(PortRange, first, last)
 COMPARE_MEMBERS(RendezvousPlan, kind, endpoint, endpoints, is_host, own_endpoint, scheduler_order, announced_nodes,
                 node_names, one_console, switches, job_id, job_id_typed, min_nodes, max_nodes, node_rank, local_addr,
-                token, token_is_standard, munge, command_digest, join_timeout, etcd, nodes_are_replaced, endpoint_name,
-                is_told_by_platform, inference, shared_node)
+                token, token_file, token_is_standard, allows_meetings, munge, is_open_to_all, command_digest,
+                join_timeout, etcd, nodes_are_replaced, endpoint_name, is_told_by_platform, inference, shared_node)
 COMPARE_MEMBERS(PlatformPlan, name, is_pod, shutdown_timeout, stop, failure_file, is_slurm)
 COMPARE_MEMBERS(Program, argv, python_source, target, macros, has_added_rank_argument)
 COMPARE_MEMBERS(PreloadPlan, allowed, modules)
@@ -49,7 +49,7 @@ COMPARE_MEMBERS(LaunchPlan, platform, rendezvous, job, workers, role, node_name,
                 virtual_local_rank, inherited_environment, devices, placements, binding, fixed_environment, sources,
                 given_flags, notes, log_level, events_file, result_file, debug_log, error_file, typed_command,
                 chooses_snapshot, gather_events, exit_code_class, exit_code_pod, store_compat, store_allow, store_tls,
-                store_key, encrypts_checkpoints, user, allowed_users)
+                store_key, user, allowed_users)
 }  // namespace ddl::plan
 
 namespace ddl::cli::testing {

@@ -89,17 +89,17 @@ TEST(EndedJobs, ThePlaceIsInTheProgramsOwnCode) {
     death.stderr_tail = {
         "[rank1]: Traceback (most recent call last):", R"([rank1]:   File "/a/train.py", line 9, in main)",
         R"([rank1]:   File "/usr/lib/python3.11/os.py", line 5, in get)", "[rank1]: KeyError: 'x'"};
-    EXPECT_EQ(run::failure_record(death, {}),
+    EXPECT_EQ(run::failure_record(death),
               (run::JobRecord{{"error", "KeyError: 'x'"},
                               {"place", "main (/a/train.py:9), inside get (/usr/lib/python3.11/os.py:5)"}}));
     death.kind = wire::DeathKind::kSignalled;
     death.stderr_tail = {"Fatal Python error: Segmentation fault", "Thread 0x1 (most recent call first):",
                          R"(  File "other.py", line 1 in wait)",   "Current thread 0x2 (most recent call first):",
                          R"(  File "a.py", line 3 in load)",       R"(  File "a.py", line 4 in main)"};
-    EXPECT_EQ(run::failure_record(death, {})["place"], "load (a.py:3)");
+    EXPECT_EQ(run::failure_record(death)["place"], "load (a.py:3)");
     death.stderr_tail = {"any other output"};
     death.stack.frames = {{"memcpy", "libc.so.6"}, {"load", "train", "data.cpp", 5}, {"main", "train", "main.cpp", 9}};
-    EXPECT_EQ(run::failure_record(death, {}),
+    EXPECT_EQ(run::failure_record(death),
               (run::JobRecord{{"error", ""}, {"place", "load at data.cpp:5, inside libc.so.6"}}));
 }
 

@@ -16,7 +16,6 @@ inline AgentSettings agent_settings() {
     settings.terms = {{3}, "", false, 2, 2, "c10d", "digest"};
     settings.node.name = "n1";
     settings.node.incarnation = "n1.1";
-    settings.node.user = {"ann"};
     settings.node.workers = 2;
     settings.endpoint_text = "h0:29400";
     settings.join_timeout = std::chrono::seconds(600);

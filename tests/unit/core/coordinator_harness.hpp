@@ -99,7 +99,6 @@ public:
         result.terms = settings_.terms;
         result.node.name = "n" + std::to_string(peer);
         result.node.incarnation = "process of n" + std::to_string(peer);
-        result.node.user = {"ann"};
         result.node.connection_address = peer == 0 ? "" : address(peer);
         return result;
     }

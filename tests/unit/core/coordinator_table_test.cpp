@@ -65,7 +65,7 @@ const std::vector<std::pair<std::string, Happen>>& events() {
         {"guest is unfit", from(1, wire::Leaving{SIGTERM, "ECC"})},
         {"in vain", from(1, wire::DoNotRetry{{0, 1}, 2, "no data"})},
         {"in vain in another round", from(1, wire::DoNotRetry{{0, 7}, 2, "no data"})},
-        {"a launcher cannot take part", from(2, wire::Unable{"", "n5", 2, "no such file", {"ann"}})},
+        {"a launcher cannot take part", from(2, wire::Unable{"", "n5", 2, "no such file"})},
         {"store used", from(0, wire::StoreClients{{0, 1}, "h0:40000", std::chrono::seconds(30), {"10.0.0.1"}})},
         {"store used by nobody", from(0, wire::StoreClients{{0, 1}, "h0:40000", std::chrono::seconds(30), {}})},
         {"coordinators' message", from(3, wire::Welcome{"job", 0, {}})},

@@ -102,6 +102,12 @@ inline std::string text_of(const wire::Message& message) {
         std::string operator()(const wire::Resume&) const {
             return "resume";
         }
+        std::string operator()(const wire::JobKey&) const {
+            return "job key";
+        }
+        std::string operator()(const wire::KeyRefused&) const {
+            return "key refused";
+        }
         std::string operator()(const wire::Retire& m) const {
             return m.successor.name.empty() ? "left" : "retire for " + m.successor.name;
         }

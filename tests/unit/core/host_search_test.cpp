@@ -106,9 +106,8 @@ TEST_F(Search, APodFollowsTheNameUntilTheFirstRound) {
 TEST_F(Search, ARefusalAtASharedPortIsDoubtedOnlyAtFirst) {
     plan.rendezvous.endpoint.second_port = 29401;
     begin();
-    EXPECT_TRUE(search->doubts_refusal(true, now));
-    EXPECT_FALSE(search->doubts_refusal(false, now));
-    EXPECT_FALSE(search->doubts_refusal(true, now + std::chrono::seconds(6)));
+    EXPECT_TRUE(search->doubts_refusal(now));
+    EXPECT_FALSE(search->doubts_refusal(now + std::chrono::seconds(6)));
 }
 
 }  // namespace

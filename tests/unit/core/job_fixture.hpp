@@ -31,7 +31,6 @@ inline Job job_of(int nodes, bool running = false) {
         wire::Hello hello;
         hello.terms = job.settings.terms;
         hello.node.name = hello.node.incarnation = agent_on(node).name;
-        hello.node.user = {"ann"};
         hello.node.connection_address = job.roster.at(id).address;
         job.roster.greet(id, hello);
         job.roster.update(id, [running, node](PeerState& peer) {

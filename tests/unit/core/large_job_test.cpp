@@ -68,7 +68,6 @@ TEST(Roster, CountsAndIndexesAgreeWithAWalk) {
             wire::Hello hello;
             hello.node.name = key();
             hello.node.incarnation = key();
-            hello.node.user = {"ann"};
             roster.greet(id, hello);
         } else if (action == 2) {
             roster.remove(id);

@@ -45,12 +45,10 @@ TEST(Inquiries, AnswerOnceWithWhatHasComeInTime) {
     EXPECT_FALSE(inquiries.next_deadline());
 }
 
-TEST(Inquiries, PassOnNoTokenAndHaveALimit) {
+TEST(Inquiries, HaveALimit) {
     Inquiries inquiries;
     for (std::size_t i = 0; i < Inquiries::kMostOpen; ++i) {
-        const Envelope passed =
-            inquiries.begin(kAsker, 1, {.command = control::StopJob{}, .token = "secret"}, {}, true, {}).at(0);
-        EXPECT_TRUE(passed.to == kRemoteCoordinator && std::get<control::Request>(passed.message.body).token.empty());
+        EXPECT_TRUE(inquiries.begin(kAsker, 1, {control::StopJob{}}, {}, true, {}).at(0).to == kRemoteCoordinator);
     }
     EXPECT_TRUE(std::holds_alternative<control::Refusal>(
         inquiries.begin(kAsker, 1, {control::StopJob{}}, {}, true, {}).at(0).message.body));

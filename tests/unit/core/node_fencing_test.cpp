@@ -108,7 +108,6 @@ public:
         hello.terms = terms_;
         hello.node.name = name;
         hello.node.incarnation = contact(name).incarnation;
-        hello.node.user = {"ann"};
         hello.node.workers = 2;
         hello.node.hub_port = 1000;
         hello.promised = promised;

@@ -114,7 +114,6 @@ TEST(Node, HasNoDoubtsLeftOnceItsRoundIsOpen) {
     wire::Hello hello;
     hello.terms = Process::settings(false).agent.terms;
     hello.node.name = "n2";
-    hello.node.user = {"ann"};
     process.step(PortSaid{PeerId{1}, hello});
     process.step(PortSaid{PeerId{1}, wire::Ready{{}, 40200, {}, {}}});
     ASSERT_TRUE(process.has<StartWorkers>());

@@ -10,7 +10,6 @@ namespace ddl::core {
 namespace {
 
 using ::testing::HasSubstr;
-using ::testing::Not;
 
 // Lets the node n2 greet the coordinator, and returns the effects. `round` is the last round that n2 has run.
 std::string greet_with_release(CoordinatorHarness& coordinator, const std::string& release, std::uint32_t round = 0) {
@@ -29,14 +28,12 @@ CoordinatorSettings with_started_nodes(std::vector<std::string> names) {
 }
 
 TEST(OtherRelease, ASpareIsRefusedAndTheRoundGoesOn) {
-    for (const char* release : {"9.0.0", ""}) {
-        CoordinatorHarness coordinator;
-        coordinator.run();
-        EXPECT_EQ(greet_with_release(coordinator, release), "say, 2:refused, drop 2");
-        const std::string reason = wire::release_mismatch("n2", release, "n0").line();
-        EXPECT_EQ(coordinator.sent<wire::Refused>(2).reason, reason);
-        EXPECT_THAT(coordinator.said(), HasSubstr(reason));
-    }
+    CoordinatorHarness coordinator;
+    coordinator.run();
+    EXPECT_EQ(greet_with_release(coordinator, "9.0.0"), "say, 2:refused, drop 2");
+    const std::string reason = wire::release_mismatch("n2", "9.0.0", "n0").line();
+    EXPECT_EQ(coordinator.sent<wire::Refused>(2).reason, reason);
+    EXPECT_THAT(coordinator.said(), HasSubstr(reason));
 }
 
 TEST(OtherRelease, IsRefusedByAJobThatIsOver) {
@@ -72,12 +69,6 @@ TEST(OtherRelease, ARestartedHostGivesWayToTheRunningJob) {
     EXPECT_EQ(coordinator.count_sent<wire::Refused>(2), 1);
 }
 
-TEST(OtherRelease, AMemberThatWouldExitAtARefusalGetsNone) {
-    CoordinatorHarness coordinator;
-    coordinator.gather();
-    EXPECT_THAT(greet_with_release(coordinator, "", 4), Not(HasSubstr("2:")));
-}
-
 TEST(OtherRelease, AMemberEndsNoJobThatHasRunAndNoOtherJob) {
     CoordinatorHarness has_run;
     has_run.run();
@@ -98,8 +89,8 @@ TEST(OtherRelease, AMemberEndsNoJobThatHasRunAndNoOtherJob) {
 TEST(OtherRelease, ARefusedNewcomerExitsWithBothReleases) {
     AgentHarness agent;
     agent.join();
-    EXPECT_THAT(agent.hear(wire::Refused{.reason = "protocol 7", .release = ""}), HasSubstr("finish 2"));
-    EXPECT_THAT(agent.last<Report>().over.why, HasSubstr(wire::release_mismatch("it", "", "this node").line()));
+    EXPECT_THAT(agent.hear(wire::Refused{.reason = "", .release = "9.0.0"}), HasSubstr("finish 2"));
+    EXPECT_THAT(agent.last<Report>().over.why, HasSubstr(wire::release_mismatch("it", "9.0.0", "this node").line()));
 }
 
 TEST(OtherRelease, ARefusedMemberKeepsLookingAndSaysWhy) {

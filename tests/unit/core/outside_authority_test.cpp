@@ -219,7 +219,6 @@ protected:
         result.terms = outside().terms;
         result.node.name = "n2";
         result.node.incarnation = "process of n2";
-        result.node.user = {"ann"};
         return result;
     }
 

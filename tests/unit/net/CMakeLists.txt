@@ -8,7 +8,7 @@ ddl_unit_test(net_test ALONE
 # Counted by store_server_test.cpp.
 target_link_options(net_test PRIVATE LINKER:--wrap=epoll_ctl,--wrap=recv,--wrap=send,--wrap=sendmsg)
 
-ddl_unit_test(token_test SOURCES strangers_test.cpp socket_owner_test.cpp tls_test.cpp token_credentials_test.cpp LINKS ddl_net)
+ddl_unit_test(token_test SOURCES strangers_test.cpp socket_owner_test.cpp tls_test.cpp keys_test.cpp LINKS ddl_net)
 
 if(TARGET ddlaunch_etcd)
   ddl_unit_test(http_test SOURCES http_client_test.cpp LINKS ddl_net)

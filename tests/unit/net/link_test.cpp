@@ -2,7 +2,7 @@
 #include <sys/socket.h>
 
 #include "net/agent_sessions.hpp"
-#include "support.hpp"
+#include "raw_session.hpp"
 #include "wire/first_bytes.hpp"
 
 namespace ddl::net {
@@ -12,10 +12,6 @@ using namespace test;
 
 wire::Message notice(const std::string& text) {
     return wire::Notice{{text}};
-}
-
-std::string magic() {
-    return {wire::kSessionMagic.begin(), wire::kSessionMagic.end()};
 }
 
 // A port on which nobody listens.
@@ -49,13 +45,14 @@ protected:
                                                          .retrying =
                                                              [this](std::string why, bool /*nobody_listens*/) {
                                                                  tries.push_back(why);
-                                                             }});
+                                                             }},
+                                           keys_with());
     }
     void open_hub(std::uint16_t port = 0) {
         auto listening =
             AgentHub::listen(loop, port,
                              {.arrived =
-                                  [this](PeerId id, const std::string&) {
+                                  [this](PeerId id, const std::string&, wire::KeyKind) {
                                       peer = id;
                                       ++arrivals;
                                   },
@@ -64,9 +61,18 @@ protected:
                               .store_client =
                                   [](int fd, const std::string&) {
                                       ::close(fd);
-                                  }});
+                                  }},
+                             keys_with());
         ASSERT_TRUE(listening.has_value()) << listening.error().message;
         hub = std::move(*listening);
+    }
+    // Accepts the link's connection, and opens its session.
+    std::unique_ptr<RawSession> answer(RawServer& server) {
+        os::Fd fd;
+        EXPECT_TRUE(until([&] { return static_cast<bool>(fd = server.accept()); }));
+        auto session = std::make_unique<RawSession>(std::move(fd));
+        EXPECT_TRUE(session->open(loop));
+        return session;
     }
     bool until(const std::function<bool()>& holds) {
         return run_until(loop, holds);
@@ -111,29 +117,24 @@ TEST_F(Link, ExchangesMessagesWithAHub) {
     EXPECT_TRUE(tries.empty());
 }
 
-TEST_F(Link, SaysTheMagicBeforeAnythingElse) {
+TEST_F(Link, SendsOnlyItsOffersToAServerThatHasProvedNothing) {
     RawServer server;
-    on_up = [this] {
-        link->send(notice("hello"));
-    };
     dial("127.0.0.1", server.port());
     os::Fd fd;
     ASSERT_TRUE(until([&] { return static_cast<bool>(fd = server.accept()); }));
-    std::array<char, 256> bytes{};
-    ssize_t got = 0;
-    const std::string expected = magic() + wire::encode(notice("hello"));
-    ASSERT_TRUE(until([&] {
-        const ssize_t now = ::recv(fd.get(), bytes.data() + got, bytes.size() - static_cast<std::size_t>(got), 0);
-        got += now > 0 ? now : 0;
-        return got >= static_cast<ssize_t>(expected.size());
-    }));
-    EXPECT_EQ(std::string(bytes.data(), static_cast<std::size_t>(got)), expected);
+    RawClient accepted(std::move(fd));
+    ASSERT_TRUE(accepted.gets(loop, "\xDDLA\2k"));
+    accepted.take();
+    link->send(notice("hello"));
+    run_for(loop, 10ms);
+    EXPECT_EQ(accepted.received(), "");
+    EXPECT_EQ(ups, 0);
 }
 
 TEST_F(Link, ResolvesNames) {
     open_hub();
     dial("localhost", hub->port());
-    EXPECT_TRUE(until([&] { return arrivals == 1; }));
+    EXPECT_TRUE(until([&] { return ups == 1; }));
     EXPECT_TRUE(own_address == "127.0.0.1" || own_address == "::1") << own_address;
 }
 
@@ -160,6 +161,7 @@ TEST_F(Link, TriesAllAddressesOfAName) {
     // `localhost` may be ::1 first; a server on 127.0.0.1 only must be found all the same.
     RawServer server;
     dial("localhost", server.port());
+    const auto session = answer(server);
     EXPECT_TRUE(until([&] { return ups == 1; }));
     EXPECT_EQ(own_address, "127.0.0.1");
 }
@@ -169,8 +171,7 @@ TEST_F(Link, ComesBackToAHubThatWasMadeAnew) {
     const std::uint16_t port = hub->port();
     dial("127.0.0.1", port);
     for (int round = 1; round <= 3; ++round) {
-        ASSERT_TRUE(until([&] { return arrivals == round; }));
-        EXPECT_EQ(ups, round);
+        ASSERT_TRUE(until([&] { return arrivals == round && ups == round; }));
         hub->send(peer, notice(std::to_string(round)));
         ASSERT_TRUE(until([&] { return received.size() == static_cast<std::size_t>(round); }));
         hub.reset();
@@ -185,7 +186,7 @@ TEST_F(Link, ComesBackToAHubThatWasMadeAnew) {
 TEST_F(Link, ComesBackAfterADropAndHasGotEverything) {
     open_hub();
     dial("127.0.0.1", hub->port());
-    ASSERT_TRUE(until([&] { return arrivals == 1; }));
+    ASSERT_TRUE(until([&] { return ups == 1; }));
     link->send(notice("crosses"));
     hub->send(peer, notice("last"));
     hub->drop(peer);
@@ -223,14 +224,12 @@ TEST_F(Link, GoesOnAtOnceWhereAnAgentSpoke) {
 
 TEST_F(Link, PassesOnFromAServerThatIsNoAgent) {
     RawServer stranger;
-    open_hub();
-    dial({{"127.0.0.1", stranger.port()}, {"127.0.0.1", hub->port()}});
-    os::Fd fd;
-    ASSERT_TRUE(until([&] { return static_cast<bool>(fd = stranger.accept()); }));
-    fd.reset();
-    ASSERT_TRUE(until([&] { return arrivals == 1; }));
-    ASSERT_EQ(downs.size(), 1U);
-    EXPECT_EQ(downs.at(0), "127.0.0.1:" + std::to_string(stranger.port()) + ": " + wire::describe_stranger(""));
+    dial({{"127.0.0.1", stranger.port()}, {"127.0.0.1", unused_port()}});
+    ASSERT_TRUE(until([&] { return static_cast<bool>(stranger.accept()); }));
+    ASSERT_TRUE(until([&] { return !tries.empty(); }));
+    const std::string first = "127.0.0.1:" + std::to_string(stranger.port()) + ": " + wire::describe_stranger("");
+    EXPECT_TRUE(tries.at(0).starts_with(first + "; cannot connect")) << tries.at(0);
+    EXPECT_TRUE(downs.empty()) << "no session was open";
 }
 
 TEST_F(Link, LooksFurtherWhenTold) {
@@ -238,6 +237,7 @@ TEST_F(Link, LooksFurtherWhenTold) {
     open_hub();
     dial({{"127.0.0.1", silent.port()}, {"127.0.0.1", hub->port()}});
     link->look_further();
+    auto session = answer(silent);
     ASSERT_TRUE(until([&] { return ups == 1; }));
     EXPECT_EQ(arrivals, 0) << "it looked already: nothing was passed over";
     link->look_further();
@@ -246,6 +246,7 @@ TEST_F(Link, LooksFurtherWhenTold) {
     hub->send(peer, notice("hello"));
     ASSERT_TRUE(until([&] { return received.size() == 1; }));
     link->look_further();
+    session = answer(silent);
     ASSERT_TRUE(until([&] { return gone == 1 && ups == 3; }));
 }
 
@@ -269,18 +270,28 @@ TEST_F(Link, DoesNotHangOnAHostThatDropsPackets) {
 TEST_F(Link, EndsASessionWhosePeerSpeaksNonsense) {
     RawServer server;
     dial("127.0.0.1", server.port());
+    const auto session = answer(server);
+    session->send(wire::encode(notice("fine")) + "nonsense");
+    ASSERT_TRUE(until([&] { return !downs.empty(); }));
+    EXPECT_NE(downs.at(0).find("invalid message"), std::string::npos) << downs.at(0);
+    EXPECT_TRUE(until([&] { return static_cast<bool>(server.accept()); })) << "and dials again";
+}
+
+TEST_F(Link, QuotesAServerThatIsNoAgent) {
+    RawServer server;
+    dial("127.0.0.1", server.port());
     os::Fd fd;
     ASSERT_TRUE(until([&] { return static_cast<bool>(fd = server.accept()); }));
     EXPECT_EQ(::send(fd.get(), "HTTP/1.1 400", 12, MSG_NOSIGNAL), 12);
-    ASSERT_TRUE(until([&] { return !downs.empty(); }));
-    EXPECT_NE(downs.at(0).find("it says \"HTTP/1.1 400\""), std::string::npos) << downs.at(0);
+    ASSERT_TRUE(until([&] { return !tries.empty(); }));
+    EXPECT_NE(tries.at(0).find("it says \"HTTP/1.1 400\""), std::string::npos) << tries.at(0);
     EXPECT_TRUE(until([&] { return static_cast<bool>(server.accept()); })) << "and dials again";
 }
 
 TEST_F(Link, CloseWhenSentDeliversFirstAndSaysNothingMore) {
     open_hub();
     dial("127.0.0.1", hub->port());
-    ASSERT_TRUE(until([&] { return arrivals == 1; }));
+    ASSERT_TRUE(until([&] { return ups == 1; }));
     for (int i = 0; i < 1000; ++i) {
         link->send(notice(std::to_string(i) + std::string(2000, 'x')));
     }
@@ -313,7 +324,7 @@ TEST_F(Link, CloseWhenSentStopsDialling) {
 TEST_F(Link, WhatWasSentBeforeDestructionStillArrives) {
     open_hub();
     dial("127.0.0.1", hub->port());
-    ASSERT_TRUE(until([&] { return arrivals == 1; }));
+    ASSERT_TRUE(until([&] { return ups == 1; }));
     link->send(notice(std::string(2000, 'x')));
     link->close_when_sent(nullptr);
     link.reset();
@@ -338,7 +349,7 @@ TEST_F(Link, MayBeDestroyedWhileMessagesAreRead) {
         link.reset();
     };
     dial("127.0.0.1", hub->port());
-    ASSERT_TRUE(until([&] { return arrivals == 1; }));
+    ASSERT_TRUE(until([&] { return ups == 1; }));
     hub->send(peer, notice("one"));
     hub->send(peer, notice("two"));
     ASSERT_TRUE(until([&] { return gone == 1; }));
@@ -368,7 +379,8 @@ TEST_F(Link, ManyLinksShareAHub) {
                                                                   .retrying =
                                                                       [](const std::string&, bool /*nobody_listens*/) {
                                                                           FAIL();
-                                                                      }}));
+                                                                      }},
+                                                    keys_with()));
     }
     ASSERT_TRUE(until([&] { return many_ups == 200 && arrivals == 200; }));
     for (std::uint32_t id = 1; id <= 200; ++id) {

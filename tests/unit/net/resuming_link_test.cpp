@@ -6,7 +6,7 @@
 #include <numeric>
 #include <random>
 
-#include "support.hpp"
+#include "raw_session.hpp"
 
 namespace ddl::net {
 namespace {
@@ -83,7 +83,7 @@ protected:
 
     void SetUp() override {
         HubCallbacks at_hub;
-        at_hub.arrived = [](PeerId /*id*/, const std::string& /*address*/) {
+        at_hub.arrived = [](PeerId /*id*/, const std::string& /*address*/, wire::KeyKind /*kind*/) {
         };
         at_hub.received = [this](PeerId id, const wire::Message& message) {
             EXPECT_EQ(id, kAgent);
@@ -93,7 +93,7 @@ protected:
         at_hub.gone = [this](PeerId id, const std::string& /*why*/) {
             agent_gone = agent_gone || id == kAgent;
         };
-        hub = std::move(AgentHub::listen(loop, 0, std::move(at_hub)).value());
+        hub = std::move(AgentHub::listen(loop, 0, std::move(at_hub), keys_with()).value());
         relay.emplace(hub->port());
 
         LinkCallbacks at_link;
@@ -108,21 +108,22 @@ protected:
         };
         at_link.retrying = [](const std::string& /*why*/, bool /*nobody_listens*/) {
         };
-        link =
-            std::make_unique<ResumingLink>(loop, std::vector<LinkTarget>{{"127.0.0.1", relay->port()}},
-                                           std::move(at_link), [this](const std::string& /*why*/) { ++interruptions; });
+        link = std::make_unique<ResumingLink>(
+            loop, std::vector<LinkTarget>{{"127.0.0.1", relay->port()}}, std::move(at_link),
+            [this](const std::string& /*why*/) { ++interruptions; }, keys_with());
         ASSERT_TRUE(until([this] { return ups == 1; }));
         link->send(wire::Beat{0});
         await_sentinel();
     }
     virtual void await_sentinel() {
         ASSERT_TRUE(until([this] { return relay->connections() == 2; })) << "the session and its sentinel";
-        for (std::uint64_t number = 0; number < 3; ++number) {  // as many turns as the sentinel's answer takes
+        for (std::uint64_t number = 0; number < 3; ++number) {
             hub->send(kAgent, wire::Beat{number});
             ASSERT_TRUE(until([&] { return to_agent.size() > number; }));
         }
+        // The sentinel's handshake, its answer and the acknowledgement each take a few turns of the relay.
         int turns = 0;
-        until([&turns] { return ++turns > 4; });  // and its acknowledgement
+        until([&turns] { return ++turns > 20; });
     }
     bool until(const std::function<bool()>& holds) {
         return run_until(loop, [&] {

@@ -6,16 +6,12 @@
 
 #include "net/agent_sessions.hpp"
 #include "net/silence.hpp"
-#include "support.hpp"
+#include "raw_session.hpp"
 
 namespace ddl::net {
 namespace {
 
 using namespace test;
-
-std::string magic() {
-    return {wire::kSessionMagic.begin(), wire::kSessionMagic.end()};
-}
 
 wire::Message notice(const std::string& text) {
     return wire::Notice{{text}};
@@ -35,7 +31,7 @@ protected:
     void open(Duration first_message_limit) {
         auto listening = AgentHub::listen(
             loop, 0,
-            {.arrived = [this](PeerId id, std::string address) { arrived(id, std::move(address)); },
+            {.arrived = [this](PeerId id, std::string address, wire::KeyKind) { arrived(id, std::move(address)); },
              .received = [this](PeerId id, wire::Message message) { received(id, std::move(message)); },
              .gone = [this](PeerId id, std::string why) { peers.at(id).gone.push_back(std::move(why)); },
              .store_client =
@@ -49,7 +45,7 @@ protected:
                  [this](const std::string&) {
                      return is_outside_job;
                  }},
-            nullptr, first_message_limit);
+            keys_with(), first_message_limit);
         ASSERT_TRUE(listening.has_value()) << listening.error().message;
         hub = std::move(*listening);
     }
@@ -69,11 +65,9 @@ protected:
         return std::make_unique<RawClient>(hub->port());
     }
     // A raw agent whose session is up.
-    std::unique_ptr<RawClient> agent(PeerId& id) {
-        auto client = connect();
-        const std::size_t before = peers.size();
-        client->send(magic());
-        EXPECT_TRUE(run_until(loop, [&] { return peers.size() > before; }));
+    std::unique_ptr<RawSession> agent(PeerId& id) {
+        auto client = std::make_unique<RawSession>(hub->port());
+        EXPECT_TRUE(client->open(loop));
         id = peers.rbegin()->first;
         return client;
     }
@@ -118,28 +112,26 @@ TEST_F(Hub, AFloodFromOutsideIsResetButDoesNotLockItsHostOut) {
 }
 
 TEST_F(Hub, PeersAreNumberedAsTheyConnectWhoeverSpeaksFirst) {
-    const auto slow = connect();
+    RawSession slow(hub->port());
     PeerId later{};
     const auto fast = agent(later);
-    slow->send(magic());
-    ASSERT_TRUE(run_until(loop, [&] { return peers.size() == 2; }));
+    ASSERT_TRUE(slow.open(loop));
+    ASSERT_EQ(peers.size(), 2U);
     EXPECT_LT(peers.begin()->first, later);
 }
 
 TEST_F(Hub, ReceivesMessagesInOrderHoweverTheyAreCut) {
-    const std::string bytes =
-        magic() + wire::encode(notice("one")) + wire::encode(notice("two")) + wire::encode(notice("three"));
+    const std::string bytes = wire::encode(notice("one")) + wire::encode(notice("two")) + wire::encode(notice("three"));
     for (std::size_t cut = 1; cut < bytes.size(); cut += 7) {
-        const auto client = connect();
-        const std::size_t before = peers.size();
+        PeerId id{};
+        const auto client = agent(id);
         client->send(std::string_view(bytes).substr(0, cut));
         run_for(loop, 0ms);
         run_for(loop, 1ms);
         client->send(std::string_view(bytes).substr(cut));
-        ASSERT_TRUE(
-            run_until(loop, [&] { return peers.size() > before && peers.rbegin()->second.received.size() == 3; }));
-        EXPECT_EQ(peers.rbegin()->second.received.at(0), notice("one"));
-        EXPECT_EQ(peers.rbegin()->second.received.at(2), notice("three"));
+        ASSERT_TRUE(run_until(loop, [&] { return peers.at(id).received.size() == 3; }));
+        EXPECT_EQ(peers.at(id).received.at(0), notice("one"));
+        EXPECT_EQ(peers.at(id).received.at(2), notice("three"));
     }
 }
 
@@ -192,8 +184,8 @@ TEST_F(Hub, HandsTheSilentConnectionsOfOldStoreClientsOverInOrder) {
     PeerId id{};
     const auto an_agent = agent(id);
     const auto second_silent = connect();
-    const auto slow_agent = connect();
-    slow_agent->send(magic().substr(0, 2));
+    RawSession slow_agent(hub->port());
+    slow_agent.greet(2);
     run_for(loop, 3ms);
     EXPECT_TRUE(store_fds.empty());
     const auto late_silent = connect();  // not accepted yet when the bytes are read
@@ -204,8 +196,7 @@ TEST_F(Hub, HandsTheSilentConnectionsOfOldStoreClientsOverInOrder) {
     EXPECT_EQ(::send(store_fds.at(4).get(), "5", 1, MSG_NOSIGNAL), 1);
     EXPECT_TRUE(first->gets(loop, "1"));
     EXPECT_TRUE(late_silent->gets(loop, "5"));
-    slow_agent->send(magic().substr(2));
-    EXPECT_TRUE(run_until(loop, [&] { return peers.size() == 2; }));
+    EXPECT_TRUE(slow_agent.open(loop));
     EXPECT_TRUE(peers.at(id).gone.empty());
 }
 
@@ -233,7 +224,7 @@ TEST_F(Hub, HandsOverWhoeverSpeaksTls) {  // as do the workers of a static job w
 
 TEST_F(Hub, ClosesWhatItDoesNotKnow) {
     for (const std::string& bytes :
-         {std::string("\xDD\x4C\x41\x02"), std::string("\x00\xff\xff\xff\xff\xff", 6), std::string("\xff")}) {
+         {std::string("\xDD\x4C\x41\x03"), std::string("\x00\xff\xff\xff\xff\xff", 6), std::string("\xff")}) {
         const auto client = connect();
         client->send(bytes);
         EXPECT_TRUE(run_until(loop, [&] { return client->ended(); })) << testing::PrintToString(bytes);
@@ -298,23 +289,25 @@ TEST_F(Hub, DropDeliversFirstAndTellsNothing) {
 }
 
 TEST_F(Hub, MayDropAPeerWhileItsMessagesAreRead) {
-    on_received = [this](PeerId id) {
-        hub->drop(id);
+    on_received = [this](PeerId peer) {
+        hub->drop(peer);
     };
-    const auto client = connect();
-    client->send(magic() + wire::encode(notice("one")) + wire::encode(notice("two")));
+    PeerId id{};
+    const auto client = agent(id);
+    client->send(wire::encode(notice("one")) + wire::encode(notice("two")));
     EXPECT_TRUE(run_until(loop, [&] { return client->ended(); }));
     EXPECT_EQ(peers.at(PeerId{1}).received.size(), 1U);
     EXPECT_TRUE(peers.at(PeerId{1}).gone.empty());
 }
 
 TEST_F(Hub, MayDropAPeerWhenItArrives) {
-    on_arrived = [this](PeerId id) {
-        hub->send(id, notice("go away"));
-        hub->drop(id);
+    on_arrived = [this](PeerId peer) {
+        hub->send(peer, notice("go away"));
+        hub->drop(peer);
     };
-    const auto client = connect();
-    client->send(magic() + wire::encode(notice("one")));
+    PeerId id{};
+    const auto client = agent(id);
+    client->send(wire::encode(notice("one")));
     EXPECT_TRUE(client->gets(loop, wire::encode(notice("go away"))));
     EXPECT_TRUE(run_until(loop, [&] { return client->ended(); }));
     EXPECT_TRUE(peers.at(PeerId{1}).received.empty());
@@ -324,8 +317,9 @@ TEST_F(Hub, MayBeDestroyedWhileMessagesAreRead) {
     on_received = [this](PeerId) {
         hub.reset();
     };
-    const auto client = connect();
-    client->send(magic() + wire::encode(notice("one")) + wire::encode(notice("two")));
+    PeerId id{};
+    const auto client = agent(id);
+    client->send(wire::encode(notice("one")) + wire::encode(notice("two")));
     EXPECT_TRUE(run_until(loop, [&] { return client->ended(); }));
     EXPECT_EQ(peers.at(PeerId{1}).received.size(), 1U);
 }
@@ -348,13 +342,13 @@ TEST_F(Hub, SilentConnectionsAreLimited) {
     PeerId id{};
     const auto working = agent(id);
     std::vector<std::unique_ptr<RawClient>> silent;
-    for (std::size_t i = 0; i < silent_limit(64) + 10; ++i) {
+    for (std::size_t i = 0; i < silent_limit(64) + 9; ++i) {
         silent.push_back(connect());
     }
+    RawSession last(hub->port());
     EXPECT_TRUE(run_until(loop, [&] { return silent.at(9)->ended(); }));
     EXPECT_FALSE(silent.at(10)->ended());
-    silent.back()->send(magic());
-    EXPECT_TRUE(run_until(loop, [&] { return peers.size() == 2; }));
+    EXPECT_TRUE(last.open(loop));
     working->send(wire::encode(notice("works")));
     EXPECT_TRUE(run_until(loop, [&] { return !peers.at(id).received.empty(); }));
 }
@@ -370,15 +364,15 @@ TEST_F(Hub, WhoStartsToSpeakMustGoOn) {
     const Duration limit = time_scaled(300ms);
     open(limit);
     const Instant before = os::now();
-    const auto half = connect();
-    half->send(magic().substr(0, 2));
+    RawSession half(hub->port());
+    half.greet(2);
     const auto silent = connect();
     PeerId id{};
     const auto mute = agent(id);
     PeerId talking{};
     const auto talker = agent(talking);
     talker->send(wire::encode(notice("hello")));
-    EXPECT_TRUE(run_until(loop, [&] { return half->ended() && mute->ended(); }));
+    EXPECT_TRUE(run_until(loop, [&] { return half.ended() && mute->ended(); }));
     EXPECT_GE(os::now() - before, limit);
     EXPECT_EQ(peers.at(id).gone.size(), 1U);
     run_for(loop, 100ms);
@@ -387,7 +381,7 @@ TEST_F(Hub, WhoStartsToSpeakMustGoOn) {
 }
 
 TEST_F(Hub, APortInUseIsAnErrorThatNamesTheOwner) {
-    const auto second = AgentHub::listen(loop, hub->port(), {});
+    const auto second = AgentHub::listen(loop, hub->port(), {}, keys_with());
     ASSERT_FALSE(second.has_value());
     EXPECT_NE(second.error().message.find("pid " + std::to_string(::getpid())), std::string::npos)
         << second.error().message;

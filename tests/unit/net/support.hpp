@@ -96,6 +96,10 @@ public:
         ::fcntl(fd_.get(), F_SETFL, O_NONBLOCK);
     }
 
+    // Takes a connection that a RawServer has accepted.
+    explicit RawClient(os::Fd accepted) : fd_(std::move(accepted)) {
+    }
+
     [[nodiscard]] int connect_error() const {
         return error_;
     }
@@ -120,6 +124,12 @@ public:
             }
             received_.append(bytes.data(), static_cast<std::size_t>(got));
         }
+    }
+
+    // Returns everything that came until now, and forgets it.
+    std::string take() {
+        received();
+        return std::exchange(received_, "");
     }
 
     // The peer closed or reset the connection.

@@ -1,4 +1,4 @@
-// Two ends of the machine's real TLS, and agents' handshakes within it.
+// Two ends of the machine's real TLS.
 #include "net/tls.hpp"
 
 #include <gmock/gmock.h>
@@ -6,15 +6,12 @@
 #include <random>
 #include <utility>
 
-#include "net/token_credentials.hpp"
-
 namespace ddl::net {
 namespace {
 
 using ::testing::HasSubstr;
 using ::testing::Not;
 using End = wire::Cipher::End;
-using Role = wire::Handshake::Role;
 
 constexpr std::string_view kKey = "a key of thirty-two bytes, or so";
 
@@ -55,6 +52,27 @@ TEST_F(TlsEnds, CarryTextsOfAnySizeThatNobodyElseCanRead) {
     EXPECT_THAT(on_the_wire_, testing::AllOf(Not(HasSubstr("before")), Not(HasSubstr("xxxxxxxx"))));
 }
 
+TEST_F(TlsEnds, FillTheCallersMemoryFirstAndAppendTheRest) {
+    open();
+    ASSERT_TRUE(carry(client_->encrypt("")));
+    std::string text;
+    for (int number = 0; text.size() < 40'000; ++number) {
+        text += std::to_string(number);
+    }
+    for (const std::size_t size : {1U, 16'384U, 20'000U, 39'999U, 50'000U}) {
+        std::string bytes;
+        client_->encrypt_onto(text.substr(0, 10), bytes);
+        client_->encrypt_onto(text.substr(10), bytes);
+        std::string memory(size, '\0');
+        std::span<char> room(memory);
+        std::string rest;
+        std::string reply;
+        ASSERT_TRUE(server_->decrypt_into(bytes, room, rest, reply));
+        EXPECT_EQ(size - room.size(), std::min(size, text.size()));
+        EXPECT_EQ(memory.substr(0, size - room.size()) + rest, text) << size;
+    }
+}
+
 TEST_F(TlsEnds, TakeBytesOneByOne) {
     open();
     ASSERT_TRUE(carry(client_->encrypt("")));
@@ -84,55 +102,6 @@ TEST_F(TlsEnds, DeliverNoChangedBit) {
         EXPECT_FALSE(carry(bytes));
         EXPECT_EQ(at_server_, "");
     }
-}
-
-std::shared_ptr<const wire::Credentials> knows(const std::string& token, const std::string& job, bool encrypts = true) {
-    wire::Credentials credentials = **token_credentials(token, job);
-    credentials.encrypt = encrypts ? credentials.encrypt : nullptr;
-    return std::make_shared<const wire::Credentials>(credentials);
-}
-
-struct Ends {
-    std::optional<wire::HandshakeEnd> dialler;
-    std::optional<wire::HandshakeEnd> answerer;
-    std::string on_the_wire;
-};
-
-Ends shake_hands(std::shared_ptr<const wire::Credentials> first, std::shared_ptr<const wire::Credentials> second) {
-    wire::Handshake dials(Role::kDials, std::move(first), fresh_nonce());
-    wire::Handshake answers(Role::kAnswers, std::move(second), fresh_nonce());
-    Ends ends;
-    for (std::string bytes = dials.greeting().substr(wire::kProvenSessionMagic.size());
-         !bytes.empty() && !ends.answerer && !ends.dialler;) {
-        const wire::HandshakeStep answered = answers.receive(bytes);
-        const wire::HandshakeStep heard = dials.receive(answered.reply);
-        ends = {heard.end, answered.end, ends.on_the_wire + bytes + answered.reply};
-        bytes = heard.reply;
-    }
-    return ends;
-}
-
-TEST(EncryptedHandshake, HidesTheJobId) {
-    const Ends ends = shake_hands(knows("t", "secret plan"), knows("t", "secret plan"));
-    EXPECT_EQ(ends.dialler, wire::HandshakeEnd::kProven);
-    EXPECT_EQ(ends.answerer, wire::HandshakeEnd::kProven);
-    EXPECT_THAT(ends.on_the_wire, Not(HasSubstr("secret plan")));
-}
-
-TEST(EncryptedHandshake, TellsAnotherTokenFromAnotherJob) {
-    const Ends token = shake_hands(knows("t", "j"), knows("u", "j"));
-    EXPECT_EQ(token.dialler, wire::HandshakeEnd::kWrongSecret);
-    EXPECT_EQ(token.answerer, wire::HandshakeEnd::kWrongSecret);
-    const Ends job = shake_hands(knows("t", "j"), knows("t", "k"));
-    EXPECT_EQ(job.dialler, wire::HandshakeEnd::kOtherJob);
-    EXPECT_EQ(job.answerer, wire::HandshakeEnd::kOtherJob);
-}
-
-TEST(EncryptedHandshake, IsNeverGivenUpForAPlainOne) {
-    EXPECT_EQ(shake_hands(knows("t", "j"), knows("t", "j", false)).dialler, wire::HandshakeEnd::kNoHandshake);
-    const Ends ends = shake_hands(knows("t", "", false), knows("t", "secret plan"));
-    EXPECT_EQ(ends.answerer, wire::HandshakeEnd::kNoHandshake);
-    EXPECT_THAT(ends.on_the_wire, Not(HasSubstr("secret plan")));
 }
 
 }  // namespace

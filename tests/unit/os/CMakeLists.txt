@@ -1,5 +1,5 @@
 ddl_unit_test(os_test ALONE
-  SOURCES amd_gpus_test.cpp cpu_quota_test.cpp family_members_test.cpp gpus_test.cpp host_test.cpp oom_test.cpp ports_test.cpp procfs_test.cpp shared_memory_test.cpp signals_test.cpp spool_test.cpp system_facts_test.cpp tcp_sockets_test.cpp terminal_test.cpp wall_clock_test.cpp
+  SOURCES amd_gpus_test.cpp cpu_quota_test.cpp family_members_test.cpp gateways_test.cpp gpus_test.cpp host_test.cpp oom_test.cpp ports_test.cpp procfs_test.cpp shared_memory_test.cpp signals_test.cpp spool_test.cpp system_facts_test.cpp tcp_sockets_test.cpp terminal_test.cpp wall_clock_test.cpp
   LINKS ddl_os ddl_base)
 # Real processes, so of its own: a crash here must not hide the results above.
 ddl_unit_test(os_processes_test ALONE SOURCES by_argument_test.cpp cgroup_test.cpp family_test.cpp inherited_test.cpp leftovers_test.cpp process_test.cpp trial_test.cpp write_all_test.cpp LINKS ddl_os ddl_base)

@@ -133,7 +133,7 @@ Result<RemotePlan> on_hosts(const std::string& text) {
         "/here", "/opt/ddlaunch",
         [](const std::string& /*path*/) { return Result<std::string>("h0 slots=2\nh1 slots=2\nh2 slots=2\n"); },
         [](const std::string& /*program*/) { return true; },
-        [] {
+        [](const std::string& /*path*/) {
             return Result<std::string>("drawn");
         }};
     EXPECT_TRUE(names_hosts(requested));

@@ -38,7 +38,7 @@ Result<RemotePlan> remote(const Words& words, bool pdsh = true,
     Result<RemotePlan> plan = make_remote_plan(
         *requested, machine({}, environment),
         {"/here", "/ddlaunch", read_file, [pdsh](const std::string& program) { return pdsh || program != "pdsh"; },
-         [] { return Result<std::string>("drawn"); },
+         [](const std::string& /*path*/) { return Result<std::string>("drawn"); },
          [](const std::string& /*name*/) {
              return Words{"10.0.0.7"};
          }});

@@ -110,7 +110,7 @@ TEST(Horovod, FillsTheFirstHostsFirst) {
         const Result<RemotePlan> plan =
             make_remote_plan(*requested, with_python(),
                              {"/here", "/ddlaunch", read_file, [](const std::string&) { return true; },
-                              [] {
+                              [](const std::string& /*path*/) {
                                   return Result<std::string>("drawn");
                               }});
         ASSERT_TRUE(plan) << plan.error().message;

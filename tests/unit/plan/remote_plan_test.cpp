@@ -34,7 +34,7 @@ RemoteFacts facts(const std::string& hosts = kTwo, const std::string& variables 
                 return read_one_of({{"hosts", hosts}, {"vars", variables}}, path);
             },
             [](const std::string& program) { return program != "mpirun"; },
-            [] { return Result<std::string>("drawn"); },
+            [](const std::string& /*path*/) { return Result<std::string>("drawn"); },
             [](const std::string& name) {
                 return name == "alias" ? std::vector<std::string>() : std::vector<std::string>{"10.0.0.7"};
             }};
@@ -288,14 +288,14 @@ TEST(RemotePlan, TypedVariablesThatTheAgentsSetAreRefused) {
     EXPECT_THAT(plan.error().message, HasSubstr("--env: RANK " + messages::kVariableIsReserved));
 }
 
-TEST(RemotePlan, WithoutTheMeansForATokenTheJobRunsWithoutOne) {
+TEST(RemotePlan, MakesTheStandardTokenAndDoesNotRunWithoutOne) {
     RemoteFacts poor = facts();
-    poor.draw_token = [] {
-        return Result<std::string>(fail("no library"));
+    poor.make_token = [](const std::string& path) {
+        return Result<std::string>(fail("cannot look for " + path));
     };
-    const Result<RemotePlan> plan = make_remote_plan(with({}), machine(), poor);
-    EXPECT_THAT(hosts_of(plan)[0].environment, ElementsAre(kPython));
-    EXPECT_THAT(plan->notes, ElementsAre(HasSubstr("can join this job: no library")));
+    const Result<RemotePlan> plan = make_remote_plan(with({}), machine({}, {"HOME=/h"}), poor);
+    ASSERT_FALSE(plan);
+    EXPECT_THAT(plan.error().message, HasSubstr("cannot look for /h/.config/ddlaunch/token"));
 }
 
 TEST(RemotePlan, VariablesByPrefixNameAndFile) {

@@ -236,6 +236,14 @@ TEST(SlurmPlan, EndpointThatIsEveryNodesOwnIsRefused) {
     EXPECT_NE(message.find(messages::kEndpointIsLoopback), std::string::npos) << message;
 }
 
+TEST(SlurmPlan, TheLineToTypeHasVariablesButNoSecrets) {
+    Requested typed = request({}, {"train.py", "--hf_token", "hush"});
+    typed.inherited = {{"A", "b", "--env"}, {"DB_PASS", "hush", "--env"}, {"C", "d", "job.conf:1: env"}};
+    const std::string message = refusal(batch_script(), typed);
+    EXPECT_NE(message.find("ddlaunch --env A=b --env 'DB_PASS=***' train.py --hf_token '***'"), std::string::npos)
+        << message;
+}
+
 TEST(SlurmPlan, ShellsOfSeveralNodesGetTheLineToType) {
     const Requested typed = request({{Flag::kMaxRestarts, "2"}, {Flag::kQuiet, "1"}}, {"train.py", "--name", "a b"});
     for (const Environment& shell : {batch_script(), salloc_shell(), interactive_step()}) {

@@ -68,26 +68,68 @@ TEST(Token, ComesFromTheStandardFileIfNoneIsNamed) {
               kSecret);
 }
 
-TEST(Token, MayBeDemandedByTheSite) {
-    const HostFacts by_file = with_standard_file("/etc/ddlaunch/require-token", {"DDLAUNCH_REQUIRE_TOKEN=0"});
-    EXPECT_THAT(error_of(two_nodes(), by_file), HasSubstr("/etc/ddlaunch/require-token: this site requires a token"));
-    EXPECT_TRUE(make_plan(two_nodes("/secret"), by_file));
-    EXPECT_TRUE(make_plan(request({{Flag::kStandalone, "1"}}), by_file)) << "it has no port for other nodes";
-    EXPECT_FALSE(make_plan(two_nodes(), machine({}, {"DDLAUNCH_REQUIRE_TOKEN=yes please"})));
-    EXPECT_TRUE(make_plan(two_nodes(), machine({}, {"DDLAUNCH_REQUIRE_TOKEN=0"})));
+HostFacts with_automatic_file(std::vector<std::string> environment = {}) {
+    environment.emplace_back("HOME=/h");
+    HostFacts host = with_standard_file("/h/.config/ddlaunch/token", std::move(environment));
+    host.read_secret = [](const std::string& /*path*/) {
+        return SecretFile{std::string(kAutomaticMark) + kSecret + "\n"};
+    };
+    return host;
 }
 
-TEST(Token, GivesTheStoreItsKeyAndEncryptsCheckpoints) {
-    const std::string variable = std::string("DDLAUNCH_TOKEN=") + kSecret;
+RendezvousPlan job_of(const Requested& requested, const HostFacts& host) {
+    const Result<LaunchPlan> plan = make_plan(requested, host);
+    EXPECT_TRUE(plan) << plan.error().message;
+    return plan ? plan->rendezvous : RendezvousPlan();
+}
+
+TEST(Token, TheAutomaticMarkIsNoPartOfIt) {
+    EXPECT_EQ(token_of(two_nodes(), with_automatic_file()), kSecret);
+    EXPECT_EQ(token_of(two_nodes("/secret"), with_automatic_file()), kSecret);
+    EXPECT_EQ(token_of(two_nodes(), machine({}, {"DDLAUNCH_TOKEN=" + std::string(kAutomaticMark) + kSecret})), kSecret);
+    EXPECT_FALSE(parse_token(std::string(kAutomaticMark) + "short", "file")) << "the mark adds nothing to the length";
+}
+
+TEST(Token, WithoutAHomeVariableTheAccountsHomeCounts) {
+    HostFacts host = machine();
+    host.home_of_account = [] {
+        return "/account";
+    };
+    EXPECT_EQ(job_of(two_nodes(), host).token_file, "/account/.config/ddlaunch/token");
+}
+
+TEST(Token, AllowsMeetingsOnlyIfTheUserHasNeitherMadeNorNamedIt) {
+    EXPECT_TRUE(job_of(two_nodes(), machine({}, {"HOME=/h"})).allows_meetings) << "the launch will make one";
+    EXPECT_TRUE(job_of(two_nodes(), with_automatic_file()).allows_meetings);
+    EXPECT_FALSE(job_of(two_nodes(), with_standard_file("/h/.config/ddlaunch/token", {"HOME=/h"})).allows_meetings);
+    EXPECT_FALSE(job_of(two_nodes("/secret"), with_automatic_file()).allows_meetings);
+    const std::string variable = "DDLAUNCH_TOKEN=" + std::string(kAutomaticMark) + kSecret;
+    EXPECT_FALSE(job_of(two_nodes(), with_automatic_file({variable})).allows_meetings);
+}
+
+TEST(Token, ASiteThatDemandsItForbidsMeetings) {
+    const HostFacts by_file = with_standard_file("/etc/ddlaunch/require-token", {"DDLAUNCH_REQUIRE_TOKEN=0"});
+    EXPECT_FALSE(job_of(two_nodes(), by_file).allows_meetings);
+    EXPECT_FALSE(job_of(two_nodes(), machine({}, {"DDLAUNCH_REQUIRE_TOKEN=yes please"})).allows_meetings);
+    EXPECT_TRUE(job_of(two_nodes(), machine({}, {"DDLAUNCH_REQUIRE_TOKEN=0"})).allows_meetings);
+}
+
+TEST(Token, GivesTheStoreItsKey) {
     Requested requested = two_nodes();
-    EXPECT_FALSE(make_plan(requested, machine())->encrypts_checkpoints);
-    EXPECT_TRUE(make_plan(requested, machine({}, {variable}))->encrypts_checkpoints);
-    EXPECT_FALSE(make_plan(requested, machine({}, {variable, "DDLAUNCH_CHECKPOINT_KEY="}))->encrypts_checkpoints);
     requested.set(Flag::kStoreTls, {"1", "--store-tls", true});
-    EXPECT_THAT(error_of(requested, machine()), HasSubstr("--store-tls: needs a token to derive its key from"));
-    EXPECT_THAT(error_of(requested, machine({}, {variable, "TORCH_TCPSTORE_TLS_PSK=k"})), HasSubstr("but so does"));
-    EXPECT_EQ(make_plan(requested, machine({}, {variable, "TORCH_TCPSTORE_TLS_REQUIRE=1"}))->worker_store,
-              WorkerStore::kAgent);
+    EXPECT_TRUE(make_plan(requested, machine())) << "the launch will make a token";
+    EXPECT_THAT(error_of(requested, machine({}, {"TORCH_TCPSTORE_TLS_PSK=k"})), HasSubstr("but so does"));
+    EXPECT_EQ(make_plan(requested, machine({}, {"TORCH_TCPSTORE_TLS_REQUIRE=1"}))->worker_store, WorkerStore::kAgent);
+}
+
+TEST(AllowedUsers, AnyOpensTheJobUnlessATokenIsNamedOrDemanded) {
+    Requested requested = two_nodes();
+    requested.set(Flag::kAllowUsers, {"bob", "--allow-users", true});
+    EXPECT_FALSE(job_of(requested, machine()).is_open_to_all);
+    requested.set(Flag::kAllowUsers, {"any", "--allow-users", true});
+    EXPECT_TRUE(job_of(requested, machine()).is_open_to_all);
+    EXPECT_FALSE(job_of(requested, machine({}, {"DDLAUNCH_REQUIRE_TOKEN=1"})).is_open_to_all);
+    EXPECT_FALSE(job_of(requested, machine({}, {std::string("DDLAUNCH_TOKEN=") + kSecret})).is_open_to_all);
 }
 
 TEST(AllowedUsers, AreNamesOrUids) {
@@ -150,6 +192,12 @@ TEST(Token, MungeDoesInAStepOfSlurmsThatHasNone) {
     step.push_back(std::string("DDLAUNCH_TOKEN=") + kSecret);
     EXPECT_FALSE(munge(step));
     EXPECT_FALSE(munge({}));
+}
+
+TEST(Token, ADryRunShowsWhereTheFirstOneWillBeMade) {
+    const HostFacts host = machine({}, {"HOME=/h"});
+    EXPECT_THAT(describe(*make_plan(two_nodes(), host), host),
+                HasSubstr("made at the first launch (from /h/.config/ddlaunch/token)"));
 }
 
 TEST(Token, ADryRunShowsWhereItIsFrom) {

@@ -209,8 +209,6 @@ TEST(TypedJob, ThatMayOutgrowItsStepLetsOtherNodesIn) {
     EXPECT_FALSE(plan.rendezvous.job_id_typed);
     EXPECT_FALSE(plan.rendezvous.munge);
     EXPECT_EQ(plan.rendezvous.scheduler_order, 0);
-    EXPECT_THAT(plan.notes, Contains(HasSubstr("DDLAUNCH_TOKEN")));
-    EXPECT_THAT(plan_of("nnodes=2:4 rdzv-endpoint=n1", srun_task(1)).notes, Not(Contains(HasSubstr("MUNGE"))));
     EXPECT_TRUE(plan_of("nnodes=2:4 rdzv-backend=etcd rdzv-endpoint=e1", srun_task(0)).rendezvous.job_id_typed);
 }
 

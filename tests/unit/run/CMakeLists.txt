@@ -4,6 +4,8 @@ ddl_unit_test(run_test ALONE
           command_test.cpp note_relay_test.cpp record_folder_test.cpp report_test.cpp result_file_test.cpp settings_test.cpp
           stderr_tail_test.cpp stdout_purpose_test.cpp store_host_test.cpp turns_test.cpp views_test.cpp worker_channel_test.cpp worker_stream_test.cpp
   LINKS ddl_run ddl_net ddl_core ddl_plan ddl_wire ddl_os ddl_base nlohmann_json::nlohmann_json)
+# A program of its own, because token_file_test.cpp changes the process's user.
+ddl_unit_test(access_test SOURCES job_access_test.cpp token_file_test.cpp LINKS ddl_run)
 ddl_unit_test(hints_test SOURCES hints_test.cpp LINKS ddl_run)
 ddl_unit_test(disk_job_test SOURCES disk_job_test.cpp part_writer_test.cpp LINKS ddl_run)
 # Real processes, so of its own: a crash here must not hide the results above.

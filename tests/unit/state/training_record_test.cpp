@@ -88,5 +88,18 @@ TEST(TrainingRecord, ArgumentsForPlacementAndSecretsStayOut) {
     EXPECT_NE(comparable_arguments({"--pad-token=a"}, {"8"}), comparable_arguments({"--pad-token=b"}, {"8"}));
 }
 
+TEST(TrainingRecord, HiddenArgumentsAreComparedLikeOthers) {
+    const auto launch = [](const std::string& value) {
+        return Description{.arguments = comparable_arguments({"t.py", "--cache_key", value}, {})};
+    };
+    const Description first = launch("a-20260101-120000");
+    EXPECT_THAT(first.arguments.back(), ::testing::StartsWith("***"));
+    EXPECT_EQ(recorded_description(first), first);
+    EXPECT_FALSE(are_same_arguments(first.arguments, launch("a-20260102-130000").arguments));
+    EXPECT_TRUE(differ_only_in_time_or_job(first, launch("a-20260102-130000")));
+    EXPECT_FALSE(differ_only_in_time_or_job(first, launch("b-20260102-130000")));
+    EXPECT_FALSE(are_same_arguments(launch("a").arguments, launch("b").arguments));
+}
+
 }  // namespace
 }  // namespace ddl::state

@@ -152,6 +152,8 @@ inline std::vector<Message> sample_messages() {
                                    false,
                                    Duration(3),
                                    StepPace{true, true, Duration(4), Duration(5), Duration(6), 7}});
+    all.emplace_back(JobKey{"00ff", Joining::kByPlace});
+    all.emplace_back(KeyRefused{"copy the token", true});
     return all;
 }
 

@@ -301,37 +301,13 @@ TEST(AgentMessage, OfAnotherReleaseIsReadAsFarAsItCanBe) {
     EXPECT_EQ(read_as<Redirect>(framed(R"({"type":"redirect","release":"9.0.0"})")).release, "9.0.0");
 }
 
-TEST(AgentMessage, OfAnAgentThatNamesNoReleaseIsRead) {
+// The hub refuses such an agent, and must know whether it has been in a round.
+TEST(AgentMessage, TheHelloOfAnAgentThatNamesNoReleaseIsRead) {
     const auto newcomer = read_as<Hello>(sent_by_0_6_0("hello"));
     EXPECT_EQ(newcomer.release, "");
     EXPECT_EQ(newcomer.node.name, "h1");
     EXPECT_FALSE(newcomer.knows_a_round());
     EXPECT_TRUE(read_as<Hello>(sent_by_0_6_0("hello_of_member")).knows_a_round());
-    EXPECT_EQ(read_as<Refused>(sent_by_0_6_0("refused")).release, "");
-    const auto redirect = read_as<Redirect>(sent_by_0_6_0("redirect"));
-    EXPECT_EQ(redirect.release, "");
-    EXPECT_TRUE(redirect.terms.names_the_job_of(newcomer.terms));
-}
-
-// Release 0.6.0 requires these keys, and decodes "record" if it is there.
-TEST(AgentMessage, AHelloHasTheKeysThatACoordinatorWithoutAReleaseNeedsToRefuseIt) {
-    Hello hello = sample_hello();
-    hello.record = JobRecord();
-    const nlohmann::json sent = parse_json(text_of(hello));
-    const std::pair<const char*, const char*> kNeeded[] = {
-        {"", "protocol last_group_rank restart_count restart_ages_ns pending promised followed"},
-        {"/terms", "job_id job_id_typed min_nodes max_nodes backend command_digest"},
-        {"/node", "name incarnation workers role requested_rank scheduler_order switches announced_address"},
-        {"/node", "connection_address addresses hub_port candidate"},
-        {"/last", "term counter"},
-        {"/config", "generation voters nodes most"}};
-    for (const auto& [path, keys] : kNeeded) {
-        for (const std::string_view key : split(keys, ' ')) {
-            EXPECT_TRUE(sent.at(nlohmann::json::json_pointer(path)).contains(key)) << path << " " << key;
-        }
-    }
-    EXPECT_EQ(sent.at("protocol").get<int>(), 7);
-    EXPECT_FALSE(sent.contains("record"));
 }
 
 TEST(ReleaseMismatch, NamesBothReleasesAndTheRemedy) {

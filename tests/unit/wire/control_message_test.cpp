@@ -90,10 +90,11 @@ TEST(ControlMessage, TheStatusOfAJobOfTheLastReleaseIsRead) {
     }
 }
 
-TEST(ControlMessage, AStopHasTheColumnsThatAJobOfTheLastReleaseReads) {
-    const std::string text = text_of({Request{StopJob{}, "ann on h0", {"ann", 7}, "job", "secret"}, 1});
-    for (const char* column : {"%!.id=1,", "%!.body=request,", ".request.command=stop,", ".request.by=ann on h0,",
-                               ".request.user.name=ann,", ".request.job_id=job,", ".request.token=secret,"}) {
+// A job of a later release reads these names.
+TEST(ControlMessage, AStopKeepsItsColumns) {
+    const std::string text = text_of({Request{StopJob{}, "ann on h0", "job"}, 1});
+    for (const char* column :
+         {"%!.id=1,", "%!.body=request,", ".request.command=stop,", ".request.by=ann on h0,", ".request.job_id=job,"}) {
         EXPECT_THAT(text, HasSubstr(column));
     }
 }

@@ -1,9 +1,9 @@
 // What a printed value must not give away.
-#include "plan/secrets.hpp"
+#include "base/secrets.hpp"
 
 #include <gtest/gtest.h>
 
-namespace ddl::plan {
+namespace ddl {
 namespace {
 
 TEST(Secrets, AreNotShown) {
@@ -38,19 +38,56 @@ TEST(Secrets, AreHiddenAmongArguments) {
 TEST(Secrets, AreHiddenInAnError) {
     const auto known =
         secrets_among({"DB=pg://me:hush1@db/x", "NO_TOKEN=1", "t.py", "--hub_token", "hush2", "--lr=0.001"});
-    EXPECT_EQ(line_without_secrets("E: hush1, hush2 and 0.001", known), "E: ***, *** and 0.001");
+    EXPECT_EQ(text_without_secrets("E: hush1, hush2 and 0.001", known), "E: ***, *** and 0.001");
     const auto hook = secrets_among({"NOTIFY=https://hooks.example.com/services/hush"});
-    EXPECT_EQ(line_without_secrets("with url: /services/hush (refused)", hook), "with url: *** (refused)");
+    EXPECT_EQ(text_without_secrets("with url: /services/hush (refused)", hook), "with url: *** (refused)");
     for (const char* line :
          {"no https://me:hush@host/a", "https://host/a?sig=hush", "{'api_key': 'a hush'}", "token=hush",
           "Authorization: Basic hush", "sent Bearer hush", "['login', '--token', 'hush']", "wrong password 'hush'",
           "bad hf_hushABCDEFGHIJKLMNOPQRSTUV", "no /hf_hushABCDEFGHIJKLMNOPQRSTUV", "with url: /blob?sv=1&sig=hush"}) {
-        EXPECT_EQ(line_without_secrets(line, {}).find("hush"), std::string::npos) << line;
+        EXPECT_EQ(text_without_secrets(line, {}).find("hush"), std::string::npos) << line;
     }
     for (const char* line :
          {"KeyError: 'api_key'", "Key 'lr' is not in struct", "the token is too long", "Auth::check failed",
           "no file '/hub/0123456789abcdef0123456789abcdef/a.bin'", "hf_hub_download_with_retries()"}) {
-        EXPECT_EQ(line_without_secrets(line, known), line);
+        EXPECT_EQ(text_without_secrets(line, known), line);
+    }
+}
+
+TEST(Secrets, AreHiddenInHooksAndNestedSettings) {
+    EXPECT_EQ(without_secret("DDL_ON_JOB_END", "curl -u me:x host"), "curl ***");
+    EXPECT_EQ(without_secret("--token-file", "job.token"), "job.token");
+    using Arguments = std::vector<std::string>;
+    EXPECT_EQ(
+        without_secrets({"--node-check", "A=b c", "--env=DB_PASS=x", "--token", "-x", "hf_abcdefghijKLMNOPQRSTU"}),
+        (Arguments{"--node-check", "***", "--env=***", "--token", "***", "***"}));
+}
+
+TEST(Secrets, TheWordsAroundThemStay) {
+    const auto known = secrets_among({"PASSWORD=time", "--wandb_key", "0123456789-abcdefghij"});
+    EXPECT_EQ(text_without_secrets("token=hush, timeout\n{'password': 'a b c'}, time, 0123456789-abcdefg", known),
+              "token=***, timeout\n{'password': '***'}, ***, ***");
+    EXPECT_EQ(text_without_secrets("bad 0123456789abcdef0123456789abcdef01234567 (401)", {}), "bad *** (401)");
+}
+
+TEST(Secrets, OrdinaryErrorsStayReadable) {
+    const auto known = secrets_among({"GOOGLE_APPLICATION_CREDENTIALS=/a/b.json", "HF_TOKEN_PATH=/srv/keys/token",
+                                      "--label_key", "label", "--eos_token=</s>", "--token_dim=1024"});
+    for (const char* line : {
+             "KeyError: 'label'",
+             "KeyError: 'key'",
+             "no </s> among 1024 in /a/b.json or /srv/keys/token",
+             "`(tokenizer.pad_token = tokenizer.eos_token e.g.)` or `add_special_tokens({'pad_token': '[PAD]'})`",
+             "SyntaxError: Unexpected token 'else'",
+             "[rank0]:     model = load(name, token=args.hf_token, key=lambda x: x)",
+             "store based barrier on rank: 0, for key: store_based_barrier_key:1 (world_size=2)",
+             "key-value store by key '0', but store->get('0') got error: Connection reset by peer",
+             "error: argument --hf_token: expected one argument",
+             "no module transformers_modules.0123456789abcdef0123456789abcdef01234567.modeling",
+             "revision 0123456789abcdef0123456789abcdef01234567 of /models/hf_Llama-3-8B-Instruct",
+             "the sum 000000000000000000000000000000000000000010 has overflowed",
+         }) {
+        EXPECT_EQ(text_without_secrets(line, known), line);
     }
 }
 
@@ -65,4 +102,4 @@ TEST(Secrets, OthersAre) {
 }
 
 }  // namespace
-}  // namespace ddl::plan
+}  // namespace ddl
