@@ -55,6 +55,8 @@ struct Profile {
     Duration sampled_for{};
     // The thread has been asleep in one call, without waking up, for at least this long.
     Duration still_for{};
+    // No stack of the last samples, which span this time, has shown the thread outside a wait.
+    Duration waiting_for{};
     std::vector<SampledPlace> places{};  // The place with the most samples comes first.
 
     [[nodiscard]] bool has_stacks() const {
@@ -198,6 +200,7 @@ void members(Archive& archive, Profile& v) {
     archive("running", v.running);
     archive("sampled_for_s", v.sampled_for);
     archive("still_for_s", v.still_for);
+    archive("waiting_for_s", v.waiting_for);
     archive("places", v.places);
 }
 

@@ -63,7 +63,8 @@ bool stands_still(const wire::RankStatus& rank, Duration span) {
 // count once an inspection has found the rank spinning for a minute.
 bool works(const wire::RankStatus& rank, Duration span) {
     const bool passes_collectives = rank.profile && rank.profile->waiting > 0 &&
-                                    rank.profile->waiting < rank.profile->with_stack && !stands_still(rank, span);
+                                    rank.profile->waiting < rank.profile->with_stack &&
+                                    rank.profile->waiting_for < span && !stands_still(rank, span);
     const bool polls = rank.activity && rank.activity->spins && rank.activity->idle_for >= kHungAfter;
     return (passes_collectives && !polls) || (rank.activity && rank.activity->since_work < span);
 }

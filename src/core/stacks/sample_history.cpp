@@ -62,6 +62,7 @@ wire::Profile SampleHistory::profile(Instant since, std::size_t stack_bytes) con
     wire::Profile profile;
     StackCounts working;
     StackCounts waiting;
+    bool has_left_wait = false;
     for (auto entry = entries_.rbegin(); entry != entries_.rend() && entry->at >= since; ++entry) {
         ++profile.samples;
         profile.with_stack += shows_program(*entry->stack) ? 1 : 0;
@@ -69,6 +70,8 @@ wire::Profile SampleHistory::profile(Instant since, std::size_t stack_bytes) con
         profile.running += entry->runs ? 1 : 0;
         profile.still_for = entries_.back().at - moved_at_;
         profile.sampled_for = entries_.back().at - entry->at;
+        has_left_wait = has_left_wait || (!entry->waits && shows_program(*entry->stack));
+        profile.waiting_for = has_left_wait ? profile.waiting_for : profile.sampled_for;
         ++(entry->waits ? waiting : working)[*entry->stack];
     }
     add_places(profile, std::move(working), false);

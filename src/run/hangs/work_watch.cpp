@@ -191,15 +191,23 @@ void WorkWatch::sample(Duration window) {
     }
     if (now >= sample_inspection_at_ || is_first_request) {
         sample_inspection_at_ = now + window / 4;
-        next_sample_.start(window / 4, [this] {
-            if (!read_sample() && sampled_->inspections.empty()) {
-                start_inspection(*sampled_, true);
-            }
-        });
+        inspect_sample_when_idle(window / 4);
     }
     sample_end_.start(window + kUntilNextRequest, [this] {
         next_sample_.cancel();
         sampled_.reset();
+    });
+}
+
+// Reads the counters after each `interval`, until a reading shows no work. The workers are inspected then, because a
+// rank that busy-waits counts as busy without that.
+void WorkWatch::inspect_sample_when_idle(Duration interval) {
+    next_sample_.start(interval, [this, interval] {
+        if (read_sample()) {
+            inspect_sample_when_idle(interval);
+        } else if (sampled_->inspections.empty()) {
+            start_inspection(*sampled_, true);
+        }
     });
 }
 

@@ -60,6 +60,7 @@ private:
     };
 
     void read();
+    void inspect_sample_when_idle(Duration interval);
     bool read_sample();  // Returns whether the workers have worked since the last reading.
     void start_inspection(Observation& observation, bool reads_native_stacks);
     void on_inspected(Observation& observation, int local_rank, core::RankWait wait);

@@ -144,6 +144,16 @@ TEST(Diagnosis, AHangNamesWhoDoesNotWait) {
     EXPECT_EQ(verdict({on_gpu, standing(kInLoader)}), "hung 1");
 }
 
+TEST(Diagnosis, AHangMayBeginJustAfterTheFirstSamples) {
+    const auto polling_from = [](unsigned first) {
+        return sampled([=](unsigned i) {
+            return ThreadSample{wire::parse_stack(i < first ? kInLoader : kInBackward).frames, State::kAsleep, i};
+        });
+    };
+    EXPECT_EQ(verdict({polling_from(50), standing(kInLoader)}), "hung 1");
+    EXPECT_EQ(verdict({polling_from(125), standing(kInLoader)}), "slow 1");
+}
+
 TEST(Diagnosis, ARankThatWorksIsNeverHung) {
     wire::RankStatus uploads = standing(kInLoader);
     uploads.activity = {1s, 1s};
