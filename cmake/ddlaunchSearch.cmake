@@ -171,8 +171,12 @@ endfunction()
 function(_ddlaunch_search_cuda)
   set(target_folder targets/${CMAKE_SYSTEM_PROCESSOR}-linux)
   if(NOT headers)
-    _ddlaunch_find(headers path cuda_runtime_api.h ${ARGN}
+    # PyTorch's wheels have cuda_runtime_api.h, but not the folder crt, whose headers it includes.
+    _ddlaunch_find(headers path crt/host_defines.h ${ARGN}
                    PATH_SUFFIXES include cu13/include ${target_folder}/include targets/sbsa-linux/include)
+    if(NOT EXISTS "${headers}/cuda_runtime_api.h")
+      return()
+    endif()
   endif()
   if(NOT library)
     _ddlaunch_find(library library NAMES cudart libcudart.so.13 libcudart.so.12 cudart_static NAMES_PER_DIR ${ARGN}

@@ -17,6 +17,7 @@
 #include "os/terminal.hpp"
 #include "plan/dry_run.hpp"
 #include "plan/hosts/remote_plan.hpp"
+#include "plan/launchers/launcher_line.hpp"
 #include "plan/make_plan.hpp"
 #include "plan/schedulers/platform_table.hpp"
 #include "run/launch.hpp"
@@ -51,8 +52,16 @@ int perform(const auto& subcommand, commands::Orders& orders) {
 int perform(const cli::Launch& command, commands::Orders& orders) {
     plan::HostFacts facts = run::host_facts(orders.words.front());
     facts.by_starter = static_cast<bool>(orders.lifeline);
-    if (plan::names_hosts(command.requested)) {
+    if (plan::names_hosts(command.requested) && !orders.step_options) {
         return commands::start_hosts(command.requested, facts, command.dry_run);
+    }
+    orders.words.front() = os::own_program();
+    const auto step = plan::plan_own_step(command.requested, orders.step_options, orders.words, facts);
+    if (!step) {
+        return commands::complain(step.error());
+    }
+    if (step->has_value()) {
+        return commands::run_own_step(**step, facts, command.dry_run);
     }
     Result<plan::LaunchPlan> plan = plan::make_plan(command.requested, facts);
     if (plan) {
@@ -73,6 +82,22 @@ int perform(const cli::Launch& command, commands::Orders& orders) {
                            : run::launch(*plan, std::move(orders.lifeline));
 }
 
+// Takes what is not for ddlaunch's parser out of the command line: variables, and the options of srun or mpirun.
+Result<commands::Orders> without_foreign_args(commands::Orders orders) {
+    for (const auto& [name, value] : cli::take_assignments(orders.words)) {
+        ::setenv(name.c_str(), value.c_str(), 1);  // as if they had stood in front of ddlaunch
+    }
+    if (std::getenv("SLURM_JOB_ID") != nullptr && !plan::launcher_of_file(orders.words.front()) &&
+        plan::is_in_allocation(run::host_facts(orders.words.front()))) {
+        const auto options = plan::take_step_options(orders.words);
+        if (!options) {
+            return unexpected(options.error());
+        }
+        orders.step_options = *options;
+    }
+    return orders;
+}
+
 }  // namespace
 
 int main(int argc, char** argv) {
@@ -83,9 +108,7 @@ int main(int argc, char** argv) {
     os::repair_inherited_state();
     Result<commands::Orders> orders = commands::take_orders({argv, argv + argc});
     if (orders) {
-        for (const auto& [name, value] : cli::take_assignments(orders->words)) {
-            ::setenv(name.c_str(), value.c_str(), 1);  // as if they had stood in front of ddlaunch
-        }
+        orders = without_foreign_args(std::move(*orders));
     }
     const auto command =
         orders ? cli::parse(orders->words, os::environment(), run::yaml_module) : unexpected(orders.error());

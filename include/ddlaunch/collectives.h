@@ -3,6 +3,9 @@
  * The calls span all ranks of the job, and inside ddl_run_elastic() those of the current round. They need no set-up:
  * the first one connects to the store. All ranks make the same calls in the same order, from one thread at a time.
  *
+ * With the timeout DDL_DEFAULT, a call in a worker of ddlaunch waits as long as MPI's would (up to 20 days), because
+ * ddlaunch itself reports a job that hangs. Under another launcher, DDL_DEFAULT stands for 300 s.
+ *
  * A call returns when every rank has made it. A failed call leaves its output unchanged, and ddl_last_error() returns
  * the reason. After DDL_TIMEOUT that text names the missing ranks, and the call may be repeated. DDL_INVALID means that
  * the ranks made different calls or that an argument is wrong. DDL_CONNECTION means that the store is gone or that the

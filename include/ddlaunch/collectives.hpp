@@ -4,8 +4,8 @@
 //   const std::vector<std::string> hosts = ddlaunch::all_gather(host);
 //   loss = ddlaunch::all_reduce(loss, ddlaunch::Reduction::kSum);
 //
-// collectives.h describes the rules and the size limit. Where a C function there returns an error status, the call here
-// throws StoreError with the corresponding code. The calls may also throw EnvironmentError, as
+// collectives.h describes the rules, the default timeout and the size limit. Where a C function there returns an error
+// status, the call here throws StoreError with the corresponding code. The calls may also throw EnvironmentError, as
 // World::from_environment() does. A value is a plain value, or a vector, array, string or span of plain values.
 #pragma once
 

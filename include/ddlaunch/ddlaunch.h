@@ -1,9 +1,9 @@
 /* The worker library for C (C99): the same as the C++ headers, which say more.
  *
- * Every call blocks at most its time limit in milliseconds; DDL_DEFAULT stands for 300 s. Nothing throws; nothing but
- * ddl_report_error() and ddl_exit_on_error() writes to a terminal. A function that can fail returns a ddl_status; the
- * text of a store's last error is ddl_store_error(). Threads: as in the C++ headers; the calls on one store take turns,
- * but its error text belongs to whoever called last.
+ * Every call blocks at most its time limit in milliseconds; DDL_DEFAULT stands for 300 s, except in collectives.h.
+ * Nothing throws; nothing but ddl_report_error() and ddl_exit_on_error() writes to a terminal. A function that can fail
+ * returns a ddl_status; the text of a store's last error is ddl_store_error(). Threads: as in the C++ headers; the
+ * calls on one store take turns, but its error text belongs to whoever called last.
  *
  * A NULL where something is needed is DDL_INVALID, and the text names it; a function that returns a pointer returns
  * NULL then, and one that returns nothing does nothing.

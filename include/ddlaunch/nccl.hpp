@@ -39,6 +39,7 @@ struct Options {
     // To make the communicator, and later for call() and close().
     std::chrono::milliseconds timeout = std::chrono::minutes(5);
     // -1: the device of the local rank, or the only one that this rank sees, as under srun --gpus-per-task=1.
+    // Under ddlaunch --gpus-per-worker, it is the first of the rank's own devices.
     int device = -1;
     // Fewer devices than local ranks: share them in turn instead of an error. NCCL takes several ranks on one device
     // only from 2.30 on, with NCCL_MULTI_RANK_GPU_ENABLE=1 and NCCL_NVLS_ENABLE=0. For more than two ranks, also lower
@@ -163,7 +164,8 @@ template <typename Id = ncclUniqueId>
 // each device may use its Communicator, or one thread all of them, between ncclGroupStart and ncclGroupEnd.
 //
 // `devices` has `count` numbers. Without it they are consecutive, from options.device or else from local rank * count;
-// a process that sees only `count` devices takes those. A process without colour gets an empty vector.
+// a process that sees only `count` devices takes those. With ddlaunch --gpus-per-worker=count, each process sees only
+// its own devices, and --bind keeps it near them. A process without colour gets an empty vector.
 //
 // It replaces ncclCommInitAll, or the exchange of the id and the loop around ncclCommInitRank. For eight GPUs, start
 // one process with a count of 8, or two with 4. Checkpoints, the store and ddl_barrier() count processes, so call them

@@ -15,6 +15,10 @@
 
 namespace ddl {
 
+// A worker finds this variable set if it has an agent to itself, whatever LOCAL_WORLD_SIZE says. That is so in a step
+// with several tasks on a node.
+inline constexpr const char* kOwnAgentVariable = "DDLAUNCH_OWN_AGENT";
+
 // Is it the number of a step that srun started? Slurm's own (batch scripts, interactive shells of salloc) are not.
 [[nodiscard]] bool is_slurm_step(std::string_view step_id);
 

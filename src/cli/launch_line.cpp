@@ -14,6 +14,7 @@
 #include "cli/help.hpp"
 #include "cli/version.hpp"
 #include "plan/config/config_file.hpp"
+#include "plan/config/home_and_variables.hpp"
 #include "plan/flags/compatibility.hpp"
 #include "plan/flags/typed_command.hpp"
 #include "plan/flags/typed_flag.hpp"
@@ -68,7 +69,7 @@ Result<void> add_config_file(plan::Requested& requested, const std::vector<std::
     if (!named || named->text.empty()) {
         return {};
     }
-    const std::string path = named->text;
+    const std::string path = plan::with_home(named->text, plan::lookup(environment, "HOME").value);
     const Result<std::string> text = read_small_file(path);
     return text ? plan::add_config(requested, *text, path, environment)
                 : fail(named->origin + ": " + text.error().message);
@@ -80,6 +81,9 @@ Result<Command> completed(plan::Requested requested, const std::vector<std::stri
     Result<void> added = add_variables(requested, variables);
     if (added) {
         added = add_config_file(requested, environment);
+    }
+    if (added) {
+        added = plan::expand_paths(requested, environment);
     }
     if (!added) {
         return unexpected(requested.lost_value.value_or(added.error()));

@@ -23,6 +23,7 @@
 #include "cli/ray_words.hpp"
 #include "cli/reference.hpp"
 #include "plan/config/config_questions.hpp"
+#include "plan/config/home_and_variables.hpp"
 #include "plan/flags/flag_words.hpp"
 #include "plan/flags/grammar.hpp"
 #include "plan/host_facts.hpp"
@@ -271,7 +272,13 @@ void declare(CLI::App& app, HelpArgs& args) {
     app.add_flag("--markdown", args.markdown, "Print the full reference as Markdown");
 }
 
-std::optional<Result<Command>> read_into(auto& args, const std::vector<std::string>& words, const std::string& name) {
+std::optional<Result<Command>> read_into(auto& args, std::vector<std::string> words, const std::string& name) {
+    const char* const home = std::getenv("HOME");
+    for (std::string& word : words) {
+        if (const std::size_t equals = word.find('='); word.starts_with("--") && equals != std::string::npos) {
+            word = word.substr(0, equals + 1) + plan::with_home(word.substr(equals + 1), home == nullptr ? "" : home);
+        }
+    }
     CLI::App app;
     declare(app, args);
     return read_by(app, words, name);
@@ -394,8 +401,8 @@ Result<Command> parse_node_test(const std::vector<std::string>& words, const std
         return command;
     }
     plan::Requested& requested = launch->requested;
-    for (const plan::Flag flag :
-         {plan::Flag::kWorkerStore, plan::Flag::kWorkerVariables, plan::Flag::kModule, plan::Flag::kRunPath}) {
+    for (const plan::Flag flag : {plan::Flag::kWorkerStore, plan::Flag::kWorkerVariables, plan::Flag::kModule,
+                                  plan::Flag::kRunPath, plan::Flag::kGpusPerWorker}) {
         if (requested.is_typed(flag)) {
             return fail("test: " + plan::spelling(flag) + ": does not apply to the built-in workers; leave it out");
         }
@@ -405,6 +412,7 @@ Result<Command> parse_node_test(const std::vector<std::string>& words, const std
             requested.set(flag, {text, "ddlaunch test", true});
         }
     }
+    requested.unset(plan::Flag::kGpusPerWorker);  // A worker tests one GPU.
     requested.set(plan::Flag::kWorkerStore, {"agent", "ddlaunch test", true});
     requested.set(plan::Flag::kWorkerVariables, {"torchrun", "ddlaunch test", true});
     requested.set(plan::Flag::kModule, {"0", "ddlaunch test", true});
@@ -536,8 +544,10 @@ Result<Command> parse_help(const std::vector<std::string>& words) {
 std::string take_command(std::vector<std::string>& words) {
     constexpr std::array<std::string_view, 9> kCommands = {"ray",  kRayNode, "store",         "config", "env",
                                                            "test", "run",    kSelfTestWorker, "launch"};
+    // `ddlaunch env` takes no argument, so `ddlaunch env ./train` means the program env.
+    const bool runs_env = words.size() > 1 && words[0] == "env" && words[1] != "-h" && !words[1].starts_with("--");
     const bool command =
-        !words.empty() && std::find(kCommands.begin(), kCommands.end(), words.front()) != kCommands.end();
+        !words.empty() && !runs_env && std::find(kCommands.begin(), kCommands.end(), words.front()) != kCommands.end();
     const std::string first = command ? words.front() : "";
     if (command) {
         words.erase(words.begin());

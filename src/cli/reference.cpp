@@ -48,7 +48,8 @@ constexpr std::string_view kConfigRules =
     R"(`--config FILE` or `DDL_CONFIG` names a file of flags. An empty `--config=` overrides the variable.
 
 - Each line is `flag: value`, such as `max-restarts: 3/1h`. Use the flag's full name, in any letter case.
-- Switches take `yes` or `no`. Nothing is expanded but `${ddlaunch.NAME}` in `env:`.
+- Switches take `yes` or `no`.
+- In a path and in `env:`, a leading `~/` means your home folder, and `$NAME` or `${NAME}` a variable of your shell, if that variable is set. In `env:`, single quotes keep the text as it is. `env:` also takes `${ddlaunch.NAME}`.
 - `#` starts a comment at the beginning of a line or after a space, except inside quotes.
 - An unknown name, a repeated name or a bad value gives exit code 2, with the file and line.
 - `env: NAME=VALUE` sets a variable for the workers, unless your shell sets it, and may be repeated. Quotes go after the `=`.

@@ -43,11 +43,16 @@ bool is_end_of_whole_job(JobRecord& job) {
     return job["coordinator"] == "true" || job["max_nodes"] == "1";
 }
 
+// A program may also answer Slurm's advance signal with the exit code 0.
+bool has_finished(JobRecord& job) {
+    return job["exit_code"] == "0" && job["stopped_by"].empty();
+}
+
 std::string recorded_outcome(JobRecord& job) {
     if (job["exit_code"].empty()) {
         return "started, and has no result";
     }
-    if (job["exit_code"] == "0") {
+    if (has_finished(job)) {
         return "finished with exit code 0";
     }
     if (!is_end_of_whole_job(job)) {
@@ -101,8 +106,10 @@ std::string how_to_go_on(JobRecord& job) {
     }
     std::string text =
         is_end_of_whole_job(job) ? "" : "this node cannot tell if the other nodes have ended too; if they have, ";
-    if (job["stopped_by"].empty()) {
+    if (job["stopped_by"].empty() || !job["error"].empty() || !job["place"].empty()) {
         text += "fix the cause (see the job's stderr), and ";
+    } else if (job["hung"] == "true") {
+        text += "fix the cause of the hang or pass --hang-timeout=auto, and ";
     } else if (has_lost_steps_to_write_error(job)) {
         text += "see that snapshots can be written, and ";
     }
@@ -124,6 +131,9 @@ std::string launch_details(JobRecord& job, TerminalStyle style) {
     };
     add("error      ", job["error"], kBoldRed);
     add("place      ", job["place"]);
+    add("core dump  ", job["core_dump"]);
+    add("stalled    ", job["stall"], job["hung"] == "true" ? kBoldRed : "");
+    add("where      ", job["stall_place"]);
     add("why        ", job["why"]);
     add("program    ", recorded_program(job));
     add(job["exit_code"].empty() ? "started    " : "ended      ", recorded_time(job));
@@ -136,7 +146,7 @@ std::string launch_details(JobRecord& job, TerminalStyle style) {
     }
     add("log        ", job["log_file"]);
     add("directory  ", job["directory"]);
-    add("next       ", job["exit_code"] == "0" ? "" : how_to_go_on(job));
+    add("next       ", has_finished(job) ? "" : how_to_go_on(job));
     return text;
 }
 
@@ -144,9 +154,10 @@ std::string launch_list(std::span<JobRecord> jobs, std::size_t most, TerminalSty
     std::string list;
     for (JobRecord& job : jobs.first(std::min(most, jobs.size()))) {
         const std::string minute = recorded_time(job).substr(0, std::string_view("2026-01-31 23:59").size());
-        list += labelled_row("  " + run::plain_text(minute) + "  ",
-                             run::filled("{} ({}) {}", {job["job_id"], recorded_program(job), recorded_outcome(job)}),
-                             style);
+        const char* const hang = job["hung"] == "true" ? " after a hang" : "";
+        list += labelled_row(
+            "  " + run::plain_text(minute) + "  ",
+            run::filled("{} ({}) {}{}", {job["job_id"], recorded_program(job), recorded_outcome(job), hang}), style);
     }
     return list + (jobs.size() > most ? run::filled("  and {} more\n", {jobs.size() - most}) : "");
 }

@@ -9,6 +9,7 @@
 #include "base/result.hpp"
 #include "plan/flags/requested.hpp"
 #include "plan/host_facts.hpp"
+#include "plan/schedulers/own_step.hpp"
 #include "plan/subcommands.hpp"
 
 namespace ddl::commands {
@@ -29,6 +30,9 @@ namespace ddl::commands {
 // `ddlaunch --hostfile …`: starts an agent on each host and stays until all have ended; returns the process's exit
 // code. With `dry_run`, prints what would be done.
 [[nodiscard]] int start_hosts(const plan::Requested& requested, const plan::HostFacts& host, bool dry_run);
+
+// ddlaunch in place of srun: runs the step and returns srun's exit code. With `dry_run`, prints srun's command line.
+[[nodiscard]] int run_own_step(const plan::OwnStep& step, const plan::HostFacts& host, bool dry_run);
 
 // Also for main: a text for stdout, and the one line for stderr that goes with exit code 2.
 [[nodiscard]] int print(const std::string& text);

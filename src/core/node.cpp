@@ -62,6 +62,10 @@ std::optional<PeerId> Node::member_at(const std::string& address) const {
     return coordinator_ ? coordinator_->member_at(address) : std::nullopt;
 }
 
+std::optional<Stall> Node::stall() const {
+    return coordinator_ ? coordinator_->stall() : std::nullopt;
+}
+
 Generation Node::coordinated_round() const {
     return coordinator_ && coordinator_->standing().opened ? coordinator_->round_in_progress().generation
                                                            : Generation{};

@@ -25,6 +25,7 @@
 #include "core/live/chronicle.hpp"
 #include "core/node_events.hpp"
 #include "core/rounds/coordinator_events.hpp"
+#include "core/rounds/job.hpp"
 #include "core/rounds/overview.hpp"
 
 namespace ddl::core {
@@ -53,6 +54,8 @@ public:
     [[nodiscard]] std::optional<PeerId> member_at(const std::string& address) const;  // likewise
     // Returns the round that the coordinator here has opened, or {0,0} if it has none in progress.
     [[nodiscard]] Generation coordinated_round() const;
+    // Returns the stall that the coordinator here knows of, if any.
+    [[nodiscard]] std::optional<Stall> stall() const;
     [[nodiscard]] wire::JobAccount account(Instant now) const {  // as this node knows it
         return agent_.account(now);
     }

@@ -2,11 +2,13 @@
 // the agent's log, and it records a crash before the process dies.
 //
 // The program must not be able to notice the shim. The shim removes itself from the environment at once, so children do
-// not inherit it, except from a shell or a wrapper that runs the real program. Its signal handler takes the place of
-// SIG_DFL, and is reported as SIG_DFL. It holds no descriptor, starts no thread, and uses no C++ runtime.
+// not inherit it, except from a shell or a tool that runs the real program (stacks/shim_passing.hpp). Its signal
+// handler takes the place of SIG_DFL, and is reported as SIG_DFL. It holds no descriptor, starts no thread, and uses no
+// C++ runtime.
 #include <alloca.h>
 #include <dlfcn.h>
 #include <pthread.h>
+#include <spawn.h>
 #include <stdio_ext.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
@@ -17,9 +19,11 @@
 #include <cerrno>
 #include <cstddef>
 #include <cstdlib>
+#include <ctime>
+#include <tuple>
 
 #include "stacks/crash_record.hpp"
-#include "stacks/shim_target.hpp"
+#include "stacks/shim_passing.hpp"
 
 #define DDL_EXPORT extern "C" __attribute__((visibility("default")))
 
@@ -35,8 +39,10 @@ struct Shim {
     pid_t pid = 0;  // the process whose crashes are caught, or 0 if none are
     std::array<char, 64> record_path{};
     ino_t record_inode = 0;
-    // The environment entry for kShimVariable that a wrapper passes on to its programs. Empty in other processes.
-    std::array<char, 128> variable{};
+    timespec started_at{};
+    long agent = 0;  // This is the agent's pid, or 0 if no agent has loaded the shim.
+    long record = -1;
+    ShimCarrier carrier;
     const char* path = nullptr;
     std::atomic<bool> is_crashing = false;
     FILE* out = nullptr;  // the stdout stream with which the program started
@@ -63,16 +69,28 @@ int real_sigaction(int number, const SignalAction* action, SignalAction* old) {
 
 // ---- crashes ----------------------------------------------------------------------------------------------------
 
+// Whether the process only passes on the death of its child. perf, strace and timeout then send themselves the signal
+// that has killed the child, and the child's record must stay.
+bool repeats_recorded_crash(const siginfo_t& signal, const timespec& recorded_at) {
+    CrashRecord record;
+    const int file = ::open(shim.record_path.data(), O_RDONLY | O_CLOEXEC);
+    return signal.si_code <= 0 && signal.si_pid == shim.pid && shim_detail::read_at(file, 0, record) &&
+           record.signal == signal.si_signo &&
+           std::tie(recorded_at.tv_sec, recorded_at.tv_nsec) >=
+               std::tie(shim.started_at.tv_sec, shim.started_at.tv_nsec);
+}
+
 // Writes the crash record into the agent's file. The inode is checked first, because the agent may have closed that
 // descriptor and reused its number for another file.
-void record_crash(pid_t thread, const ucontext_t& context) {
+void record_crash(pid_t thread, const siginfo_t& signal, const ucontext_t& context) {
     struct stat info {};
-    if (::stat(shim.record_path.data(), &info) != 0 || info.st_ino != shim.record_inode) {
+    if (::stat(shim.record_path.data(), &info) != 0 || info.st_ino != shim.record_inode ||
+        repeats_recorded_crash(signal, info.st_mtim)) {
         return;
     }
     const int file = ::open(shim.record_path.data(), O_WRONLY | O_TRUNC | O_CLOEXEC);
     if (file >= 0) {
-        write_crash_record(file, {shim.pid, thread, registers_of(context.uc_mcontext)},
+        write_crash_record(file, {shim.pid, thread, registers_of(context.uc_mcontext), signal.si_signo},
                            ::open("/proc/thread-self/maps", O_RDONLY | O_CLOEXEC), [file](std::uint64_t page) {
                                return ::syscall(SYS_write, file, page, kCrashPageBytes) == kCrashPageBytes;
                            });
@@ -116,7 +134,7 @@ void on_crash(int number, siginfo_t* info, void* context) {
         if (shim.is_crashing.exchange(true)) {
             wait_for_crash();
         }
-        record_crash(thread, first_context(*static_cast<ucontext_t*>(context), *info));
+        record_crash(thread, *info, first_context(*static_cast<ucontext_t*>(context), *info));
     }
     const SignalAction standard{};
     real_sigaction(number, &standard, nullptr);
@@ -264,27 +282,44 @@ void leave_preload_list() {
     }
 }
 
-bool is_wrapper(std::string_view program) {
-    constexpr auto kWrappers = std::to_array<std::string_view>(
-        {"sh", "bash", "dash", "ksh", "zsh", "env", "nice", "ionice", "chrt", "nohup", "setsid", "stdbuf", "taskset",
-         "numactl", "time", "timeout", "flock", "prlimit", "setarch"});
-    return std::ranges::count(kWrappers, program) > 0;
+// Returns the inode of the stdout that leads to the log, for a program that is about to be executed. A tool's helper
+// may have put a pipe in between, as nsys does to copy the program's output into its report.
+ino_t log_inode_behind_helper() {
+    std::array<char, 32> tools_stdout{};
+    std::snprintf(tools_stdout.data(), tools_stdout.size(), "/proc/%d/fd/1", shim.carrier.tool);
+    struct stat tools {};
+    struct stat own {};
+    const bool is_relayed = shim.carrier.is_helper && ::fstat(STDOUT_FILENO, &own) == 0 && S_ISFIFO(own.st_mode) &&
+                            ::stat(tools_stdout.data(), &tools) == 0 && tools.st_ino == shim.log_inode &&
+                            !is_shell(program_invocation_short_name);
+    return is_relayed ? own.st_ino : shim.log_inode;
 }
 
-// Calls `exec` with the environment for `program`. In a wrapper, the shim is added to that environment if the program
-// can load it.
-int exec_with_shim(const char* program, const char* folders, char* const* environment, const auto& exec) {
-    if (shim.variable[0] == '\0' || environment == nullptr ||
-        shim_target_in_path(program, folders) != ShimTarget::kLoadsIt) {
+// Calls `exec` with the environment for `program`, to which the shim is added if the program is to get it. `name_rule`
+// says whether a name without a slash is looked up in PATH.
+int exec_with_shim(const char* program, NameRule name_rule, char* const* arguments, char* const* environment,
+                   const auto& exec) {
+    if (shim.agent == 0 || environment == nullptr || environ == nullptr) {
         return exec(environment);
     }
+    const char* const path = *find_variable(environ, "PATH=");
+    const char* const folders = path == nullptr ? nullptr : std::strchr(path, '=') + 1;
+    const ShimRole role = role_of(program, name_rule, arguments, folders, shim.carrier);
+    if (role == ShimRole::kNone || ::access(shim.path, R_OK) != 0) {
+        return exec(environment);
+    }
+    const bool is_helper = role == ShimRole::kHelper;
+    std::array<char, 128> variable{};
+    std::snprintf(variable.data(), variable.size(), "%s=%ld %ld %lu %lu %d", kShimVariable, shim.agent,
+                  role == ShimRole::kEmulated ? -1 : shim.record, shim.record_inode,
+                  is_helper ? shim.log_inode : log_inode_behind_helper(), is_helper ? shim.carrier.tool : 0);
     std::size_t count = 0;
     while (environment[count] != nullptr) {
         ++count;
     }
     auto** const copy = static_cast<char**>(alloca((count + 3) * sizeof(char*)));
     std::fill_n(std::copy_n(environment, count, copy + 1), 2, nullptr);
-    copy[0] = shim.variable.data();
+    copy[0] = variable.data();
     char** const entry = find_variable(copy, kPreload);
     const char* const others = *entry == nullptr ? kPreload.data() : *entry;
     const std::size_t size = std::strlen(others) + std::strlen(shim.path) + 2;
@@ -294,7 +329,7 @@ int exec_with_shim(const char* program, const char* folders, char* const* enviro
     return exec(copy);
 }
 
-__attribute__((constructor)) void start() {
+__attribute__((constructor)) void start(int /*count*/, char** arguments) {
     char** const entry = find_variable(environ, kShimVariable);
     Dl_info self{};
     if (*entry == nullptr || ::dladdr(&shim, &self) == 0) {
@@ -302,33 +337,33 @@ __attribute__((constructor)) void start() {
     }
     const int error = errno;
     char* numbers = *entry + sizeof kShimVariable;
-    const long agent = std::strtol(numbers, &numbers, 10);
-    const long record = std::strtol(numbers, &numbers, 10);
+    shim.agent = std::strtol(numbers, &numbers, 10);
+    shim.record = std::strtol(numbers, &numbers, 10);
     shim.record_inode = std::strtoul(numbers, &numbers, 10);
     shim.log_inode = std::strtoul(numbers, &numbers, 10);
+    const auto tool = static_cast<pid_t>(std::strtol(numbers, &numbers, 10));
+    shim.carrier = {tool != 0 ? tool : ::getpid(), tool != 0, arguments, root_folder()};
     shim.path = self.dli_fname;
     remove_variable(entry);
     leave_preload_list();
 
-    // dup2 and dup3 are looked up now, because dlsym() is unsafe after a vfork and in a signal handler.
+    // These functions are looked up now, because dlsym() is unsafe after a vfork and in a signal handler.
     next<&::dup2>("dup2");
     next<&::dup3>("dup3");
-    if (*find_variable(environ, "_STDBUF_O=") == nullptr) {
+    next<&::execve>("execve");
+    next<&::execvpe>("execvpe");
+    if (!shim.carrier.is_helper && *find_variable(environ, "_STDBUF_O=") == nullptr) {
         begin_to_follow_stdout();
     }
-    if (is_wrapper(program_invocation_short_name)) {
-        next<&::execve>("execve");  // look these up now, because dlsym() is unsafe after a vfork
-        next<&::execvpe>("execvpe");
-        std::snprintf(shim.variable.data(), shim.variable.size(), "%s=%ld %ld %lu %lu", kShimVariable, agent, record,
-                      shim.record_inode, shim.log_inode);
-    } else if (record >= 0) {
-        std::snprintf(shim.record_path.data(), shim.record_path.size(), "/proc/%ld/fd/%ld", agent, record);
+    if (!shim.carrier.is_helper && shim.record >= 0) {
+        ::clock_gettime(CLOCK_REALTIME_COARSE, &shim.started_at);  // This is the clock of the files' times.
+        std::snprintf(shim.record_path.data(), shim.record_path.size(), "/proc/%ld/fd/%ld", shim.agent, shim.record);
         shim.pid = ::getpid();
         add_signal_stack();
         std::ranges::for_each(kCrashSignals, catch_if_default);
     }
     // Let the agent's descendants trace this process. Yama allows only ancestors, and the stack reader is not one.
-    ::prctl(PR_SET_PTRACER, agent);
+    ::prctl(PR_SET_PTRACER, shim.agent);
     errno = error;
 }
 
@@ -390,17 +425,35 @@ DDL_EXPORT void setlinebuf(FILE* stream) noexcept {
 }
 
 DDL_EXPORT int execve(const char* path, char* const* arguments, char* const* environment) noexcept {
-    return exec_with_shim(path, ".", environment,
+    return exec_with_shim(path, NameRule::kAsPath, arguments, environment,
                           [=](char* const* given) { return next<&::execve>("execve")(path, arguments, given); });
 }
 
-DDL_EXPORT int execvp(const char* name, char* const* arguments) noexcept {
-    if (shim.variable[0] == '\0' || environ == nullptr) {
-        return next<&::execvp>("execvp")(name, arguments);
-    }
-    const char* const folders = *find_variable(environ, "PATH=");
-    return exec_with_shim(name, folders == nullptr ? nullptr : std::strchr(folders, '=') + 1, environ,
+DDL_EXPORT int execvpe(const char* name, char* const* arguments, char* const* environment) noexcept {
+    return exec_with_shim(name, NameRule::kSearch, arguments, environment,
                           [=](char* const* given) { return next<&::execvpe>("execvpe")(name, arguments, given); });
+}
+
+DDL_EXPORT int execv(const char* path, char* const* arguments) noexcept {
+    return execve(path, arguments, environ);
+}
+
+DDL_EXPORT int execvp(const char* name, char* const* arguments) noexcept {
+    return execvpe(name, arguments, environ);
+}
+
+DDL_EXPORT int posix_spawn(pid_t* pid, const char* path, const posix_spawn_file_actions_t* actions,
+                           const posix_spawnattr_t* attributes, char* const* arguments, char* const* environment) {
+    return exec_with_shim(path, NameRule::kAsPath, arguments, environment, [=](char* const* given) {
+        return next<&::posix_spawn>("posix_spawn")(pid, path, actions, attributes, arguments, given);
+    });
+}
+
+DDL_EXPORT int posix_spawnp(pid_t* pid, const char* name, const posix_spawn_file_actions_t* actions,
+                            const posix_spawnattr_t* attributes, char* const* arguments, char* const* environment) {
+    return exec_with_shim(name, NameRule::kSearch, arguments, environment, [=](char* const* given) {
+        return next<&::posix_spawnp>("posix_spawnp")(pid, name, actions, attributes, arguments, given);
+    });
 }
 
 }  // namespace ddl::stacks

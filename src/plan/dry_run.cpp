@@ -157,8 +157,14 @@ std::string memory_text(const WorkerPlacement& placement) {
 std::string describe_placement(const LaunchPlan& plan, int local_rank) {
     const auto index = static_cast<std::size_t>(local_rank);
     std::string text;
-    if (!plan.devices.empty()) {
-        text += "  device " + plan.devices[index % plan.devices.size()] + "\n";
+    // Tasks that see the same GPUs divide them by their local ranks. The list is empty if Slurm has divided them.
+    const auto share = plan.task && !plan.task->has_own_gpus ? static_cast<std::size_t>(plan.task->local_rank) : index;
+    const std::ptrdiff_t each = plan.gpus_per_worker;
+    const std::ptrdiff_t end = static_cast<std::ptrdiff_t>(share + 1) * each;
+    if (each > 1 && end <= std::ssize(plan.devices)) {
+        text += "  devices " + join({plan.devices.begin() + end - each, plan.devices.begin() + end}, ", ") + "\n";
+    } else if (each <= 1 && !plan.devices.empty()) {
+        text += "  device " + plan.devices[share % plan.devices.size()] + "\n";
     }
     if (index < plan.placements.size()) {
         const WorkerPlacement& placement = plan.placements[index];

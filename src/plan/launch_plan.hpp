@@ -103,6 +103,22 @@ struct RendezvousPlan {
     bool is_told_by_platform = false;  // nobody has typed the endpoint
     std::string inference;             // nobody has typed the nodes: which variables say them, and how to run alone
     std::string shared_node;           // advice for a port error, if the scheduler has several tasks on this node
+    std::string first_node;            // of a platform that has started all nodes, if the user has typed the endpoint
+};
+
+// The place of a Slurm task whose agent runs only this task's worker. A worker has its task's CPUs and GPUs only if it
+// descends from that task. So each task is an agent, and the rest of the launcher counts it as a node with one worker.
+struct TaskPlace {
+    int rank = 0;         // SLURM_PROCID
+    int local_rank = 0;   // SLURM_LOCALID
+    int local_tasks = 1;  // The number of tasks on this machine.
+    int node = 0;         // The index of this machine among the step's `nodes` machines.
+    int nodes = 1;
+    // Whether the task sees only the GPUs that are meant for it. Its worker is then told that it is alone on its node,
+    // so that LOCAL_RANK is a valid device number.
+    bool has_own_gpus = false;
+
+    friend bool operator==(const TaskPlace&, const TaskPlace&) = default;
 };
 
 // What a platform sends before its SIGKILL.
@@ -114,8 +130,9 @@ struct PlatformPlan {
     bool is_pod = false;          // a controller acts on the exit code, and replaces it
     Duration shutdown_timeout{};  // if it waits longer than the usual default before it kills; else zero
     PlatformStop stop = PlatformStop::kTerm;
-    std::string failure_file;  // where it reads why a job has failed; empty: nowhere
-    bool is_slurm = false;     // Slurm may signal all processes of the job, in any order
+    std::string failure_file;    // where it reads why a job has failed; empty: nowhere
+    bool is_slurm = false;       // Slurm may signal all processes of the job, in any order
+    bool is_array_task = false;  // Slurm runs the same script as several jobs, which may share a machine
 };
 
 // How ${local_rank} and $$ in a program's arguments are read.
@@ -247,6 +264,11 @@ struct LaunchPlan {
     ViewPlan views;
     WorkerStore worker_store = WorkerStore::kAgent;
     WorkerVariables worker_variables = WorkerVariables::kTorchrun;
+    // Whether each worker also gets its own SLURM_PROCID, and the variables that go with it.
+    bool sets_slurm_variables = false;
+    std::optional<TaskPlace> task;  // It is set if the job has an agent for each task of a Slurm step.
+    // Whether the workers stand for srun's tasks: each task has an agent, or ddlaunch was called in place of srun.
+    bool stands_for_srun = false;
     PortRange store_ports;
     bool store_port_is_optional = false;   // if the one port of `store_ports` is taken, a free one will do
     std::uint16_t second_store_port = 0;   // a single node's store answers there too, if it is free; 0: none
@@ -256,6 +278,7 @@ struct LaunchPlan {
     StdinMode stdin_mode = StdinMode::kNone;
     int stdin_rank = 0;
     bool virtual_local_rank = false;
+    int gpus_per_worker = 0;  // Each worker sees this many GPUs and no others. It is 0 without --gpus-per-worker.
     std::vector<Variable> inherited_environment;  // beside the launcher's own, which they replace
     std::vector<std::string> devices;             // entries of CUDA_VISIBLE_DEVICES, where this plan knows them
     std::vector<WorkerPlacement> placements;      // by local rank; empty: workers run wherever the agent may

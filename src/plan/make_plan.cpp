@@ -24,9 +24,12 @@
 #include "plan/program/python_choice.hpp"
 #include "plan/quoted.hpp"
 #include "plan/rendezvous/rendezvous_derivation.hpp"
+#include "plan/schedulers/own_step.hpp"
 #include "plan/schedulers/platform_table.hpp"
 #include "plan/schedulers/scheduler.hpp"
+#include "plan/schedulers/slurm_variables.hpp"
 #include "plan/supervision_derivation.hpp"
+#include "plan/template_text.hpp"
 
 namespace ddl::plan {
 
@@ -87,11 +90,11 @@ Result<int> parse_workers(std::string_view text, const HostFacts& host, int devi
 void plan_workers(Asked& asked, const HostFacts& host, const Requested& requested, LaunchPlan& plan) {
     plan.virtual_local_rank = asked.on(Flag::kVirtualLocalRank);
     const Devices devices = derive_devices(asked, host, plan);
-    const int count =
-        std::max(requested.one_without_gpus ? 1 : 0, device_count(devices.visible, plan.virtual_local_rank));
+    const int count = std::max(requested.one_without_gpus ? 1 : 0, workers_for(devices, plan));
     const std::string uncounted =
         devices.visible.empty() && devices.asked ? why_uncounted(host, plan, devices.inventory) : "";
-    plan.workers = asked.value(Flag::kNprocPerNode, asked.given(Flag::kDevices) ? std::max(1, count) : 1,
+    const bool follows_gpus = asked.given(Flag::kDevices) || plan.gpus_per_worker > 0;
+    plan.workers = asked.value(Flag::kNprocPerNode, follows_gpus ? std::max(1, count) : 1,
                                [&](std::string_view text) { return parse_workers(text, host, count, uncounted); });
     if (requested.one_without_gpus && !uncounted.empty()) {  // accelerate's own launch may know them
         plan.notes.push_back(uncounted + ": starting one worker; set the number of workers to get more");
@@ -120,7 +123,7 @@ void plan_workers(Asked& asked, const HostFacts& host, const Requested& requeste
 // Files that were asked for without a place for them: one per user, since the temporary directory is everybody's.
 void choose_log_directory(const HostFacts& host, LaunchPlan& plan) {
     const std::vector<Streams>& to_files = plan.logs.redirects;
-    if (!plan.logs.directory.empty() || std::count(to_files.begin(), to_files.end(), Streams{}) == plan.workers) {
+    if (!plan.logs.directory.empty() || std::ranges::count(to_files, Streams{}) == std::ssize(to_files)) {
         return;
     }
     const std::string_view temporary = lookup(host.environment, "TMPDIR").value;
@@ -143,7 +146,7 @@ void choose_log_directory(const HostFacts& host, LaunchPlan& plan) {
 }
 
 void plan_logs(Asked& asked, const HostFacts& host, LaunchPlan& plan) {
-    const int workers = plan.workers;
+    const int workers = plan.task ? plan.task->local_tasks : plan.workers;
     const auto count = static_cast<std::size_t>(workers);
     const auto streams = [workers](std::string_view text) {
         return parse_streams(text, workers);
@@ -190,6 +193,17 @@ void plan_logs(Asked& asked, const HostFacts& host, LaunchPlan& plan) {
     plan.result_file = asked.text(Flag::kResultFile);
     plan.error_file = lookup(host.environment, "TORCHELASTIC_ERROR_FILE").value;
     plan.debug_log = asked.text(Flag::kDebugLog);
+}
+
+// The flags for logs name local ranks, which are the tasks of this machine. This agent has only one of them.
+void keep_logs_of_task(const TaskPlace& task, LogPlan& logs) {
+    const auto own = static_cast<std::size_t>(task.local_rank);
+    logs.redirects = {logs.redirects[own]};
+    logs.tees = {logs.tees[own]};
+    logs.on_console = {logs.on_console[own]};
+    const std::string local_rank = std::to_string(task.local_rank);
+    const std::array<Macro, 1> macros = {{{"local_rank", local_rank}}};
+    logs.prefix_template = fill_template(logs.prefix_template, macros, Dollars::kLeft);
 }
 
 Result<std::optional<Endpoint>> parse_listen_address(std::string_view text) {
@@ -248,8 +262,32 @@ WorkerVariables read_worker_variables(Asked& asked, const Requested& requested) 
     if (!asked.given(Flag::kWorkerVariables)) {
         return requested.worker_variables;
     }
-    const bool deepspeed = one_of(asked, Flag::kWorkerVariables, std::array{"torchrun", "deepspeed"}) == "deepspeed";
-    return deepspeed ? WorkerVariables::kDeepspeed : WorkerVariables::kTorchrun;
+    const std::string name = one_of(asked, Flag::kWorkerVariables, std::array{"torchrun", "deepspeed", "slurm"});
+    return name == "deepspeed" ? WorkerVariables::kDeepspeed : WorkerVariables::kTorchrun;
+}
+
+// The variables of a task are right as they are. Where each task runs a job of its own, they tell that job its share of
+// the work.
+bool sets_slurm_variables(const Asked& asked, const HostFacts& host, const LaunchPlan& plan) {
+    if (plan.task || asked.given(Flag::kWorkerVariables)) {
+        return !plan.task && asked.text(Flag::kWorkerVariables) == "slurm";
+    }
+    const bool is_one_of_several_jobs = plan.rendezvous.max_nodes == 1 &&
+                                        parse_integer(lookup(host.environment, "SLURM_STEP_NUM_TASKS").value) > 1 &&
+                                        !lookup(host.environment, "SLURM_PTY_PORT").found;
+    const bool is_alone = plan.rendezvous.max_nodes == 1 && plan.workers == 1;
+    return plan.platform.is_slurm && plan.worker_variables == WorkerVariables::kTorchrun && !asked.says_torchrun() &&
+           !is_one_of_several_jobs && expects_slurm_variables(plan.program, is_alone, host);
+}
+
+// srun's --mpi serves every program, also one behind a script. Where the workers stand for srun's tasks, the agent
+// serves them instead, because Slurm's server cannot serve a restart.
+void serve_mpi_like_srun(const HostFacts& host, LaunchPlan& plan) {
+    const bool srun_serves = lookup(host.environment, "PMI_FD").found || lookup(host.environment, "PMIX_RANK").found;
+    if (plan.stands_for_srun && srun_serves && plan.mpi.detect && !runs_python(plan.program)) {
+        plan.mpi.pmi = plan.mpi.pmix = true;
+        plan.mpi.reason = "srun has --mpi";
+    }
 }
 
 void plan_ends(Asked& asked, LaunchPlan& plan) {
@@ -299,6 +337,10 @@ void take_from_scheduler(const Scheduler& scheduler, const HostFacts& host, Laun
     plan.rendezvous.switches = scheduler.switches;
     plan.rendezvous.inference = scheduler.inference;
     plan.rendezvous.shared_node = scheduler.shared_node;
+    plan.rendezvous.first_node = scheduler.first_node;
+    if (scheduler.task) {  // Slurm's rank holds, whatever the network's switches suggest
+        plan.rendezvous.node_rank = scheduler.task->rank;
+    }
     plan.sources["node order"] = scheduler.order_variable;
     if (!plan.rendezvous.job_id_typed && !scheduler.default_id.empty()) {
         plan.rendezvous.job_id = scheduler.default_id;
@@ -365,11 +407,14 @@ Result<LaunchPlan> make_plan(const Requested& requested, const HostFacts& host) 
     LaunchPlan plan;
     plan.platform = read_platform_plan(host);
     plan.platform.is_slurm = lookup(host.environment, "SLURM_JOB_ID").found;
+    plan.platform.is_array_task = lookup(host.environment, "SLURM_ARRAY_TASK_ID").found;
+    plan.task = scheduler->task;
+    plan.stands_for_srun = plan.task || lookup(host.environment, kWorkerForVariable).found;
     if (!requested.program.empty() && requested.program.front() == kOwnProgram) {  // `ddlaunch test` has its own codes
         plan.platform.is_pod = false;
     }
     plan.worker_variables = read_worker_variables(asked, requested);
-    plan.fixed_environment = requested.environment;
+    plan.fixed_environment = scheduler->requested.environment;
     plan.inherited_environment = requested.inherited;
     plan.typed_command = typed_around_resume(requested);
     plan.notes = scheduler->requested.notes;
@@ -384,6 +429,8 @@ Result<LaunchPlan> make_plan(const Requested& requested, const HostFacts& host) 
     }
     add_second_ports(plan.rendezvous);
     plan_workers(asked, host, scheduler->requested, plan);
+    plan.sets_slurm_variables = sets_slurm_variables(asked, host, plan);
+    serve_mpi_like_srun(host, plan);
     derive_node_test(asked, host, plan);
     take_from_scheduler(*scheduler, host, plan);
     name_sources(asked, plan);
@@ -401,6 +448,9 @@ Result<LaunchPlan> make_plan(const Requested& requested, const HostFacts& host) 
     judge_variables(asked, requested, plan);
     note_timers(host, plan);
     note_first_mistakes(asked, host, plan);
+    if (plan.task) {
+        keep_logs_of_task(*plan.task, plan.logs);
+    }
     if (asked.error()) {
         return unexpected(requested.lost_value.value_or(*asked.error()));
     }

@@ -48,6 +48,7 @@ std::vector<std::string> test_arguments(const LaunchPlan& plan, const RankPlace&
     LaunchPlan plain = plan;
     plain.worker_variables = WorkerVariables::kTorchrun;
     plain.virtual_local_rank = false;
+    plain.gpus_per_worker = 0;
     for (const Variable& variable : round_environment(plain, place)) {
         tell(variable.name, variable.value);
     }
@@ -56,6 +57,9 @@ std::vector<std::string> test_arguments(const LaunchPlan& plan, const RankPlace&
         devices = variable.name == "CUDA_VISIBLE_DEVICES" ? variable.value : devices;
     }
     tell("devices", devices);
+    if (plan.gpus_per_worker > 0) {
+        tell("gpus-per-worker", std::to_string(plan.gpus_per_worker));
+    }
     tell("node", plan.node_name);
     tell("address", plan.rendezvous.local_addr);
     tell("fail-on", plan.test.fail_on);

@@ -139,9 +139,12 @@ void plan_end(Asked& asked, const HostFacts& host, Supervision& supervision) {
 
 // Signals that mean nothing to a launcher, but would end it: schedulers send them to warn a program (sbatch
 // --signal=USR1@90, qsub -notify, LSF's limits).
-void pass_on_by_default(Supervision& supervision) {
+void pass_on_by_default(Supervision& supervision, bool is_under_slurm) {
     constexpr int kLastSignal = 64;
     std::vector<int> warnings = {SIGUSR1, SIGUSR2, SIGXCPU};
+    if (is_under_slurm) {  // Scripts choose SIGURG as the advance signal because it ends no process.
+        warnings.push_back(SIGURG);
+    }
     for (int number = SIGRTMIN; number <= kLastSignal; ++number) {
         warnings.push_back(number);
     }
@@ -185,7 +188,7 @@ void plan_signals(Asked& asked, LaunchPlan& plan) {
             supervision.signals.push_back(SIGUSR2);
         }
     }
-    pass_on_by_default(supervision);
+    pass_on_by_default(supervision, plan.platform.is_slurm);
     const bool given = asked.given(Flag::kSignalsToHandle);
     if (plan.worker_variables == WorkerVariables::kTorchrun) {
         plan.fixed_environment.push_back({"TORCHELASTIC_SIGNALS_TO_HANDLE",

@@ -5,19 +5,25 @@
 #include <string_view>
 #include <unordered_map>
 
+#include "base/slurm_step.hpp"
 #include "base/text.hpp"
 #include "plan/host_facts.hpp"
 #include "plan/launchers/horovod_environment.hpp"
 #include "plan/placeholders.hpp"
 #include "plan/rendezvous/authority_derivation.hpp"
 #include "plan/rendezvous/token.hpp"
+#include "plan/schedulers/own_step.hpp"
 #include "plan/template_text.hpp"
 
 namespace ddl::plan {
 
 namespace {
 
-constexpr std::array<std::string_view, 2> kSecrets = {kTokenVariable, kEtcdPasswordVariable};
+// This variable tells the worker library that all visible GPUs are the worker's own.
+constexpr char kGpusPerWorkerVariable[] = "DDLAUNCH_GPUS_PER_WORKER";
+// Workers inherit neither secrets nor what an outer launch has said about its own worker.
+constexpr std::array<std::string_view, 5> kNotInherited = {
+    kTokenVariable, kEtcdPasswordVariable, kGpusPerWorkerVariable, kOwnAgentVariable, kWorkerForVariable};
 
 class Environment {
 public:
@@ -32,7 +38,7 @@ public:
     }
 
     void inherit(const Variable& variable) {
-        if (std::find(kSecrets.begin(), kSecrets.end(), variable.name) == kSecrets.end()) {
+        if (std::ranges::count(kNotInherited, variable.name) == 0) {
             set(variable.name, variable.value, variable.source);
         }
     }
@@ -66,28 +72,50 @@ private:
     std::unordered_map<std::string, std::size_t> index_;
 };
 
+// A worker's node, as the worker is told about it. Tasks that see the same GPUs are one node, although each has an
+// agent.
+struct NodeView {
+    int index = 0;
+    int nodes = 1;
+    int workers = 1;
+    int local_rank = 0;
+};
+
+NodeView node_view(const LaunchPlan& plan, const RankPlace& place) {
+    if (plan.task && !plan.task->has_own_gpus) {
+        // The plan fixes the local rank of a task that sees only some of the node's GPUs, so that it names one of them.
+        const auto fixed = std::ranges::find(plan.fixed_environment, "LOCAL_RANK", &Variable::name);
+        const auto chosen = fixed == plan.fixed_environment.end() ? std::nullopt : parse_integer(fixed->value);
+        return {plan.task->node, plan.task->nodes, plan.task->local_tasks,
+                static_cast<int>(chosen.value_or(plan.task->local_rank))};
+    }
+    return {place.group_rank, place.group_world_size, plan.workers, place.local_rank};
+}
+
 void set_groups(Environment& environment, const LaunchPlan& plan, const RankPlace& place) {
     const std::string rendezvous = "rendezvous";
-    environment.set("GROUP_RANK", std::to_string(place.group_rank), rendezvous);
+    const NodeView node = node_view(plan, place);
+    environment.set("GROUP_RANK", std::to_string(node.index), rendezvous);
     environment.set("ROLE_RANK", std::to_string(place.role_rank), rendezvous);
     environment.set("ROLE_NAME", plan.role, "--role");
-    environment.set("LOCAL_WORLD_SIZE", std::to_string(plan.workers), "--nproc-per-node");
+    environment.set("LOCAL_WORLD_SIZE", std::to_string(node.workers), "--nproc-per-node");
     environment.set("WORLD_SIZE", std::to_string(place.world_size), rendezvous);
-    environment.set("GROUP_WORLD_SIZE", std::to_string(place.group_world_size), rendezvous);
+    environment.set("GROUP_WORLD_SIZE", std::to_string(node.nodes), rendezvous);
     environment.set("ROLE_WORLD_SIZE", std::to_string(place.role_world_size), rendezvous);
 }
 
 void set_deepspeed_groups(Environment& environment, const LaunchPlan& plan, const RankPlace& place) {
     const std::string rendezvous = "rendezvous";
     environment.set("WORLD_SIZE", std::to_string(place.world_size), rendezvous);
-    environment.set("LOCAL_SIZE", std::to_string(plan.workers), "slots");
-    environment.set("CROSS_RANK", std::to_string(place.group_rank), rendezvous);
-    environment.set("CROSS_SIZE", std::to_string(place.group_world_size), rendezvous);
+    const NodeView node = node_view(plan, place);
+    environment.set("LOCAL_SIZE", std::to_string(node.workers), "slots");
+    environment.set("CROSS_RANK", std::to_string(node.index), rendezvous);
+    environment.set("CROSS_SIZE", std::to_string(node.nodes), rendezvous);
 }
 
 void set_place(Environment& environment, const LaunchPlan& plan, const RankPlace& place) {
     const std::string rendezvous = "rendezvous";
-    const int local_rank = plan.virtual_local_rank ? 0 : place.local_rank;
+    const int local_rank = plan.virtual_local_rank ? 0 : node_view(plan, place).local_rank;
     environment.set("LOCAL_RANK", std::to_string(local_rank),
                     plan.virtual_local_rank ? "--virtual-local-rank" : "index on this node");
     environment.set("RANK", std::to_string(place.rank), rendezvous);
@@ -110,6 +138,21 @@ void set_elastic(Environment& environment, const LaunchPlan& plan, const RankPla
     environment.set("TORCHELASTIC_ERROR_FILE", place.error_file, "--log-dir");
 }
 
+// Sets what srun would set if each worker were a task. Frameworks compare the counts, so all of them must agree. The
+// user's own values from --env stay.
+void set_slurm_place(Environment& environment, const LaunchPlan& plan, const RankPlace& place) {
+    const std::array<std::pair<const char*, int>, 5> values = {{{"SLURM_PROCID", place.rank},
+                                                                {"SLURM_LOCALID", place.local_rank},
+                                                                {"SLURM_NTASKS", place.world_size},
+                                                                {"SLURM_NPROCS", place.world_size},
+                                                                {"SLURM_NTASKS_PER_NODE", plan.workers}}};
+    for (const auto& [name, value] : values) {
+        if (std::ranges::count(plan.inherited_environment, name, &Variable::name) == 0) {
+            environment.set(name, std::to_string(value), "rendezvous");
+        }
+    }
+}
+
 // Without TORCHELASTIC_* for DeepSpeed's workers: those say that the launcher serves a store at MASTER_PORT.
 void set_round(Environment& environment, const LaunchPlan& plan, const RankPlace& place) {
     if (plan.worker_variables == WorkerVariables::kUnlessAlone && place.world_size == 1) {
@@ -117,6 +160,9 @@ void set_round(Environment& environment, const LaunchPlan& plan, const RankPlace
         return;
     }
     set_place(environment, plan, place);
+    if (plan.sets_slurm_variables) {
+        set_slurm_place(environment, plan, place);
+    }
     if (plan.worker_variables != WorkerVariables::kDeepspeed) {
         set_elastic(environment, plan, place);
         if (!environment.has("TORCH_NCCL_ASYNC_ERROR_HANDLING")) {
@@ -125,24 +171,33 @@ void set_round(Environment& environment, const LaunchPlan& plan, const RankPlace
     }
 }
 
-// The one device that the worker of this local rank may see.
+// Shows the worker of this local rank only its own devices.
 void narrow_devices(Environment& environment, const LaunchPlan& plan, int local_rank) {
-    const auto index = static_cast<std::size_t>(local_rank);
+    const char* const source = plan.gpus_per_worker > 0 ? "--gpus-per-worker" : "--virtual-local-rank";
+    const int count = std::max(1, plan.gpus_per_worker);
+    const auto own_among = [count, local_rank](const auto& entries) {
+        std::vector<std::string> own;
+        for (int index = local_rank * count; index < (local_rank + 1) * count && index < std::ssize(entries); ++index) {
+            own.emplace_back(trim(entries[static_cast<std::size_t>(index)]));
+        }
+        return join(own, ",");
+    };
     bool listed = false;
     for (const char* name : {"CUDA_VISIBLE_DEVICES", "HIP_VISIBLE_DEVICES"}) {
-        const std::string devices = environment.value(name);
-        const std::vector<std::string_view> entries = split(devices, ',');
-        if (!devices.empty() && index < entries.size()) {
-            environment.set(name, std::string(trim(entries[index])), "--virtual-local-rank");
+        if (const std::string own = own_among(split(environment.value(name), ',')); !own.empty()) {
+            environment.set(name, own, source);
             listed = true;
         }
     }
     if (!listed) {
-        const bool known = index < plan.devices.size();  // an instance has no index
+        const std::string known = own_among(plan.devices);  // an instance has no index
         // Where ROCm's other variable has narrowed the set, PyTorch looks at this one only.
         const char* const name =
             environment.has("ROCR_VISIBLE_DEVICES") ? "HIP_VISIBLE_DEVICES" : "CUDA_VISIBLE_DEVICES";
-        environment.set(name, known ? plan.devices[index] : std::to_string(local_rank), "--virtual-local-rank");
+        environment.set(name, known.empty() ? std::to_string(local_rank) : known, source);
+    }
+    if (plan.gpus_per_worker > 0) {
+        environment.set(kGpusPerWorkerVariable, std::to_string(count), source);
     }
 }
 
@@ -168,11 +223,14 @@ std::vector<Variable> worker_environment(const LaunchPlan& plan, const RankPlace
     if (local_rank < plan.placements.size() && plan.placements[local_rank].threads > 0) {
         environment.set("OMP_NUM_THREADS", std::to_string(plan.placements[local_rank].threads), "--omp");
     }
-    if (plan.virtual_local_rank) {
-        narrow_devices(environment, plan, place.local_rank);
+    if (plan.virtual_local_rank || plan.gpus_per_worker > 0) {
+        narrow_devices(environment, plan, node_view(plan, place).local_rank);
     }
     if (!plan.rendezvous.local_addr.empty()) {
         environment.set("DDLAUNCH_LOCAL_ADDR", plan.rendezvous.local_addr, "--local-addr");
+    }
+    if (plan.task) {
+        environment.set(kOwnAgentVariable, "1", kEachSlurmTask);
     }
     if (!place.agent_socket.empty()) {
         environment.set("DDLAUNCH_AGENT_SOCKET", place.agent_socket, "agent");
@@ -207,7 +265,9 @@ std::vector<Variable> kept_environment(const LaunchPlan& plan, const RankPlace& 
 }
 
 std::vector<std::string> worker_arguments(const LaunchPlan& plan, int local_rank) {
-    const std::string value = std::to_string(local_rank);
+    RankPlace place;
+    place.local_rank = local_rank;
+    const std::string value = std::to_string(node_view(plan, place).local_rank);
     const std::array<Macro, 1> macros = {{{"local_rank", value}}};
     const Program& program = plan.program;
     const bool joined = program.macros == Macros::kTorchrun ||

@@ -368,6 +368,7 @@ void Driver::step(const core::NodeEvent& event) {
     journal_.write_news();
     if (node_.coordinates()) {
         recorder_.begin(children_, plan_, node_.job_id());
+        recorder_.note_stall(node_.stall());
     }
     if (was_healthy && !node_.fault().empty()) {
         hooks_.on_node_excluded(node_.fault());
@@ -424,8 +425,12 @@ void Driver::signal_ready() {
 }
 
 void Driver::pass_signal(int signal) {
-    const auto decision = signal_policy_.decide(
-        signal, [this, signal] { return !workers_.ranks_that_catch(signal).empty(); }, os::now());
+    // Under Slurm the signal is passed on to the program itself, so a handler behind a wrapper script counts too.
+    const auto is_caught = [this, signal] {
+        return plan_.platform.is_slurm ? workers_.catcher_of(signal) == core::SignalCatcher::kProgram
+                                       : !workers_.ranks_that_catch(signal).empty();
+    };
+    const auto decision = signal_policy_.decide(signal, is_caught, os::now());
     pump_.stdout_reader().on_signal(signal_policy_.is_stopping());
     if (signal_policy_.is_stopping()) {
         snapshots_.on_stopping();
@@ -661,7 +666,7 @@ void Driver::perform(const core::Report& effect) {
     pump_.close_round();
     const core::Report judged = judge_flags(effect);
     const core::JobExit exit = core::decide_exit(plan_, judged, exit_context_);
-    wire::JobOver over = judged.over;
+    wire::JobOver over = core::with_program_code(plan_, judged.over);
     over.why = exit.why;
     parts_.events.write({.event = wire::EventKind::kJobOver,
                          .text = over.deaths.empty() ? "" : core::describe_with_error(over.deaths.front()),

@@ -307,6 +307,9 @@ int launch(const plan::LaunchPlan& made, os::Fd lifeline) {
     if (parts->lifeline) {
         out.write(wire::kAgentGreeting);
     }
+    if (plan.task && plan.task->rank > 0) {  // all tasks would print the same
+        plan.notes.clear();
+    }
     for (const std::string& note : plan.notes) {
         console.note(note);
     }

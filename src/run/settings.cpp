@@ -1,5 +1,6 @@
 #include "run/settings.hpp"
 
+#include <algorithm>
 #include <chrono>
 #include <csignal>
 
@@ -115,6 +116,8 @@ core::AgentSettings agent_settings(const plan::LaunchPlan& plan, const std::stri
     settings.teardown_timeout = plan.supervision.teardown_timeout;
     settings.is_replaceable_pod = plan.exit_code_pod || plan.rendezvous.nodes_are_replaced;
     settings.is_under_slurm = plan.platform.is_slurm;
+    settings.needs_all_nodes =
+        plan.rendezvous.min_nodes >= std::max(plan.rendezvous.max_nodes, plan.rendezvous.announced_nodes);
     settings.waits_for_saves = plan.supervision.waits_for_saves;
     settings.uses_early_warning = plan.supervision.uses_early_warning;
     const core::StopLimits limits = stop_limits(plan);

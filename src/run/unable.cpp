@@ -86,7 +86,10 @@ void tell_coordinator(const plan::Requested& requested, const plan::HostFacts& h
     }
     rendezvous.program = {"/bin/sh"};
     rendezvous.set(Flag::kNoPython, {"1", "--no-python"});
-    rendezvous.set(Flag::kNprocPerNode, {"1", "--nproc-per-node"});
+    // Counting the workers could fail. But in a Slurm step, a number would make each of a node's tasks a separate job.
+    if (requested[Flag::kNprocPerNode] || !plan::lookup(host.environment, "SLURM_STEP_ID").found) {
+        rendezvous.set(Flag::kNprocPerNode, {"1", "--nproc-per-node"});
+    }
     Result<plan::LaunchPlan> plan = plan::make_plan(rendezvous, host);
     if (!plan || coordinator_of(plan->rendezvous).empty()) {
         return;

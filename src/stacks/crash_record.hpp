@@ -25,6 +25,7 @@ struct CrashRecord {
     int pid = 0;  // 0 if the record is incomplete
     int thread = 0;
     Registers registers{};
+    int signal = 0;
     std::uint64_t stack_address = 0;
     std::uint64_t stack_bytes = 0;
 };

@@ -1,6 +1,6 @@
 // Decides whether the shim library (src/modules/shim.cpp) can safely be preloaded into a program.
 //
-// The agent asks this for a worker, and the shim asks it for each program that a shell or a wrapper executes. The code
+// The agent asks this for a worker, and the shim asks it for each program that a shell or a tool executes. The code
 // reads the program's file and allocates no memory, so it may run between vfork and exec.
 #pragma once
 
@@ -22,12 +22,13 @@
 
 namespace ddl::stacks {
 
-// This environment variable configures the shim. Its value is "AGENT RECORD RECORD_INODE STDOUT_INODE". AGENT is the
-// agent's pid. RECORD is the agent's descriptor of the crash record, or -1 if crashes are not to be caught, and
-// RECORD_INODE is that file's inode. The shim line-buffers stdout while its inode is STDOUT_INODE.
+// This environment variable configures the shim. Its value is "AGENT RECORD RECORD_INODE STDOUT_INODE TOOL". AGENT is
+// the agent's pid. RECORD is the agent's descriptor of the crash record, or -1 if crashes are not to be caught, and
+// RECORD_INODE is that file's inode. The shim line-buffers stdout while its inode is STDOUT_INODE. TOOL is 0 or
+// absent, except in a tool's helper process, where it is the tool's pid.
 inline constexpr char kShimVariable[] = "DDLAUNCH_SHIM";
 
-enum class ShimTarget : std::uint8_t { kLoadsIt, kStaticGlibc, kPython, kOther };
+enum class ShimTarget : std::uint8_t { kLoadsIt, kStaticGlibc, kStaticOther, kPython, kOther };
 
 namespace shim_detail {
 
@@ -83,7 +84,7 @@ inline ShimTarget elf_target(int fd, const ElfW(Ehdr) & header) {
         const auto is_glibcs = [fd](const ElfW(Phdr) & segment) {
             return segment.p_type == PT_NOTE && has_abi_tag(fd, segment);
         };
-        return std::ranges::any_of(segments, is_glibcs) ? ShimTarget::kStaticGlibc : ShimTarget::kOther;
+        return std::ranges::any_of(segments, is_glibcs) ? ShimTarget::kStaticGlibc : ShimTarget::kStaticOther;
     }
     const bool fits = has_our_loader(fd, find(PT_INTERP)) && !is_sanitized(fd, find(PT_DYNAMIC), find(PT_LOAD));
     return fits ? ShimTarget::kLoadsIt : ShimTarget::kOther;

@@ -137,8 +137,8 @@ void TracedThreads::record_crash(pid_t thread, int signal) const {
     };
     const os::Fd file = open(::getppid(), "/fd/" + std::to_string(records_.at(worker)), O_WRONLY | O_TRUNC);
     const os::Fd memory = open(thread, "/mem", O_RDONLY);
-    write_crash_record(file.get(), {pid, thread, registers_of(registers)}, open(thread, "/maps", O_RDONLY).get(),
-                       [&](std::uint64_t address) {
+    write_crash_record(file.get(), {pid, thread, registers_of(registers), signal},
+                       open(thread, "/maps", O_RDONLY).get(), [&](std::uint64_t address) {
                            std::array<char, kCrashPageBytes> page{};
                            return ::pread(memory.get(), page.data(), page.size(), static_cast<off_t>(address)) > 0 &&
                                   ::write(file.get(), page.data(), page.size()) > 0;

@@ -24,12 +24,13 @@ using nlohmann::json;
 // ---- names on the wire ------------------------------------------------------------------------------------------
 
 constexpr std::array<const char*, std::variant_size_v<Message::Variant>> kTypeNames = {
-    "hello",    "ready",    "failed",          "first_exit",      "finished",      "leaving",
-    "beat",     "accepted", "checkpoint_done", "checkpoint_wish", "step_report",   "in_vain",
-    "welcome",  "refused",  "notice",          "assignment",      "stop",          "job_over",
-    "lease",    "propose",  "step_order",      "retire",          "seek",          "vote_request",
-    "vote",     "redirect", "silent",          "unable",          "still_running", "store_clients",
-    "who_runs", "aside",    "resume",          "round_progress",  "job_key",       "key_refused"};
+    "hello",         "ready",    "failed",          "first_exit",      "finished",      "leaving",
+    "beat",          "accepted", "checkpoint_done", "checkpoint_wish", "step_report",   "in_vain",
+    "welcome",       "refused",  "notice",          "assignment",      "stop",          "job_over",
+    "lease",         "propose",  "step_order",      "retire",          "seek",          "vote_request",
+    "vote",          "redirect", "silent",          "unable",          "still_running", "store_clients",
+    "who_runs",      "aside",    "resume",          "round_progress",  "job_key",       "key_refused",
+    "advance_signal"};
 
 // ---- messages ---------------------------------------------------------------------------------------------------
 
@@ -63,6 +64,7 @@ void shorten(Death& death, const Cut& cut) {
     shorten(death.hardware, cut.bytes);
     shorten(death.error_file, 2 * cut.bytes);
     shorten(death.log_file, 2 * cut.bytes);
+    shorten(death.core_dump, 2 * cut.bytes);
     drop_outer_frames(death.stack.frames, 4 * cut.bytes);
     for (std::vector<std::string>* const tail : {&death.stderr_tail, &death.stdout_tail}) {
         tail->erase(tail->begin(), tail->end() - static_cast<std::ptrdiff_t>(std::min(tail->size(), cut.lines)));

@@ -186,7 +186,7 @@ struct FirstExit {
     friend bool operator==(const FirstExit&, const FirstExit&) = default;
 };
 
-// Every local worker exited 0.
+// Every local worker exited 0, or this node has done its part of a planned stop (AdvanceSignal).
 struct Finished {
     Generation generation;
 
@@ -331,6 +331,17 @@ struct DoNotRetry {
     std::string why;
 
     friend bool operator==(const DoNotRetry&, const DoNotRetry&) = default;
+};
+
+// An agent says that its workers handle a signal that it has passed on under Slurm. The coordinator tells the members
+// to pass that signal on too, unless they have (core/rounds/planned_stop.hpp).
+struct AdvanceSignal {
+    Generation generation;
+    int signal = 0;
+    // Whether the job is stopping. A node then says Finished when its workers have ended, in whatever way.
+    bool is_stop = false;
+
+    friend bool operator==(const AdvanceSignal&, const AdvanceSignal&) = default;
 };
 
 // ---- coordinator -> agent -------------------------------------------------------------------------------------
@@ -495,6 +506,8 @@ struct JobOver {
     std::optional<JobAccount> account{};
     int signal = 0;        // as in Stop
     int remedy_bytes = 0;  // of the remedy at the end of `why`
+    // The code with which the program has answered Slurm's signal. It stands in for `exit_code` (core::decide_exit).
+    std::optional<int> program_code{};
 
     friend bool operator==(const JobOver&, const JobOver&) = default;
 };
@@ -594,10 +607,11 @@ struct KeyRefused {
     friend bool operator==(const KeyRefused&, const KeyRefused&) = default;
 };
 
-struct Message : OneOf<Hello, Ready, Failed, FirstExit, Finished, Leaving, Beat, Accepted, CheckpointDone,
-                       CheckpointWish, StepReport, DoNotRetry, Welcome, Refused, Notice, Assignment, Stop, JobOver,
-                       Lease, Propose, StepOrder, Retire, Seek, VoteRequest, Vote, Redirect, Silent, Unable,
-                       StillRunning, StoreClients, WhoRuns, ControlChunk, Resume, RoundProgress, JobKey, KeyRefused> {
+struct Message
+    : OneOf<Hello, Ready, Failed, FirstExit, Finished, Leaving, Beat, Accepted, CheckpointDone, CheckpointWish,
+            StepReport, DoNotRetry, Welcome, Refused, Notice, Assignment, Stop, JobOver, Lease, Propose, StepOrder,
+            Retire, Seek, VoteRequest, Vote, Redirect, Silent, Unable, StillRunning, StoreClients, WhoRuns,
+            ControlChunk, Resume, RoundProgress, JobKey, KeyRefused, AdvanceSignal> {
     using OneOf::OneOf;
     Message() = default;
     Message(const Message&);

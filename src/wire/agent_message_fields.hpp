@@ -24,7 +24,7 @@ DDL_FIELDS(Contact, name, incarnation, address, port)
 DDL_FIELDS(HardwareFault, text, is_new, local_rank)
 DDL_FIELDS(Death, kind, rank, local_rank, node, pid, status, age, message, stderr_tail, error_file, log_file,
            memory_ran_out, told_to_end, ran_on, head_start, hang_limit, stdout_tail, stack, undecided, hardware,
-           stdout_unseen, may_be_old, lingers)
+           stdout_unseen, may_be_old, lingers, core_dump)
 DDL_FIELDS(Trace, ranks, stack, text, behind, dump)
 DDL_FIELDS(NodeFailures, name, failures, in_a_row, excluded)
 DDL_FIELDS(JobAccount, rounds, failures, total, training, detecting, stopping, waiting, starting, repeating,
@@ -74,6 +74,7 @@ DDL_FIELDS(StillRunning, generation, count, first, since_exit)
 DDL_FIELDS(StoreClients, generation, store, lasted, addresses)
 DDL_FIELDS(RoundProgress, generation, start_time, first_step, last_step, forked, fork_differs, overdue, pace)
 DDL_FIELDS(DoNotRetry, generation, rank, why)
+DDL_FIELDS(AdvanceSignal, generation, signal, is_stop)
 
 // ---- coordinator -> agent -------------------------------------------------------------------------------------
 
@@ -92,7 +93,7 @@ DDL_FIELDS(StepOrder, generation, number, action, step, left, is_rehearsal)
 DDL_FIELDS(Retire, term, successor, why, votes, agents, rounds)
 DDL_FIELDS(Stop, generation, reason, why, trace, last, signal, ends_processes, is_requested)
 DDL_FIELDS(JobOver, exit_code, origin, why, deaths, restart_count, traces, without_quorum, account, signal,
-           remedy_bytes)
+           remedy_bytes, program_code)
 
 // ---- between any two agents -----------------------------------------------------------------------------------
 

@@ -49,6 +49,7 @@ struct Death {
     bool stdout_unseen = false;  // its stdout did not pass through ddlaunch
     bool may_be_old = false;     // it may have caught the error in its output long before
     bool lingers = false;        // its main thread has raised, and no exit code has come; `status` is 1
+    std::string core_dump{};     // where its core dump is on its node; empty: the kernel has written none
 
     friend bool operator==(const Death&, const Death&) = default;
 };

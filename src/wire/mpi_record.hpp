@@ -37,6 +37,8 @@ struct MpiRecord {
         kJoined,     // `rank` has connected to the PMIx server.
         kFinalized,  // `rank` has finalized MPI.
         kAborted,    // `rank` has aborted, and `number` is its exit code.
+        // The agent of a Slurm task sends this kind along with kNode.
+        kTask,  // The node of `rank` is on the machine `number`. `text` is the socket of that machine's PMIx process.
     };
 
     Kind kind = Kind::kNode;

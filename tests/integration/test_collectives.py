@@ -1,9 +1,11 @@
 """Collectives on small values in real jobs, from C and Python (under torchrun: tests/interop/test_torch_state.py)."""
+import json
 from pathlib import Path
 
 import pytest
 from harness.fixtures import PYTHON, python_package
 from harness.launching import agent
+from harness.waiting import wait_until
 
 START = """
 import ddlaunch, os
@@ -42,6 +44,29 @@ def test_rank_0_serves_the_store_where_no_launcher_does(cluster, probe):
     place = {"WORLD_SIZE": "3", "MASTER_ADDR": "127.0.0.1", "MASTER_PORT": "29500"}
     for process in [host.run([probe, "5"], env={**place, "RANK": str(rank)}) for rank in range(3)]:
         assert process.expect(0, 60).out.startswith("sum "), process.describe()
+
+
+@pytest.mark.release_only  # a sanitizer's runtime must be the first library
+def test_only_workers_of_ddlaunch_wait_longer_than_300_s(run, ddlaunch, cluster, probe, build_native):
+    clock = build_native("fast_clock.c", "cc -shared -fPIC")
+    place = {"RANK": "0", "WORLD_SIZE": "2", "MASTER_ADDR": "127.0.0.1", "MASTER_PORT": "29500"}
+    unsupervised = cluster(1)[0].run(["env", f"LD_PRELOAD={clock}", probe, "1"], env=place)
+    late = f'[ $RANK = 1 ] && sleep 2.5; LD_PRELOAD={clock} exec "$0" 1'
+    run(agent(ddlaunch, ["sh", "-c", late, probe])).expect(0, 60)
+    unsupervised.wait_for_text("timed out")
+
+
+@pytest.mark.tier("full")
+def test_a_hang_in_a_collective_is_named(run, ddlaunch, probe, mark):
+    absent = 'echo started; [ $RANK = 1 ] && exec sleep 600; exec "$0" 1'
+    job = run(agent(ddlaunch, ["sh", "-c", absent, probe], f"--rdzv-id={mark}", workers_here=3))
+    wait_until(lambda: job.out.count("started") == 3, job.describe)
+
+    def names_the_absent_rank():
+        found = json.loads(run([ddlaunch, "status", "--sample=2", "--json", mark]).expect(0).out)["diagnosis"]
+        return (found["pace"], found["ranks"]) == ("hung", [1])
+
+    wait_until(names_the_absent_rank, "status names rank 1", 20)
 
 
 def test_an_error_ends_a_c_program_and_is_in_the_report(run, ddlaunch, probe):

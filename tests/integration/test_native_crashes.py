@@ -8,6 +8,7 @@ import subprocess
 from pathlib import Path
 
 import pytest
+from harness.fixtures import need
 from harness.launching import agent, launch_on
 from harness.native import place
 from harness.procfs import assert_nothing_left
@@ -73,6 +74,53 @@ def test_behind_a_script(wrapper, launch, probe):
     assert DECODE in launch([*wrapper, probe, "segfault"]).expect(3).err
 
 
+def test_behind_long_arguments_and_in_the_folder_of_a_sweep(launch, probe, tmp_path):
+    (tmp_path / "lr=1").mkdir()
+    copy = shutil.copy(probe, tmp_path / "lr=1")
+    assert DECODE in launch(["env", "A=" + 5000 * "x", "nice", copy, "segfault"]).expect(128 + signal.SIGSEGV).err
+
+
+@pytest.fixture
+def profiler(build_native):
+    return build_native("profiler.c", "cc")
+
+
+@pytest.mark.parametrize("how", ["fork", "helper"])
+def test_behind_a_tool(how, launch, profiler, probe):
+    assert DECODE in launch(["timeout", "60", profiler, how, probe, "segfault"]).expect(SEGFAULT).err
+    assert launch([profiler, how, probe, "print_and_die"], "--tee=3").expect(137).out.count("step ") == 50
+
+
+def test_the_stack_behind_a_tool_is_the_programs(launch, run, ddlaunch, profiler, probe, mark):
+    launch([profiler, "fork", probe, "wait_for_events"], f"--rdzv-id={mark}").wait_for_text("waiting", stream="out")
+    assert "crash_probe.cpp" in run([ddlaunch, "status", "--stacks", mark]).expect(0).out
+
+
+def test_a_crash_that_a_tool_hides_gets_a_warning(launch, profiler, probe):
+    report = launch([profiler, "hide", probe, "segfault"]).expect(0).err
+    assert re.search(r"warning: rank 0 exited with code 0 .*decode_sample", report), report
+
+
+def test_a_program_that_the_arguments_do_not_name_gets_no_shim(launch, profiler):
+    assert launch([profiler, "own", "--verbose", "true"]).expect(1).out == "0\n"
+
+
+@pytest.mark.parametrize(("tool", "text"), [
+    ("strace -o /dev/null", DECODE),
+    ("numactl --localalloc", DECODE),
+    ("valgrind -q", "decode_sample (crash_probe.cpp:"),
+    ("gdb -batch -ex run --args", "in trainer::decode_sample"),
+])
+@pytest.mark.tier("release")
+def test_behind_real_tools(tool, text, run, ddlaunch, probe):
+    need(tool.split()[0])
+    crashing, printing = (run([ddlaunch, "--tee=3", *tool.split(), probe, fault])
+                          for fault in ("segfault", "print_and_die"))
+    is_gdb = tool.startswith("gdb")
+    assert text in crashing.expect(0 if is_gdb else SEGFAULT, 60).out + crashing.err
+    assert printing.expect(0 if is_gdb else 137, 60).out.count("step ") == 50
+
+
 def test_before_a_restart(launch, probe):
     assert launch([probe, "segfault"], "--max-restarts=1").expect(SEGFAULT).err.count(DECODE) == 2
 
@@ -133,10 +181,12 @@ def test_a_sanitizer_reports_by_itself(wrapper, launch, build_native):
 
 
 @pytest.mark.tier("full")
-def test_the_core_dump_shows_the_fault(launch, probe, tmp_path):
+def test_the_core_dump_shows_the_fault(launch, run, ddlaunch, probe, tmp_path):
     if not Path("/proc/sys/kernel/core_pattern").read_text().startswith("core"):
         pytest.xfail("this machine keeps core dumps elsewhere")
-    launch(["bash", "-c", 'ulimit -c unlimited; exec "$@"', "-", probe, "segfault"]).expect(SEGFAULT)
+    report = launch(["bash", "-c", 'ulimit -c unlimited; exec "$@"', "-", probe, "segfault"]).expect(SEGFAULT).err
+    assert f"{tmp_path}/core" in report and "ulimit" not in report, report
+    wait_until(lambda: f"{tmp_path}/core" in run([ddlaunch, "status"]).expect(1).err, "the record names the core dump")
     notes = subprocess.check_output(["eu-readelf", "-n", *tmp_path.glob("core*")], text=True)
     assert re.search(r"si_signo: 11, si_errno: 0, si_code: 1\s+fault address: 0\n", notes), notes
     stack = subprocess.check_output(["eu-stack", "-e", probe, "--core", *tmp_path.glob("core*")], text=True)

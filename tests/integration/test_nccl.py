@@ -133,6 +133,12 @@ def test_each_rank_sees_its_own_device_only(job, gpus, host, variant):
     assert said(process.expect(0, LIMIT_S)) == {0: "1 sums, device 0", 1: "1 sums, device 0"}
 
 
+@on_nccl("installed")
+def test_each_rank_takes_the_first_of_its_own_devices(job):
+    process = job(PROBE, "steps", 1, flags=["--gpus-per-worker=2"])
+    assert said(process.expect(0, LIMIT_S)) == {0: "1 sums, device 0", 1: "1 sums, device 0"}
+
+
 @pytest.mark.parametrize("nccl_version, kind", [
     pytest.param("installed", "gpu", marks=pytest.mark.release_only),
     pytest.param("newest", "mig", marks=[pytest.mark.release_only, RELEASE])], indirect=["nccl_version"])

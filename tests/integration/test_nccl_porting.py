@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 from harness.fixtures import ROOT, need
+from harness.installed import install_library
 from harness.simulated_gpu import build_folder, on_nccl
 
 sys.path.append(str(ROOT / "tests/docs"))
@@ -40,17 +41,15 @@ def shell(gpus, cluster, ddlaunch, cuda_home, tmp_path):
     """shell(commands): the lines that they print in the reader's folder, with the library as built."""
     need("make")
     need("pkg-config")
-    (tmp_path / "ddlaunch.pc").write_text(
-        f"libdir={build_folder().absolute()}/src/worker\nName: ddlaunch\nDescription: as built\nVersion: 0\n"
-        f"Cflags: -I{ROOT}/include\nLibs: -L${{libdir}} -lddlaunch_worker\n")
+    install_library(ddlaunch, tmp_path / "prefix")
     (tmp_path / "Makefile").write_text(text_of("Makefile"))
     for name in ("train.c", "train.cu"):
         (tmp_path / name).write_text(text_of("train.c"))
     home, libraries = cuda_home
     simulation = gpus.environment(exchange=True)
     env = {**simulation, "LD_LIBRARY_PATH": ":".join([simulation["LD_LIBRARY_PATH"], *libraries]),
-           "PATH": f"{Path(ddlaunch).absolute().parent}:{os.environ['PATH']}", "PKG_CONFIG_PATH": str(tmp_path),
-           "CUDA_HOME": str(home)}
+           "PATH": f"{Path(ddlaunch).absolute().parent}:{os.environ['PATH']}", "CUDA_HOME": str(home),
+           "PKG_CONFIG_PATH": str(next(tmp_path.glob("prefix/**/pkgconfig")))}
 
     def lines(commands):
         process = cluster(1)[0].run(["bash", "-ec", f"cd {tmp_path}\n{commands}"], env=env).expect(0, 180)

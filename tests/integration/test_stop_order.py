@@ -55,8 +55,8 @@ def train(run, ddlaunch, tmp_path):
     return start
 
 
-@pytest.mark.parametrize("handler", ["-", "exit 0", "exit 1"])
-def test_workers_that_are_signalled_first_count_as_stopped(run, ddlaunch, mark, tmp_path, handler):
+@pytest.mark.parametrize(("handler", "code"), [("-", 66), ("exit 0", 66), ("exit 1", 1)])
+def test_workers_that_are_signalled_first_count_as_stopped(run, ddlaunch, mark, tmp_path, handler, code):
     # The shell's child prints "up" only after its exec. Until then it has the shell's trap, and would lose the SIGTERM.
     agent = run([ddlaunch, "--nproc-per-node=2", "--result-file=result", "--no-python", "sh", "-c",
                  f"trap '{handler}' TERM; sh -c 'echo up; exec sleep 600' & wait"], env=SLURM)
@@ -66,10 +66,22 @@ def test_workers_that_are_signalled_first_count_as_stopped(run, ddlaunch, mark, 
         os.killpg(pid, signal.SIGTERM)
     wait_until(lambda: not any(map(procfs.stat_fields, workers)), "the agent has reaped them", every=0)
     agent.signal(signal.SIGTERM)
-    agent.expect(66)
+    agent.expect(code)
     result = json.loads((tmp_path / "result").read_text())
     assert (result["stopped_by"], result["deaths"]) == ("signal", [])
     assert agent.err.removeprefix(at_start).count("\n") == 1, agent.err
+
+
+@pytest.mark.parametrize("number", [signal.SIGUSR1, signal.SIGURG, signal.SIGTERM])
+def test_an_exit_after_slurms_signal_lets_the_other_rank_save(run, ddlaunch, tmp_path, number):
+    (tmp_path / "train.sh").write_text(f"""
+answer() {{ [ $RANK = 0 ] && sleep 0.3 && touch saved; exit 99; }}
+trap answer {int(number)}; sh -c 'echo up; exec sleep 600' & wait""")
+    agent = run([ddlaunch, "--nproc-per-node=2", "--max-restarts=1", "--no-python", "sh", "train.sh"], env=SLURM)
+    wait_until(lambda: agent.out.count("up") == 2, agent.describe)
+    agent.signal(number)
+    agent.expect(99)
+    assert (tmp_path / "saved").exists() and agent.out.count("up") == 2, agent.describe()
 
 
 @pytest.mark.parametrize("wrapper", [(), ("sh", "-c", '"$@"; exit', "sh")], ids=["plain", "behind a script"])

@@ -78,7 +78,8 @@ def test_a_parent_that_wants_shared_libraries_installs_ours(tmp_path):
 @pytest.mark.parametrize("installs_ours", ["OFF", "ON"])
 def test_a_library_that_links_us_can_be_exported(installs_ours, tmp_path):
     nccl = tmp_path / "nccl"
-    for name in ("include/nccl.h", "include/cuda_runtime_api.h", "lib/libnccl.so", "lib/libcudart.so"):
+    for name in ("include/nccl.h", "include/cuda_runtime_api.h", "include/crt/host_defines.h", "lib/libnccl.so",
+                 "lib/libcudart.so"):
         (nccl / name).parent.mkdir(parents=True, exist_ok=True)
         (nccl / name).touch()
     build = configure(tmp_path, TAKE + """

@@ -46,6 +46,8 @@ class Project:
             empty_library(root / "lib/libnccl.so")
         if cuda:
             (root / "include/cuda_runtime_api.h").write_text(f"#define CUDART_VERSION  {cuda}\n")
+            (root / "include/crt").mkdir()
+            (root / "include/crt/host_defines.h").touch()
             empty_library(root / "lib/libcudart.so")
             (root / "lib/libcudart_static.a").touch()
         return root
@@ -84,6 +86,14 @@ def test_nccl_root_comes_before_the_prefix_path_and_the_choice_is_printed(projec
     assert "conda" not in project.command("CMakeFiles/train.dir/train.cpp.o")
     assert re.findall("ddlaunch uses .*", done.stdout) == [
         f"ddlaunch uses NCCL 2.27.1 ({mine}/lib/libnccl.so) and CUDA 12.9 ({toolkit}/lib)"]
+
+
+def test_pytorchs_partial_cuda_is_no_toolkit(project):
+    wheels, toolkit = project.install("wheels", nccl=27, cuda=13000), project.install("toolkit", cuda=12090)
+    (wheels / "include/crt/host_defines.h").unlink()
+    project.configure("find_package(ddlaunch REQUIRED COMPONENTS nccl)\n" + PROGRAM, f"-DNCCL_ROOT={wheels}",
+                      CMAKE_PREFIX_PATH=str(toolkit))
+    assert project.libraries() == ["toolkit/lib/libcudart.so", "wheels/lib/libnccl.so"]
 
 
 @both_ways

@@ -194,8 +194,8 @@ DIFFERENCES = [
     batch("no node count in a step", srun(EACH_NODE, f"{ONE_WORKER} {WORK}"),
           difference="Under ddlaunch's own name, no `--nnodes` on a platform with several nodes", undo="--nnodes 1"),
     batch("no counts in the batch shell", f"launch {WORK}", workers=1,
-          difference="A command under ddlaunch's own name has neither `--nnodes` nor a worker count, and the platform "
-                     "has several nodes but has not started one launcher on each",
+          difference="A command under ddlaunch's own name has neither `--nnodes` nor a worker count, in a Slurm "
+                     "allocation of several nodes",
           undo="--standalone"),
     batch("no worker count in a step", f"srun -n1 -c2 launch --nnodes 1 {WORK}", hosts=1, workers=1,
           difference="No `--nproc-per-node` in a job that a platform completes", undo="--nproc-per-node 1"),

@@ -323,6 +323,19 @@ def test_under_srun(slurm, ddlaunch, probe, plugin):
     assert printed(job.expect(0, 60)) == places(2)
 
 
+@pytest.mark.tier("release")
+def test_tasks_of_a_node_share_memory_and_outlive_a_restart(slurm, ddlaunch, probe):
+    """The ranks alternate between the nodes. A script hides the program, and Open MPI may not use TCP on one node."""
+    once = f"{probe} && [ $TORCHELASTIC_RESTART_COUNT$RANK != 03 ]"
+    job = slurm(["srun", "-N2", "-n4", "--distribution=cyclic", "--mpi=pmi2", ddlaunch, "--max-restarts=1", "/bin/sh",
+                 "-c", once], env={"UCX_TLS": "sm,self", "OMPI_MCA_btl_tcp_if_include": "lo"})
+    assert printed(job.expect(0, 90)) == sorted(2 * [f"rank {rank}/4 local {rank // 2}/2 first {rank % 2} sum 6"
+                                                     for rank in range(4)])
+    job = slurm(["salloc", "-N1", "-n2", ddlaunch, "-np", "2", "--mca", "btl", "^tcp", probe],
+                env={"UCX_TLS": "sm,self", "OMPI_MCA_pml": "ob1"})
+    assert printed(job.expect(0, 60)) == places(2)
+
+
 def test_worker_that_runs_mpirun_keeps_its_own_world(machines, ddlaunch, mpicc, probe):
     mpirun = "mpiexec".join(mpicc.rsplit("mpicc", 1))
     variables = {"OMPI_ALLOW_RUN_AS_ROOT": "1", "OMPI_ALLOW_RUN_AS_ROOT_CONFIRM": "1"}

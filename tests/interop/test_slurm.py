@@ -210,7 +210,7 @@ def test_dry_run_names_the_sources(slurm, ddlaunch):
 @pytest.mark.parametrize("words, said", [
     (["-N3", "--ntasks-per-node=1", "--nnodes", "2", "--rdzv-endpoint", "localhost:1"], "would make each node"),
     (["-N3", "--ntasks-per-node=1", "--nnodes", "4"], "try srun -N 4"),
-    (["-N2", "-n4", "--overcommit"], "try srun --ntasks-per-node=1"),
+    (["-N2", "-n4", "--overcommit", "--nnodes", "2"], "try srun --ntasks-per-node=1"),
 ], ids=["localhost", "nodes", "tasks"])
 def test_what_could_only_wait_is_refused(slurm, ddlaunch, words, said):
     split = next((i for i, word in enumerate(words) if word in ("--nnodes",)), len(words))
@@ -219,15 +219,11 @@ def test_what_could_only_wait_is_refused(slurm, ddlaunch, words, said):
 
 
 def test_batch_scripts(slurm, ddlaunch, tmp_path):
-    """Outside a step: one node is a job of its own, several get the line to type."""
+    """Outside a step: one node is a job of its own, and several get a step."""
     job = script(tmp_path, "job", f"exec {ddlaunch} --max-restarts=1 --no-python /bin/sh -c 'echo $RANK/$WORLD_SIZE'")
     slurm(["sbatch", "--wait", "-N1", "-o", tmp_path / "one.out", job]).expect(0)
     assert (tmp_path / "one.out").read_text() == "0/1\n"
-    slurm(["sbatch", "--wait", "-N3", "-o", tmp_path / "three.out", job]).expect(2)
-    line = f"try srun --ntasks-per-node=1 ddlaunch --no-python --max-restarts=1 /bin/sh -c 'echo $RANK/$WORLD_SIZE'"
-    assert line in (tmp_path / "three.out").read_text()
-    shell = slurm(["salloc", "-N2", ddlaunch, *SLEEP]).expect(2)
-    assert "try srun --ntasks-per-node=1" in shell.err
+    assert sorted(slurm(["salloc", "-N3", job]).expect(0).out.split()) == ["0/3", "1/3", "2/3"]
 
 
 def test_exit_codes(slurm, ddlaunch, tmp_path):

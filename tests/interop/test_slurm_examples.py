@@ -9,6 +9,7 @@ from harness.waiting import TIME_SCALE, wait_until
 SHOW_RESOURCES = ("echo cpus=$(env -u OMP_NUM_THREADS nproc) "
                   "$(scontrol -d show job $SLURM_JOB_ID | grep -om1 ' Mem=[0-9]*')")
 WHOLE_NODE = "cpus=2 Mem=100"
+EXAMPLES = {path.stem for path in (ROOT / "examples/slurm").glob("*.sbatch")}
 
 
 @pytest.fixture(scope="module")
@@ -28,7 +29,7 @@ def lines(out):
     return sorted(line for line in out.read_text().splitlines() if not line.startswith(("ddlaunch", "srun", "slurm")))
 
 
-@pytest.mark.parametrize("example", sorted(path.stem for path in (ROOT / "examples/slurm").glob("*.sbatch")))
+@pytest.mark.parametrize("example", sorted(EXAMPLES - {"tasks"}))
 def test_each_script_gets_the_cpus_and_memory_of_its_nodes(submit, apptainer, example):
     job, out = submit(example, SHOW_RESOURCES, "--nproc-per-node=2", options=["--gpus-per-node=2"])
     job.expect(0)
@@ -62,6 +63,12 @@ def test_static(submit):
     job, out = submit("static", "echo $RANK/$WORLD_SIZE on $SLURMD_NODENAME", options=["--gpus-per-node=2"])
     job.expect(0)
     assert lines(out) == [f"{rank}/6 on n{rank // 2 + 1}" for rank in range(6)], out.read_text()
+
+
+def test_tasks(submit):
+    job, out = submit("tasks", f"echo $RANK $SLURMD_NODENAME $({SHOW_RESOURCES})")
+    job.expect(0)
+    assert lines(out) == [f"{rank} n{rank // 2 + 1} cpus=1 Mem=100" for rank in range(6)], out.read_text()
 
 
 def test_heterogeneous(submit):

@@ -27,8 +27,11 @@ def test_a_pipeline_in_a_task_keeps_its_buffer(slurm, ddlaunch, probe):
 
 
 @pytest.mark.parametrize("meeting", ["--nnodes=2 --rdzv-endpoint=n1:6000", "--nnodes=1 --master-port=6000"])
-def test_tasks_that_want_one_port_are_named(meeting, slurm, ddlaunch):
-    step = slurm([*TWO_ON_EACH, ddlaunch, *meeting.split(), "--nproc-per-node=1", "--no-python", "sleep", "600"])
+def test_tasks_that_want_one_port_are_named(meeting, slurm, ddlaunch, tmp_path):
+    """Each node's second task starts only when the job runs. An earlier one would join as a spare."""
+    late = f'until [ $SLURM_LOCALID = 0 ] || [ -e {tmp_path}/runs ]; do sleep 0.05; done; exec "$@"'
+    step = slurm([*TWO_ON_EACH, "sh", "-c", late, "-", ddlaunch, *meeting.split(), "--nproc-per-node=1", "--no-python",
+                  "sh", "-c", f"touch {tmp_path}/runs; exec sleep 600"])
     step.wait_for_text("exit code 68", 20)
     verdict = next(line for line in step.err.splitlines() if "exit code 68" in line)
     assert "4 tasks on 2 nodes" in verdict and "--ntasks-per-node=1" in verdict, step.describe()

@@ -60,7 +60,7 @@ LAYERS = {
     "modules": Layer({"ddlaunch"},
                      headers={"net/http_abi.hpp", "os/topology_abi.hpp", "commands/training_test/training_abi.hpp",
                               "plan/config/yaml_abi.hpp", "stacks/unwind_abi.hpp", "stacks/crash_record.hpp",
-                              "stacks/shim_target.hpp"}, posix=True,
+                              "stacks/shim_passing.hpp"}, posix=True,
                      libraries={"curl@etcd_http.cpp", "hwloc@topology.cpp", "yaml-cpp@yaml.cpp",
                                 "elfutils@unwind.cpp", "dwarf@unwind.cpp"}),
     "main.cpp": Layer({"base", "cli", "commands", "plan", "run", "net", "os"}),

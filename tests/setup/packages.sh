@@ -12,6 +12,7 @@ packages_of() { # TIER
     [ "$1" = full ] && return
     echo libexpected-dev debootstrap slurmdbd mariadb-server-core chromium fonts-dejavu-core clang libclang-rt-dev
     echo g++-11 gdb libc6-dbg runsc g++-aarch64-linux-gnu qemu-system-arm cpio kmod e2fsprogs
+    echo strace numactl valgrind
 }
 
 install_packages() { # TIER

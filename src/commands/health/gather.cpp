@@ -291,8 +291,11 @@ std::function<void(NodeFacts&)> watch_hardware(const Settings& settings, NodeFac
     const std::int64_t workers =
         settings["nccl"] == "off" ? parse_integer(settings["LOCAL_WORLD_SIZE"]).value_or(1) : 1024;
     const std::string shown = settings["devices"];
-    const core::HardwareUse use{shown == "all" ? std::nullopt : std::optional(shown), static_cast<int>(workers),
-                                settings["NCCL_IB_HCA"]};
+    const core::HardwareUse use{
+        .devices = shown == "all" ? std::nullopt : std::optional(shown),
+        .workers = static_cast<int>(workers),
+        .adapters = settings["NCCL_IB_HCA"],
+        .gpus_per_worker = static_cast<int>(parse_integer(settings["gpus-per-worker"]).value_or(1))};
     const auto look = [use, state = std::make_shared<std::optional<Watch>>()](const Settings& /*settings*/,
                                                                               NodeFacts& found) {
         const bool is_first = !state->has_value();

@@ -184,6 +184,7 @@ private:
     }
 
     std::unique_ptr<run::Child> start(const Group& group, const os::Fd& socket) {
+        const std::int64_t first_gpu = place_.local_rank * parse_integer(settings_["gpus-per-worker"]).value_or(1);
         os::SpawnRequest request;
         request.arguments = {std::string(plan::kOwnProgram),
                              std::string(plan::kSelfTestWorker),
@@ -191,7 +192,7 @@ private:
                              concat({"task=", group.task}),
                              "rank=" + std::to_string(group.rank),
                              "ranks=" + std::to_string(group.ranks),
-                             "device=" + std::to_string(place_.local_rank),
+                             "device=" + std::to_string(first_gpu),
                              "bytes=" + std::to_string(parse_integer(settings_["bytes"]).value_or(kReducedBytes))};
         request.environment = os::environment();
         request.standard_out = STDERR_FILENO;  // NCCL writes its log to stdout, so send that to our stderr.

@@ -8,17 +8,20 @@
 // line it does nothing.
 #pragma once
 
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "base/result.hpp"
 #include "os/fd.hpp"
+#include "plan/schedulers/step_options.hpp"
 
 namespace ddl::commands {
 
 struct Orders {
     std::vector<std::string> words;  // the command line to obey; the first is the name that ddlaunch was called by
     os::Fd lifeline;                 // rest of the input: bytes that stop the job; its end: the starter is gone
+    std::optional<plan::StepOptions> step_options{};  // of srun or mpirun, which main has taken out of `words`
 };
 
 [[nodiscard]] Result<Orders> take_orders(std::vector<std::string> words);

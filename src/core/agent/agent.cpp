@@ -84,6 +84,7 @@ std::vector<AgentEffect> Agent::step(const AgentEvent& event, Instant now) {
     }
     if (state_ != State::kOver) {
         judge_held_exits();
+        planned_stop_.proceed(context_, round_);
     }
     if (state_ != State::kOver) {
         check_interruption();
@@ -108,6 +109,7 @@ void Agent::on_message(const wire::Message& message) {
         [this](const wire::StepOrder& m) { on_step_order(m); },
         [this](const wire::WhoRuns& m) { round_.on_who_runs(context_, m); },
         [this](const wire::RoundProgress& m) { ledger_.note_progress(m, context_.now); },
+        [this](const wire::AdvanceSignal& m) { planned_stop_.on_order(context_, round_, m); },
         [this](const wire::Stop& m) { on_stop(m); },
         [this](const wire::JobOver& m) { finish_with(m); },
         [this](const wire::Refused& m) { on_refused(m); },
@@ -128,7 +130,7 @@ void Agent::on_time() {
         return;
     }
     if (checkpoint_.on_time(context_, round_)) {
-        resume_leaving();
+        end_wait_for_checkpoint();
     }
     store_.on_time(context_, state_ == State::kInRound);
     if (ending_) {
@@ -156,7 +158,7 @@ std::optional<Instant> Agent::next_deadline() const {
     return earliest({search_.next_deadline(), lease_.next_deadline(), interruption_.next_deadline(context_),
                      store_.next_deadline(), checkpoint_.next_deadline(), stop_notice_.next_deadline(),
                      checkpoint_.catcher_while_waiting() ? std::nullopt : held_exits_.next_deadline(),
-                     ending_ ? ending_->next_deadline() : std::nullopt});
+                     planned_stop_.next_deadline(round_), ending_ ? ending_->next_deadline() : std::nullopt});
 }
 
 bool Agent::idle() const {
@@ -442,6 +444,7 @@ void Agent::on_assignment(const wire::Assignment& assignment) {
         job_.round = assignment.round();
         fault_.clear();
         stopped_for_failure_ = false;
+        planned_stop_ = {};
         store_.begin_round(assignment, context_.now);
         round_.begin(context_, assignment, job_.id);
     } else if (Interruption::is_tolerated(context_)) {
@@ -609,6 +612,7 @@ void Agent::end_workers(const WorkerEnding::Order& order) {
     state_ = State::kEnding;
     held_stop_.reset();
     checkpoint_.stop_waiting(context_);
+    planned_stop_ = {};
     search_.end();
     round_.stop();
     ledger_.stop_round(context_.now);
@@ -624,6 +628,7 @@ void Agent::kill_workers() {
 
 void Agent::on_worker_started(const WorkerStarted& event) {
     round_.workers().started(event.local_rank, event.pid);
+    held_exits_.on_worker_started(context_.now);
     if (ending_ && round_.workers().runs(event.local_rank)) {
         ending_->on_late_start(context_, event.local_rank);
     } else if (interruption_.has_paused()) {
@@ -636,7 +641,7 @@ void Agent::on_worker_ended(const WorkerEnded& event) {
         round_.on_worker_lingers(context_, event);
         return;
     }
-    if (round_.runs() && held_exits_.hold(context_, event)) {
+    if (round_.runs() && !planned_stop_.explains(event, context_.now) && held_exits_.hold(context_, event)) {
         return;
     }
     round_.on_worker_ended(context_, event);
@@ -748,8 +753,9 @@ void Agent::on_signal(const SignalCame& event) {
         context_.send(wire::Leaving{event.signal, "", false, request_});  // answered by the end of the job
         context_.say(request_.empty() ? Severity::kWarning : Severity::kDebug,
                      {.what = signal_name(event.signal), .why = "the job is already ending", .remedy = kHowToKill});
-    } else if (meaning == StopSignals::Meaning::kStop && !checkpoint_.ask(context_, round_, event, grace)) {
-        leave_by_signal(event.signal, {.grace = grace});
+    } else if (meaning == StopSignals::Meaning::kStop &&
+               (planned_stop_.has_relayed(event.signal) || !checkpoint_.ask(context_, round_, event, grace))) {
+        obey_stop_signal(event.signal, event.catcher, {.grace = grace});
     } else if (meaning == StopSignals::Meaning::kRequest) {
         context_.say(Severity::kWarning,
                      {.what = signal_name(event.signal), .why = "this node is already leaving", .remedy = kHowToKill});
@@ -760,15 +766,37 @@ void Agent::on_signal(const SignalCame& event) {
 void Agent::forward(const SignalCame& event) {
     const int signal = event.signal;
     const bool runs = round_.runs() && round_.workers().any_running();
-    if (runs) {
-        context_.emit(SignalWorkers{round_.workers().running(), signal, true});
-    }
+    planned_stop_.forward(context_, round_, signal, is_handled_by_program(event.catcher));
     if (LastCheckpoint::ask_for_snapshot(context_, round_, event)) {
         return;
     }
-    if (said_signals_.insert(runs ? signal : -signal).second) {
+    const bool is_speaker = !context_.settings.one_console || round_.group_rank() <= 0;
+    if (is_speaker && said_signals_.insert(runs ? signal : -signal).second) {
         context_.say(Severity::kInfo, signal_name(signal) + (runs ? ": passed on to the workers"
                                                                   : ": not passed on, because no workers are running"));
+    }
+}
+
+// If Slurm has signalled the workers first, their handlers may have ended all of them already.
+bool Agent::is_handled_by_program(SignalCatcher catcher) const {
+    const std::size_t exits = held_exits_.exits_with_a_code();
+    return catcher == SignalCatcher::kProgram ||
+           (catcher == SignalCatcher::kNone && exits > 0 && exits == round_.workers().running().size());
+}
+
+void Agent::obey_stop_signal(int signal, SignalCatcher catcher, const WorkerEnding::Order& order) {
+    if (request_.empty() &&
+        planned_stop_.take_stop_signal(context_, round_, signal, is_handled_by_program(catcher), order.grace)) {
+        tell_round_of(held_exits_.release(context_.now));
+    } else {
+        leave_by_signal(signal, order);
+    }
+}
+
+void Agent::end_wait_for_checkpoint() {
+    const SignalCatcher catcher = checkpoint_.catcher_while_waiting().value_or(SignalCatcher::kNone);
+    if (const std::optional<Duration> grace = checkpoint_.stop_waiting(context_)) {
+        obey_stop_signal(SIGTERM, catcher, {.grace = *grace, .announced = true});
     }
 }
 
@@ -780,14 +808,14 @@ void Agent::judge_held_exits() {
             tell_round_of(held_exits_.release(context_.now));
             break;
         case HeldExits::Meaning::kStopped:
-            resume_leaving();
+            end_wait_for_checkpoint();
             break;
     }
 }
 
 void Agent::on_step_order(const wire::StepOrder& order) {
     if (checkpoint_.on_order(context_, round_, order)) {
-        resume_leaving();
+        end_wait_for_checkpoint();
     }
 }
 
@@ -824,13 +852,15 @@ void Agent::on_system_failed(const SystemFailed& event) {
     finish_with(own_verdict(kExitInternal, event.what));
 }
 
-// Obeys a SIGTERM that was put off for a checkpoint. False: there is none.
+// Obeys a signal that was put off for a checkpoint or for a planned stop. False: there is none.
 bool Agent::resume_leaving() {
-    const std::optional<Duration> grace = checkpoint_.stop_waiting(context_);
-    if (grace) {
-        leave_by_signal(SIGTERM, {.grace = *grace, .announced = true});
+    const std::optional<Duration> for_checkpoint = checkpoint_.stop_waiting(context_);
+    const int signal = for_checkpoint ? SIGTERM : planned_stop_.take_put_off_signal();
+    if (signal != 0) {
+        const Duration grace = for_checkpoint.value_or(planned_stop_.time_left(context_.now).value_or(Duration()));
+        leave_by_signal(signal, {.grace = grace, .announced = true});
     }
-    return grace.has_value();
+    return signal != 0;
 }
 
 void Agent::leave_by_signal(int signal, const WorkerEnding::Order& order) {
@@ -880,7 +910,7 @@ void Agent::finish_with(wire::JobOver over) {
         ending_->finish_instead(view());
     } else {
         end_workers({.next = Next::kFinish,
-                     .grace = grace_after(outcome_->over.signal),
+                     .grace = planned_stop_.time_left(context_.now).value_or(grace_after(outcome_->over.signal)),
                      .signal = signal_for_workers(context_.settings, outcome_->over.signal)});
     }
 }

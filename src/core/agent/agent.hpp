@@ -37,6 +37,8 @@
 //     stopped (core/agent/held_exits.hpp).
 //  2. The agent says Leaving and ends its workers within the shutdown timeout. A second signal kills them at once.
 //  3. It says Retire and finishes with kExitStopped, or with 128 + the signal before its first round.
+//
+// Under Slurm, a signal that the program handles itself stops all nodes together (core/agent/local_planned_stop.hpp).
 #pragma once
 
 #include <optional>
@@ -50,6 +52,7 @@
 #include "core/agent/held_exits.hpp"
 #include "core/agent/interruption.hpp"
 #include "core/agent/last_checkpoint.hpp"
+#include "core/agent/local_planned_stop.hpp"
 #include "core/agent/local_round.hpp"
 #include "core/agent/local_store.hpp"
 #include "core/agent/own_lease.hpp"
@@ -155,6 +158,8 @@ private:
     void on_worker_judged(const WorkerJudged& event);
     void on_system_failed(const SystemFailed& event);
     void leave_as_faulty(const std::string& fault, bool by_hardware = false);
+    void obey_stop_signal(int signal, SignalCatcher catcher, const WorkerEnding::Order& order);
+    void end_wait_for_checkpoint();
     bool resume_leaving();
     void leave_by_signal(int signal, const WorkerEnding::Order& order);
     void leave(const wire::Leaving& word, wire::JobOver over, const std::string& cause, WorkerEnding::Order order);
@@ -165,6 +170,7 @@ private:
     [[nodiscard]] wire::JobOver own_verdict(int exit_code, std::string why) const;
     [[nodiscard]] WorkerEnding::Order after_failure(Next next, std::string why) const;
     [[nodiscard]] Duration grace_after(int signal) const;
+    [[nodiscard]] bool is_handled_by_program(SignalCatcher catcher) const;
     [[nodiscard]] bool may_be_replaced() const;
     [[nodiscard]] bool is_said_elsewhere() const;
     [[nodiscard]] bool needs_lease() const;
@@ -194,6 +200,7 @@ private:
     LocalRound round_;
     LastCheckpoint checkpoint_;
     HeldExits held_exits_;
+    LocalPlannedStop planned_stop_;
     StopSignals stop_signals_;
     StopNotice stop_notice_;
     std::optional<WorkerEnding> ending_;  // in State::kEnding

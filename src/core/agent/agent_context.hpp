@@ -37,6 +37,7 @@ struct AgentSettings {
     bool checks_hardware = false;     // it has GPUs or InfiniBand
     bool is_replaceable_pod = false;  // exiting gets it other hardware
     bool is_under_slurm = false;
+    bool needs_all_nodes = false;  // the job has no spares, and cannot shrink
 
     // In a shared or batch log, the nodes do not each announce a SIGTERM. The job's last line tells of it.
     [[nodiscard]] bool stops_in_one_line() const {

@@ -72,6 +72,7 @@ struct WorkerEnded {
     bool stdout_unseen = false;              // see wire::Death
     bool may_be_old = false;                 // see wire::Death
     bool lingers = false;                    // only its main thread has ended; a second event follows for the process
+    std::string core_dump{};                 // see wire::Death
 };
 struct WorkerRegistered {  // it has linked the library and called its agent; stays: run_elastic
     int local_rank = 0;

@@ -104,17 +104,38 @@ constexpr auto kLibraryPaths = std::to_array<std::string_view>(
      "/torch/distributed/utils", "/torch/distributed/elastic/utils/", "/torch/nn/parallel/", "/horovod/",
      "/ddlaunch/_"});
 
-}  // namespace
-
-Words kind_of_error(std::string_view error, std::string_view place) {
-    std::string text(error);
+std::string in_lower_case(std::string_view original) {
+    std::string text(original);
     std::ranges::transform(text, text.begin(),
                            [](char c) { return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c; });
-    const auto is_in = [](std::string_view whole) {
-        return [whole](std::string_view part) {
-            return whole.find(part) != std::string_view::npos;
-        };
+    return text;
+}
+
+auto is_in(std::string_view whole) {
+    return [whole](std::string_view part) {
+        return whole.find(part) != std::string_view::npos;
     };
+}
+
+}  // namespace
+
+bool tells_of_failed_gpu_call(std::string_view line) {
+    constexpr auto kGpuLibraries = std::to_array<std::string_view>(
+        {"cuda", "nccl", "cublas", "cudnn", "cufft", "curand", "cusolver", "cusparse", "cutlass", "cutensor", "nvrtc",
+         "nvshmem", "gpuassert", "hip error", "hiperror", "hipblas", "rocblas", "rccl"});
+    constexpr auto kFailures = std::to_array<std::string_view>({"error", "fail", "assert", "_status_"});
+    std::string text = in_lower_case(line);
+    // A device's name is no sign of a call, as in "test error 0.12 on cuda:0".
+    constexpr std::string_view kDevice = "cuda:";
+    for (std::size_t at = text.find(kDevice); at != std::string::npos; at = text.find(kDevice, at + 1)) {
+        const char next = text[at + kDevice.size()];
+        text[at] = next >= '0' && next <= '9' ? ' ' : text[at];
+    }
+    return std::ranges::any_of(kGpuLibraries, is_in(text)) && std::ranges::any_of(kFailures, is_in(text));
+}
+
+Words kind_of_error(std::string_view error, std::string_view place) {
+    std::string text = in_lower_case(error);
     const bool is_of_library =
         std::ranges::any_of(kLibraryNames, is_in(text)) || std::ranges::any_of(kLibraryPaths, is_in(place));
     std::ranges::replace_if(

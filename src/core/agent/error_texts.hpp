@@ -14,6 +14,10 @@ namespace ddl::core {
 // traceback that names a file, if there is one.
 [[nodiscard]] Words kind_of_error(std::string_view error, std::string_view place = {});
 
+// Whether the line names a GPU library together with a failure. Each program words its own checking macros, as in
+// "Failed: NCCL error train.cu:9 'invalid usage'" or "GPUassert: out of memory train.cu 9".
+[[nodiscard]] bool tells_of_failed_gpu_call(std::string_view line);
+
 // Searches the last few lines of a worker's output for lines that a logger has marked as an error, such as "ERROR bad
 // shard". Returns the last such line, or "". It is only a hint, because programs also log errors from which they
 // recover.

@@ -232,8 +232,7 @@ HardwareFinding HardwareJudge::finding() const {
     for (const Device& one : devices_) {
         if (const HardwareFinding own = gpu_fault(one.index, one.before, one.now); !own.text.empty() && is_used(one)) {
             fault.may_pass &= own.may_pass;
-            add(own.text, own.text != gpu_fault(one.index, one.before, one.before).text,
-                one.place < use_.workers ? one.place : -1);
+            add(own.text, own.text != gpu_fault(one.index, one.before, one.before).text, owner_of(one));
         }
     }
     for (const auto& [name, port] : ports_) {
@@ -265,9 +264,14 @@ std::string HardwareJudge::late_memory() const {
     return "";
 }
 
+int HardwareJudge::owner_of(const Device& device) const {
+    const int local_rank = device.place / use_.gpus_per_worker;
+    return local_rank < use_.workers ? local_rank : -1;
+}
+
 bool HardwareJudge::is_used(const Device& device) const {
-    const bool is_default_of_unseen_rank = device.place < use_.workers && !located_.contains(device.place);
-    return device.has_had_worker || is_default_of_unseen_rank;
+    const int owner = owner_of(device);
+    return device.has_had_worker || (owner >= 0 && (use_.gpus_per_worker > 1 || !located_.contains(owner)));
 }
 
 // Returns the used GPU memory that no living process holds. Returns nullopt if that is unknown, as under MIG, where the

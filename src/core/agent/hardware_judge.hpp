@@ -26,6 +26,8 @@ struct HardwareUse {
     std::string adapters{};    // The workers' NCCL_IB_HCA.
     std::string ib_disable{};  // The workers' NCCL_IB_DISABLE.
     std::string network{};     // The workers' NCCL_NET.
+    // If this is above 1, each worker has that many consecutive devices, and all of them count as used.
+    int gpus_per_worker = 1;
 };
 
 // The fault that one hardware reading shows. `text` describes it, and is empty if there is none. `is_new` says that it
@@ -80,6 +82,8 @@ private:
 
     void add_devices(const std::vector<GpuHealth>& gpus);
     void update(Device& device, const HardwareReading& reading);
+    // Returns the local rank to which the device falls by its position, or -1.
+    [[nodiscard]] int owner_of(const Device& device) const;
     [[nodiscard]] bool is_used(const Device& device) const;
     [[nodiscard]] std::optional<std::int64_t> unowned_bytes(const GpuHealth& gpu) const;
 

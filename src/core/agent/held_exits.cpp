@@ -39,7 +39,9 @@ bool HeldExits::hold(const AgentContext& context, const WorkerEnded& ended) {
     if (is_death_by_stop_signal(ended)) {
         until_ = std::max(until, context.now + kHoldAfterStopSignal);
     } else if (context.settings.is_under_slurm && !ended.signalled) {
-        until_ = std::max(until, context.now + kHoldAfterExit);
+        // A program that succeeds at once must not take much longer than it does behind plain srun.
+        const Duration limit = ended.status == 0 ? (context.now - started_at_) / 4 : Duration::max();
+        until_ = std::max(until, context.now + std::min<Duration>(kHoldAfterExit, limit));
     }
     if (until_) {
         held_.push_back({ended, context.now});
@@ -63,6 +65,11 @@ HeldExits::Meaning HeldExits::meaning(Instant now, std::optional<SignalCatcher> 
         return is_caused_by_stop(held.ended, *stop);
     };
     return std::ranges::any_of(held_, is_stopped) ? Meaning::kStopped : Meaning::kOwnExits;
+}
+
+std::size_t HeldExits::exits_with_a_code() const {
+    return static_cast<std::size_t>(std::ranges::count_if(
+        held_, [](const Held& held) { return !held.ended.signalled && !is_death_by_stop_signal(held.ended); }));
 }
 
 std::vector<WorkerEnded> HeldExits::release(Instant now) {

@@ -8,6 +8,7 @@
 //  ---------------------------------------------------+---------------------------------------------------
 //   by SIGTERM or SIGINT, or a shell's code for them  | 500 ms
 //   with any other code, as a signal handler may      | 150 ms under Slurm, and not at all elsewhere
+//   with 0                                            | the same, but at most a quarter of the time that it ran
 //   in any way, while another exit is held            | as long as that one, which may have caused it
 //
 // If the agent is stopped in that time, the worker counts as stopped, exactly as if the agent's signal had come first.
@@ -28,12 +29,18 @@ public:
         kStopped     // The stop signal has ended the workers, so they cannot write a last checkpoint.
     };
 
+    void on_worker_started(Instant now) {
+        started_at_ = now;
+    }
+
     // Holds the exit and returns true if a stop signal might explain it. Otherwise the caller must handle the exit now.
     [[nodiscard]] bool hold(const AgentContext& context, const WorkerEnded& ended);
 
     // Decides what the held exits mean. `stop` is set if the agent has received SIGTERM and is waiting for the workers'
     // last checkpoint, and says which code in the workers catches SIGTERM. Held exits do not time out during that wait.
     [[nodiscard]] Meaning meaning(Instant now, std::optional<SignalCatcher> stop) const;
+    // Counts the held workers that have exited with a code, as the program's own signal handler would.
+    [[nodiscard]] std::size_t exits_with_a_code() const;
     [[nodiscard]] std::optional<Instant> next_deadline() const {
         return until_;
     }
@@ -49,6 +56,7 @@ private:
         Instant since{};
     };
     std::vector<Held> held_;
+    Instant started_at_{};
     // When the held exits are released. It is unset if no exit is held.
     std::optional<Instant> until_;
 };

@@ -7,8 +7,19 @@
 namespace ddl::core {
 
 bool is_stopped_by_signal(const wire::JobOver& over) {
-    return over.origin == wire::ExitOrigin::kLauncher &&
-           (over.exit_code == kExitStopped || over.exit_code > kExitSignalBase);
+    return over.program_code || (over.origin == wire::ExitOrigin::kLauncher &&
+                                 (over.exit_code == kExitStopped || over.exit_code > kExitSignalBase));
+}
+
+// A script that reads the codes of --exit-code must see a stop, even if the program has answered the signal with 0.
+// Only a script that was written for srun expects that 0. Any other would take it for a finished training.
+wire::JobOver with_program_code(const plan::LaunchPlan& plan, wire::JobOver over) {
+    const bool is_passed_on = over.program_code && (*over.program_code != 0 || plan.stands_for_srun);
+    if (is_passed_on && !plan.exit_code_class && !plan.exit_code_pod) {
+        over.exit_code = *over.program_code;
+        over.origin = wire::ExitOrigin::kWorker;
+    }
+    return over;
 }
 
 JobExit decide_exit(const plan::LaunchPlan& plan, const Report& report, const ExitContext& context) {
@@ -16,7 +27,7 @@ JobExit decide_exit(const plan::LaunchPlan& plan, const Report& report, const Ex
     // With more nodes than this, a node prints no line of its own, because srun already lists the tasks that ended.
     constexpr int kFewNodes = 16;
     const wire::JobOver& over = report.over;
-    JobExit exit{plan.exit_code_class ? exit_code_class(over) : over.exit_code, over.why};
+    JobExit exit{plan.exit_code_class ? exit_code_class(over) : with_program_code(plan, over).exit_code, over.why};
     if (plan.exit_code_pod) {
         exit.code = exit_code_of_pod(over, context.is_stopped_by_command);
     }
@@ -36,7 +47,8 @@ JobExit decide_exit(const plan::LaunchPlan& plan, const Report& report, const Ex
     } else if (context.has_starter && !over.without_quorum) {
         exit.output = kReportToStarter;
     } else if (report.told_elsewhere) {
-        exit.output = plan.rendezvous.announced_nodes <= kFewNodes && exit.stopped_by.empty() ? kOneLine : kNothing;
+        const bool is_one_of_few = !plan.task && plan.rendezvous.announced_nodes <= kFewNodes;
+        exit.output = is_one_of_few && exit.stopped_by.empty() ? kOneLine : kNothing;
     } else if (!context.is_over_elsewhere) {
         exit.output = kReport;
     }

@@ -21,6 +21,9 @@ struct ExitContext {
 // Whether a signal has ended the job. `ddlaunch stop` and `ddlaunch drain` count too, because they act like SIGTERM.
 [[nodiscard]] bool is_stopped_by_signal(const wire::JobOver& over);
 
+// Returns the verdict as reports and the result file show it. After a planned stop, it has the program's own exit code.
+[[nodiscard]] wire::JobOver with_program_code(const plan::LaunchPlan& plan, wire::JobOver over);
+
 struct JobExit {
     enum class Output : std::uint8_t { kNothing, kReport, kReportToStarter, kOneLine, kAccount };
 

@@ -410,11 +410,31 @@ std::string final_error(const wire::Death& death) {
     if (is_thrown && is_recent && fits_end && !context_of_error(printed).is_followed) {
         return text_of_chain(lines, *error);
     }
+    if (std::string call = has_exited || has_aborted ? failed_gpu_call(death) : ""; !call.empty()) {
+        return call;
+    }
     const Lines& tail = death.stderr_tail.empty() ? death.stdout_tail : death.stderr_tail;
     if (tail.empty() || !(has_exited || has_aborted) || (is_last && !is_recent)) {
         return "";
     }
     return has_one_of(tail.back(), kOfWarnings) ? "" : plain(tail.back());
+}
+
+// A macro may print a few lines, as do the macros of its callers. The first of these lines has the cause.
+std::string failed_gpu_call(const wire::Death& death) {
+    constexpr std::size_t kLastLines = 5;
+    if (last_words(death).kind != Words::kNoError) {
+        return "";
+    }
+    for (const Lines& lines : {plain(death.stderr_tail), plain(death.stdout_tail)}) {
+        for (std::size_t i = lines.size() - std::min(lines.size(), kLastLines); i < lines.size(); ++i) {
+            if (tells_of_failed_gpu_call(lines[i]) && !has_one_of(lines[i], kOfWarnings) &&
+                !has_one_of(lines[i], kOfRunningPrograms)) {
+                return lines[i].ends_with(':') && i + 1 < lines.size() ? lines[i] + " " + lines[i + 1] : lines[i];
+            }
+        }
+    }
+    return "";
 }
 
 // Gloo: "Timed out waiting 1800000ms for"; PyTorch: "ran for 600060 milliseconds", "timed out after 5813 ms".

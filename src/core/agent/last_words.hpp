@@ -38,8 +38,13 @@ struct LastWords {
 [[nodiscard]] LastWords last_words(const wire::Death& death);
 
 // Returns the whole text of the error that ended the worker, with the exceptions that were its direct cause. An error
-// that the program has caught is left out. Without an exception, it is the last line, unless that is a warning.
+// that the program has caught is left out. Without an exception, it is a failed_gpu_call(), or else the last line,
+// unless that is a warning.
 [[nodiscard]] std::string final_error(const wire::Death& death);
+
+// Returns the line in which a checking macro has reported a failed call of CUDA, NCCL or a similar library, just before
+// the worker ended. It is empty if there is none, or if last_words() finds an error.
+[[nodiscard]] std::string failed_gpu_call(const wire::Death& death);
 
 // How long it had made no progress when it failed: the limit that it missed, or the timeout that its error names.
 [[nodiscard]] Duration time_spent_waiting(const wire::Death& death);

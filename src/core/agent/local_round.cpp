@@ -136,6 +136,7 @@ void LocalRound::note_failure(AgentContext& context, const WorkerEnded& event) {
     death.stack = event.stack;
     death.error_file = event.error_file;
     death.log_file = event.log_file;
+    death.core_dump = event.core_dump;
     death.age = event.stopped
                     ? *event.error_age
                     : std::clamp(event.error_age.value_or(Duration{}), event.dying, event.dying + kSlowestExit);

@@ -10,8 +10,10 @@ namespace ddl::core {
 SignalPolicy::Decision SignalPolicy::decide(int signal, const std::function<bool()>& is_caught, Instant now) {
     const plan::Supervision& typed = plan_.supervision;
     Decision decision{signal};
+    // Under Slurm, either of these may be the advance signal that the program has asked for.
     if ((signal == SIGALRM || signal == SIGPWR) &&
-        std::ranges::count(typed.signals, signal) + std::ranges::count(typed.forward_signals, signal) == 0) {
+        std::ranges::count(typed.signals, signal) + std::ranges::count(typed.forward_signals, signal) == 0 &&
+        !(plan_.platform.is_slurm && is_caught())) {
         decision = {.signal = SIGTERM, .warning = signal_name(signal) + ": treating it as SIGTERM"};
     }
     const PlatformSignals::Meaning meaning = platform_.next(decision.signal);

@@ -19,13 +19,17 @@
 
 namespace ddl::core {
 
+// A program has this long to answer Slurm's advance signal with an exit.
+inline constexpr Duration kTimeToAnswerSignal = std::chrono::minutes(10);
+// Workers must end this long before the time limit, so that the batch script can still requeue the job.
+inline constexpr Duration kTimeForTheScript = std::chrono::seconds(10);
+
 // The grace after a stop signal that comes with `left` to go until a scheduler's time limit. Shortly before the limit
 // it is the early warning that the job has asked for, as with sbatch --signal=TERM@300, and that time is for
 // saving.
 [[nodiscard]] inline Duration grace_before_limit(Duration usual, Duration left) {
     constexpr Duration kEarliestWarning = std::chrono::minutes(31);  // Slurm may send it a minute early
-    constexpr Duration kForTheScript = std::chrono::seconds(10);     // which may requeue the job afterwards
-    return left <= kEarliestWarning ? std::max(usual, left - kForTheScript) : usual;
+    return left <= kEarliestWarning ? std::max(usual, left - kTimeForTheScript) : usual;
 }
 
 class StopSignals {

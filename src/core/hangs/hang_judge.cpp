@@ -182,8 +182,8 @@ std::string summary_of(const Awaited& awaited, const RankList& ranks) {
                ranks_text(awaited.ranks);
     }
     if (all_ranks(ranks, waiting_for(WaitKind::kRendezvous))) {
-        return "the ranks do not find each other; each must take its rank from RANK, not from SLURM_PROCID, and their "
-               "number from WORLD_SIZE";
+        return "the ranks do not find each other; each must read RANK and WORLD_SIZE, or needs "
+               "--worker-variables=slurm if it reads SLURM_PROCID";
     }
     const bool all_on_gpu = all_ranks(ranks, waiting_for(WaitKind::kGpu));
     if (all_on_gpu && collectives_of(ranks) != wire::Collectives::kCrossed) {

@@ -105,7 +105,9 @@ void MpiWorld::get(int local_rank, std::string_view key) {
 
 void MpiWorld::on_pmix(const wire::MpiRecord& record) {
     if (record.kind == RecordKind::kFence) {
-        if (missing_.empty()) {
+        if (fence_ == Fence::kPmix) {
+            has_early_fence_ = true;
+        } else if (missing_.empty()) {
             begin_fence(Fence::kPmix, record.text.empty() ? "" : wire::encode_record(record));
         } else {
             fail_all(Stage::kJoined, missing_);
@@ -194,6 +196,9 @@ void MpiWorld::end_fence(const std::vector<wire::MpiRecord>& records) {
             stage_of(local_rank) = Stage::kJoined;
             reply(local_rank, "barrier_out rc=0");
         }
+    }
+    if (std::exchange(has_early_fence_, false)) {
+        begin_fence(Fence::kPmix, "");
     }
     announce_missing();
 }

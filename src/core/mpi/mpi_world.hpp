@@ -94,6 +94,9 @@ private:
     // the others that a rank is missing.
     Fence fence_ = Fence::kNone;
     bool fenced_ = false;
+    // The PMIx process of another Slurm task may begin its next fence before this agent has seen the end of the last.
+    // Such a fence carries no data of this agent.
+    bool has_early_fence_ = false;
     std::string missing_;  // if not empty, the reason why no further fence can complete
     std::string broken_;   // if not empty, the reason why every further MPI_Init fails
     std::vector<MpiEffect> effects_;

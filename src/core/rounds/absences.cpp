@@ -91,6 +91,7 @@ std::string Absences::missing_text(const Job& job, const std::vector<FormerPlace
     const std::string count = "; missing " + counted_text(missing, "node");
     std::vector<std::string> names = not_present(job, job.settings.node_names);
     if (const auto absent = static_cast<int>(names.size()); absent > 0) {
+        names.erase(std::unique(names.begin(), names.end()), names.end());  // a machine may have several tasks
         return (missing == 1 && absent == 1 ? "; missing" : count) + (absent > missing ? " out of " : ": ") +
                why_missing(names);
     }

@@ -247,7 +247,10 @@ bool Coordinator::on_round_report(PeerId id, const wire::Message& message) {
         }
         round->growth.freeze();
         round->stragglers.on_success(job_.now);
+        planned_stop_.on_success(job_);
         advance();
+    } else if (const auto* signal = std::get_if<wire::AdvanceSignal>(&message); counts(signal)) {
+        planned_stop_.on_signal(job_, *signal);
     } else if (const auto* wish = std::get_if<wire::CheckpointWish>(&message); counts(wish)) {
         round->checkpoint.request(job_, job_.now + std::max(wish->left, Duration::zero()));
     } else if (wish != nullptr && id == PeerId::kLocal && wish->generation == round_without_own_workers()) {
@@ -263,7 +266,8 @@ bool Coordinator::on_round_report(PeerId id, const wire::Message& message) {
         round->stragglers.on_answer(job_, id, *running);
     } else if (const auto* clients = std::get_if<wire::StoreClients>(&message); counts(clients)) {
         name_those_not_at_the_store(job_, id, *clients);
-    } else if (const auto* silent = std::get_if<wire::Silent>(&message); counts(silent)) {
+    } else if (const auto* silent = std::get_if<wire::Silent>(&message);
+               counts(silent) && !planned_stop_.is_under_way()) {
         if (const std::optional<wire::Death> hang = round->standstill.on_silent(job_, id, silent->lasted)) {
             ledger_.note_stall(job_.settings.terms.hang_timeout, job_.now);
             stop_for_hang(*hang);
@@ -283,7 +287,8 @@ void Coordinator::on_hello(PeerId id, const wire::Hello& hello) {
         refuse(id, hello.node.name, admission_.objection(job_, hello));
         return;
     }
-    greeted_.insert(hello.node.name);
+    // The tasks of one machine have the same name, and differ in their order.
+    greeted_.insert(hello.node.name + " " + std::to_string(hello.node.scheduler_order.value_or(0)));
     mandate_->succession().note_return(hello);
     // It has left its first connection, and this end has not noticed. That one's hello may be the later to arrive.
     if (const auto other = job_.roster.find(hello.node.incarnation);
@@ -462,7 +467,11 @@ void Coordinator::on_failed(PeerId id, const wire::Failed& failed) {
     wire::Death death = failed.death;
     death.node = job_.name_of(job_.roster.at(id));
     settlement_.note(death, job_.now);
-    if (is<Running>()) {
+    if (auto* round = in<Running>()) {
+        if (planned_stop_.on_death(job_, death)) {
+            round->growth.freeze();
+            return;
+        }
         ledger_.note_stall(death.age + time_spent_waiting(death), job_.now);
     }
     if (is<Running>() && !settlement_.awaits_cause(death, history_.places(), job_.now)) {
@@ -692,7 +701,9 @@ void Coordinator::note_loss(const Peer& peer, const std::string& why) {
     } else if (peer.member) {
         const wire::Death loss = loss_of_node(job_.name_of(peer), why);
         settlement_.note(loss, job_.now);
-        stop_round(StopReason::kFailure, describe(loss));
+        if (!is<Running>() || !planned_stop_.on_death(job_, loss)) {
+            stop_round(StopReason::kFailure, describe(loss));
+        }
     }
 }
 
@@ -702,7 +713,7 @@ void Coordinator::on_time() {
     if (leases_.tick(job_.now)) {
         check_leases();
     }
-    if (!is_over() && settlement_.on_time(job_, policy_)) {
+    if (!is_over() && settlement_.on_time(job_, policy_) && !planned_stop_.is_under_way()) {
         stop_for_failure(false);
     }
     if (auto* stopping = in<Stopping>(); stopping != nullptr && take_if_due(stopping->limit, job_.now)) {
@@ -786,7 +797,12 @@ void Coordinator::drop_unanswering(PeerId id, const std::string& why) {
 
 // Takes every step that the state allows by now.
 void Coordinator::advance() {
-    if (is<Running>() && job_.roster.counts().working == 0) {
+    const bool have_workers_ended =
+        is<Running>() ? job_.roster.counts().working == 0 : is<Stopping>() && job_.roster.counts().ending_workers == 0;
+    if (have_workers_ended && planned_stop_.is_under_way()) {
+        end_job(planned_stop_.verdict(settlement_.deaths(job_.now)));
+    } else if (have_workers_ended && is<Running>()) {
+        job_.stall.reset();
         end_job({0, wire::ExitOrigin::kSuccess, "all workers have finished", {}});
     }
     if (const auto* round = in<Running>()) {
@@ -888,6 +904,8 @@ void Coordinator::open_round() {
     mandate_->on_opened(round);
     history_.note_opened(round.config, round.order);
     settlement_ = Settlement(job_.now);
+    planned_stop_ = {};
+    job_.stall.reset();
     phase_.emplace<Running>(Running{
         round.config, Growth(static_cast<int>(round.order.size()), history_.largest_round()), RoundStandstill(job_)});
     job_.roster.update_all([](PeerState& peer) { peer.survivor_of = -1; });
@@ -938,6 +956,7 @@ void Coordinator::tell_spare(PeerId id) {
 void Coordinator::stop_round(StopReason reason, const std::string& why, bool trace, int signal, bool is_requested) {
     if (auto* round = in<Running>()) {
         round->checkpoint.release_idle_node(job_);
+        job_.extend_stall();
         const bool ends_processes = round->restart.is_requested();
         phase_.emplace<Stopping>(Stopping{job_.now + job_.settings.farewell_timeout});
         notice_at_ = job_.now + kNoticeInterval;
@@ -1091,6 +1110,9 @@ void Coordinator::hand_over() {
 }
 
 void Coordinator::end_job(wire::JobOver verdict) {
+    if (is<Running>()) {
+        job_.extend_stall();
+    }
     verdict.restart_count = policy_.restart_count();
     verdict.account = ledger_.account(job_.now, verdict.exit_code == 0 || !verdict.deaths.empty());
     proposal_.reset();

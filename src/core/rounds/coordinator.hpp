@@ -22,6 +22,7 @@
 //
 // "settle": no worker of the round is left anywhere, so its first cause decides between another round and the end.
 // "hand over": the local node leaves, and the mandate names a successor once the round is settled.
+// During a planned stop (core/rounds/planned_stop.hpp), "failed" and "gone" do not stop the running round.
 #pragma once
 
 #include <memory>
@@ -44,6 +45,7 @@
 #include "core/rounds/ledger.hpp"
 #include "core/rounds/overview.hpp"
 #include "core/rounds/planned_restart.hpp"
+#include "core/rounds/planned_stop.hpp"
 #include "core/rounds/proposal.hpp"
 #include "core/rounds/round_history.hpp"
 #include "core/rounds/round_standstill.hpp"
@@ -66,6 +68,9 @@ public:
     [[nodiscard]] std::optional<PeerId> member_at(const std::string& address) const;  // of the last round
     [[nodiscard]] const std::vector<wire::JobEvent>& news() const {                   // of the last step
         return job_.news;
+    }
+    [[nodiscard]] const std::optional<Stall>& stall() const {
+        return job_.stall;
     }
 
 private:
@@ -157,6 +162,7 @@ private:
     Phase phase_ = Gathering(Instant{});
     std::optional<Proposal> proposal_;  // while gathering: waits for the mandate's agreement
     Settlement settlement_;             // while running or stopping
+    PlannedStop planned_stop_;          // likewise
     RoundHistory history_;
     RestartPolicy policy_;
     Ledger ledger_;

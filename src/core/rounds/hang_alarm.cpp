@@ -58,6 +58,9 @@ void HangAlarm::end_standstill(Job& job, bool steps_go_on) {
         }
         hung_since_.reset();
     }
+    if (!hung_since_) {
+        job.stall.reset();
+    }
     pause_.reset();
     deadlock_.reset();
     inspect_at_.reset();
@@ -83,6 +86,7 @@ void HangAlarm::note_verdict(Job& job, const JobExamined& examined) {
                 {wire::EventKind::kStandstillOver,
                  "the job works again after about " + whole_seconds(job.now - verdict_.idle_for - *since)});
             job.notify_all(job.news.back().text);
+            job.stall = pause_ ? std::optional(Stall{pause_->since}) : std::nullopt;
         }
         next_look_at_ = {};
         confirmation_delay_ = {};
@@ -97,6 +101,7 @@ void HangAlarm::note_verdict(Job& job, const JobExamined& examined) {
 
 std::optional<HangAlarm::Ending> HangAlarm::on_verdict(Job& job, const JobExamined& examined, const History& history) {
     note_verdict(job, examined);
+    job.extend_stall();
     std::optional<Instant> end_at;
     if (job.settings.terms.auto_hang_timeout) {
         const std::optional<Instant> of_deadlock = end_of_deadlock(job.now);
@@ -157,10 +162,12 @@ void HangAlarm::tell_what_is_due(Job& job, std::optional<Instant> end_at) {
     } else if (is_hung() && (is_look_due || !hung_since_)) {
         hung_since_ = job.now - verdict_.idle_for;
         next_look_at_ = job.now + verdict_.idle_for;
+        job.stall = Stall{*hung_since_, job.now, true, verdict_.summary, verdict_.places};
         tell(job, "the job has hung for " + whole_seconds(verdict_.idle_for) + ": " + verdict_.summary,
              verdict_.outlook + "; " + what_to_do(job, verdict_, end_at));
     } else if (const std::optional<wire::Standstill> pause = standstill(job.now); is_pause_due && !hung_since_) {
         pause_->was_told = true;
+        job.stall = Stall{pause_->since, job.now, false, verdict_.summary, verdict_.places};
         tell(job, wire::standstill_text(*pause), pause->are_working ? "" : what_to_do(job, verdict_, end_at));
         if (!pause->are_working) {
             pause_->tell_at = pause_->since + std::max(2 * pause->lasted, kEndDeadlockAfter);

@@ -93,7 +93,9 @@ std::string Job::name_of(const Peer& peer) const {
         return roster.at(other).node().incarnation == node.incarnation;
     });
     const std::string& address = peer.address.empty() ? settings.self.address : address_of(peer);
-    return unique || address.empty() ? node.name : node.name + " (" + address + ")";
+    // The scheduler's list names a machine once for each of its tasks, which no address can tell apart.
+    const bool is_one_of_tasks = !unique && std::ranges::count(settings.node_names, node.name) > 1;
+    return unique || is_one_of_tasks || address.empty() ? node.name : node.name + " (" + address + ")";
 }
 
 std::string Job::names_of(const std::vector<PeerId>& ids) const {

@@ -18,6 +18,20 @@ namespace ddl::core {
 // A message names at most this many nodes, and gives only the number of the rest.
 inline constexpr std::size_t kNamesShown = 16;
 
+// Describes a hang or a standstill of the steps that the user has been warned of.
+struct Stall {
+    Instant since{};
+    // The last time at which the stall is known to have lasted.
+    Instant until{};
+    // Whether no rank has worked. Otherwise only the steps have paused.
+    bool is_hang = false;
+    // These two are as in HangVerdict. `summary` may be empty.
+    std::string summary{};
+    std::string places{};
+
+    friend bool operator==(const Stall&, const Stall&) = default;
+};
+
 struct Job {
     CoordinatorSettings settings;
     Instant now{};
@@ -30,6 +44,8 @@ struct Job {
     std::optional<int> resized_to{};
     SnapshotNeeds snapshot_needs{};
     std::optional<SizeWaiver> size_waiver{};
+    // The stall of the current or last round. It is unset if that round has got over it.
+    std::optional<Stall> stall{};
 
     [[nodiscard]] JobSizes sizes() const;
     // Returns the sizes that the command line allows, ignoring what the job's snapshots need.
@@ -40,6 +56,12 @@ struct Job {
     [[nodiscard]] int size_with(int nodes) const;
     [[nodiscard]] bool has_opened() const {
         return generation.counter > 0;
+    }
+
+    void extend_stall() {
+        if (stall) {
+            stall->until = now;
+        }
     }
 
     void emit(CoordinatorEffect effect);

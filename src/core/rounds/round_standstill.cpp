@@ -114,6 +114,12 @@ std::optional<wire::Death> RoundStandstill::on_examined(Job& job, Ledger& ledger
     const bool has_steps = !stepping_.empty() || !paused_.empty();
     const std::optional<HangAlarm::Ending> ending =
         alarm_.on_verdict(job, examined, {has_steps, ledger.record(job.now).ended_pause});
+    // A standstill of the steps is booked already. A program that reports no steps loses time only by a hang.
+    if (!status(job.now) && job.stall) {
+        ledger.begin_standstill(job.now - job.stall->since, job.now);
+    } else if (!status(job.now)) {
+        ledger.end_standstill(job.now);
+    }
     if (!ending) {
         return std::nullopt;
     }

@@ -2,8 +2,8 @@
 // This class is part of a running round, and does no I/O.
 //
 // A standstill is a period in which every node that reports steps has paused for far longer than usual. This class
-// keeps standstills out of the training time, and its HangAlarm handles the warnings and --hang-timeout=auto. If no
-// node prints anything for the duration of --hang-timeout, this class reports a hang.
+// keeps standstills and hangs out of the training time, and its HangAlarm handles the warnings and --hang-timeout=auto.
+// If no node prints anything for the duration of --hang-timeout, this class reports a hang.
 #pragma once
 
 #include <map>

@@ -54,11 +54,11 @@ bool is_native_wait(const wire::Frame& frame) {
     const std::string_view api = name.substr(starts_with_any(name, {"pnccl", "PMPI_"}) ? 1 : 0);
     const bool is_mpi = api.size() > 4 && api.starts_with("MPI_") && api[4] >= 'A' && api[4] <= 'Z';
     return is_in_communication_library(frame) || is_mpi || std::ranges::count(kNccl, api) > 0 ||
-           starts_with_any(
-               name, {"c10d::", "gloo::", "torch::cuda::nccl::", "ddlaunch::nccl::", "ddl::worker::nccl::", "ddl_nccl_",
-                      "ddl_barrier", "ddl_store_barrier", "ddl_all_", "ddl_broadcast", "ddlaunch::barrier",
-                      "ddlaunch::all_", "ddlaunch::broadcast", "ddlaunch::Store::barrier", "ddlaunch::Snapshots::begin",
-                      "ddlaunch::Snapshots::wait", "ddlaunch::Snapshots::mark_loaded"}) ||
+           starts_with_any(name, {"c10d::", "gloo::", "torch::cuda::nccl::", "ddlaunch::nccl::", "ddl::worker::nccl::",
+                                  "ddl_nccl_", "ddl_barrier", "ddl_store_barrier", "ddl_all_", "ddl_broadcast",
+                                  "ddlaunch::barrier", "ddlaunch::all_", "ddlaunch::detail::run_collective",
+                                  "ddlaunch::broadcast", "ddlaunch::Store::barrier", "ddlaunch::Snapshots::begin",
+                                  "ddlaunch::Snapshots::wait", "ddlaunch::Snapshots::mark_loaded"}) ||
            is_device_wait(name);
 }
 

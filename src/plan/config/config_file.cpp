@@ -6,6 +6,7 @@
 
 #include "base/text.hpp"
 #include "plan/config/env_file.hpp"
+#include "plan/config/home_and_variables.hpp"
 #include "plan/flags/grammar.hpp"
 #include "plan/flags/typed_flag.hpp"
 #include "plan/host_facts.hpp"
@@ -51,12 +52,17 @@ Result<std::string> unquoted(std::string_view text) {
     return std::string(text.substr(1, end - 1));
 }
 
-Result<std::string> value_of(Flag flag, std::string_view text) {
+Result<std::string> value_of(Flag flag, std::string_view text, const std::vector<std::string>& environment) {
     const std::size_t equals = flag == Flag::kEnv ? text.find('=') : std::string_view::npos;
     const std::string_view name = equals == std::string_view::npos ? "" : text.substr(0, equals + 1);
-    Result<std::string> value = unquoted(trim(text.substr(name.size())));
+    const std::string_view typed = trim(text.substr(name.size()));
+    Result<std::string> value = unquoted(typed);
     if (!value) {
         return value;
+    }
+    // Other values are left alone: the variables in a hook's command or in a line's prefix are filled in later.
+    if (takes_path(flag) || (flag == Flag::kEnv && !typed.starts_with('\''))) {
+        value = with_home_and_variables(*value, environment);
     }
     if (flag == Flag::kEnv) {
         const Result<Variable> variable = parse_assignment(std::string(name) + *value, "");
@@ -91,7 +97,7 @@ Result<Flag> flag_named(const std::string& name) {
                          : "use a flag's name from ddlaunch --help, without the leading --"));
 }
 
-Result<ConfigLine> parse_line(std::string_view text, int number) {
+Result<ConfigLine> parse_line(std::string_view text, int number, const std::vector<std::string>& environment) {
     const std::size_t colon = text.find(':');
     const std::string name(trim_typed(text.substr(0, colon)));
     if (text.find('\0') != std::string_view::npos) {
@@ -109,7 +115,7 @@ Result<ConfigLine> parse_line(std::string_view text, int number) {
     if (!flag) {
         return unexpected(flag.error());
     }
-    Result<std::string> value = value_of(*flag, trim_typed(text.substr(colon + 1)));
+    Result<std::string> value = value_of(*flag, trim_typed(text.substr(colon + 1)), environment);
     if (!value) {
         return fail(name + ": " + value.error().message);
     }
@@ -174,7 +180,8 @@ Result<Variable> parse_assignment(std::string_view text, std::string source) {
     return Variable{std::string(name), std::string(text.substr(equals + 1)), std::move(source)};
 }
 
-Result<std::vector<ConfigLine>> parse_config(std::string_view text, const std::string& name) {
+Result<std::vector<ConfigLine>> parse_config(std::string_view text, const std::string& name,
+                                             const std::vector<std::string>& environment) {
     std::vector<ConfigLine> lines;
     std::vector<int> seen(flag_table().size());  // the line that has it
     int number = 0;
@@ -184,7 +191,7 @@ Result<std::vector<ConfigLine>> parse_config(std::string_view text, const std::s
         if (line.empty() || line.front() == '#' || line == "---" || line == "...") {
             continue;
         }
-        Result<ConfigLine> one = parse_line(line, number);
+        Result<ConfigLine> one = parse_line(line, number, environment);
         if (!one) {
             return fail(name + ":" + std::to_string(number) + ": " + one.error().message);
         }
@@ -221,7 +228,7 @@ Result<std::string> config_text(const std::vector<ConfigLine>& lines) {
 
 Result<void> add_config(Requested& requested, std::string_view text, const std::string& name,
                         const std::vector<std::string>& environment) {
-    const Result<std::vector<ConfigLine>> lines = parse_config(text, name);
+    const Result<std::vector<ConfigLine>> lines = parse_config(text, name, environment);
     if (!lines) {
         return unexpected(lines.error());
     }

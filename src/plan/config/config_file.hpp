@@ -23,8 +23,10 @@ struct ConfigLine {
     friend bool operator==(const ConfigLine&, const ConfigLine&) = default;
 };
 
-// `name` is the file's, for messages: "job.conf:3: nnode: no such flag; did you mean nnodes?"
-[[nodiscard]] Result<std::vector<ConfigLine>> parse_config(std::string_view text, const std::string& name);
+// `name` is the file's, for messages: "job.conf:3: nnode: no such flag; did you mean nnodes?" In paths and in the
+// values of `env`, a leading ~ and $NAME are expanded from `environment`, unless such a value is in single quotes.
+[[nodiscard]] Result<std::vector<ConfigLine>> parse_config(std::string_view text, const std::string& name,
+                                                           const std::vector<std::string>& environment = {});
 
 // The lines as such a file, each below a comment that says what it means. Fails on a value that no line can hold.
 [[nodiscard]] Result<std::string> config_text(const std::vector<ConfigLine>& lines);

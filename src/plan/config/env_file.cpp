@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "plan/config/home_and_variables.hpp"
 #include "plan/quoted.hpp"
 #include "plan/typed_text.hpp"
 
@@ -51,21 +52,25 @@ std::string_view value_of(std::string_view text) {
     return without_quotes(trim_typed(without_comment(text)));
 }
 
-Result<Variable> parse_line(std::string_view line, const std::string& source) {
+Result<Variable> parse_line(std::string_view line, const std::string& source,
+                            const std::vector<std::string>& environment) {
     const std::size_t equals = line.find('=');
     const std::string_view variable = trim_typed(line.substr(0, equals));
     if (equals == std::string_view::npos || !is_variable_name(variable)) {
         return fail(quoted(line) + " is not a variable; expected NAME=VALUE, a comment or a blank line" +
                     unexpected_character(variable));
     }
-    const std::string_view value = value_of(line.substr(equals + 1));
+    const std::string_view typed = line.substr(equals + 1);
+    const std::string value = trim_typed(typed).starts_with('\'')
+                                  ? std::string(value_of(typed))
+                                  : with_home_and_variables(value_of(typed), environment);
     if (value.find('\0') != std::string_view::npos) {
         return fail("the value of " + std::string(variable) + " has a zero byte in it");
     }
     if (const Result<void> fits = check_variable_size(variable, value); !fits) {
         return unexpected(fits.error());
     }
-    return Variable{std::string(variable), std::string(value), source};
+    return Variable{std::string(variable), value, source};
 }
 
 }  // namespace
@@ -82,7 +87,8 @@ Result<void> check_variable_size(std::string_view name, std::string_view value) 
                       std::to_string(kLongest - name.size() - 2) + " in a variable of that name");
 }
 
-Result<std::vector<Variable>> parse_env_file(std::string_view text, const std::string& name) {
+Result<std::vector<Variable>> parse_env_file(std::string_view text, const std::string& name,
+                                             std::vector<std::string> environment) {
     std::vector<Variable> variables;
     int number = 0;
     for (const std::string_view whole : typed_lines(text)) {
@@ -95,9 +101,12 @@ Result<std::vector<Variable>> parse_env_file(std::string_view text, const std::s
             line = trim_typed(line.substr(kExport.size()));
         }
         const std::string source = name + ":" + std::to_string(number);
-        Result<Variable> variable = parse_line(line, source);
+        Result<Variable> variable = parse_line(line, source, environment);
         if (!variable) {
             return fail(source + ": " + variable.error().message);
+        }
+        if (!environment.empty()) {
+            environment.insert(environment.begin(), variable->name + "=" + variable->value);
         }
         variables.push_back(std::move(*variable));
     }

@@ -204,18 +204,23 @@ Result<std::vector<WorkerPlacement>> bind_workers(const Topology& topology, cons
     const std::vector<int>& gpus = request.gpu_nodes;
     const auto workers = static_cast<std::size_t>(request.workers);
     const bool near_gpus = !gpus.empty() && !contains(gpus, -1);
-    const std::size_t slots = near_gpus && request.for_all_gpus ? std::max(workers, gpus.size()) : workers;
+    const std::size_t slots_each = near_gpus ? static_cast<std::size_t>(request.gpus_per_worker) : 1;
+    const std::size_t slots = std::max(workers * slots_each, near_gpus && request.for_all_gpus ? gpus.size() : 0);
     const Result<Homes> homes = near_gpus ? homes_near_gpus(topology, gpus, slots) : spread(topology, request.workers);
     if (!homes) {
         return unexpected(homes.error());
     }
     std::vector<WorkerPlacement> placements;
-    for (std::size_t slot = 0; slot < workers; ++slot) {
-        const Result<Cores> cores = cores_for(topology, request.mode, *homes, slot);
-        if (!cores) {
-            return unexpected(cores.error());
+    for (std::size_t worker = 0; worker < workers; ++worker) {
+        std::set<const Core*> own;
+        for (std::size_t slot = worker * slots_each; slot < (worker + 1) * slots_each; ++slot) {
+            const Result<Cores> cores = cores_for(topology, request.mode, *homes, slot);
+            if (!cores) {
+                return unexpected(cores.error());
+            }
+            own.insert(cores->begin(), cores->end());
         }
-        placements.push_back(place_on(topology, *cores, request.prefer_local_memory));
+        placements.push_back(place_on(topology, {own.begin(), own.end()}, request.prefer_local_memory));
     }
     return placements;
 }

@@ -25,6 +25,8 @@ enum class BindMode : std::uint8_t {
 struct BindRequest {
     BindMode mode = BindMode::kNuma;
     int workers = 1;
+    // A worker with several GPUs gets the cores that as many neighbouring workers with one GPU each would get.
+    int gpus_per_worker = 1;
     // NUMA nodes of the visible GPUs; worker r uses the r-th, and from the start again when there are more workers. A
     // -1 among them, or none: workers are spread over the nodes by their cores, as blocks of neighbouring ranks.
     std::vector<int> gpu_nodes;

@@ -29,8 +29,9 @@ bool is_bound(const Asked& asked) {
 
 bool needs_devices(const Asked& asked, const LaunchPlan& plan) {
     const std::string workers = asked.text(Flag::kNprocPerNode);
+    const bool is_slurms_share = plan.task && plan.task->has_own_gpus && !asked.typed(Flag::kGpusPerWorker);
     return asked.given(Flag::kDevices) || workers == "gpu" || workers == "auto" || is_bound(asked) ||
-           plan.virtual_local_rank;
+           plan.virtual_local_rank || (plan.gpus_per_worker > 0 && !is_slurms_share);
 }
 
 void choose(Asked& asked, const HostFacts& host, Devices& devices) {
@@ -54,7 +55,8 @@ void settle_order(const Asked& asked, const HostFacts& host, const Devices& devi
         return;
     }
     const std::size_t gpus = devices.inventory.gpus.size();
-    if (is_bound(asked) && !order && devices.visible.size() == gpus && static_cast<std::size_t>(plan.workers) >= gpus) {
+    const auto used = static_cast<std::size_t>(plan.workers * std::max(1, plan.gpus_per_worker));
+    if (is_bound(asked) && !order && devices.visible.size() == gpus && used >= gpus) {
         plan.fixed_environment.push_back({kOrder, "PCI_BUS_ID", "binding to GPUs of several models"});
     } else if (is_bound(asked) || asked.given(Flag::kDevices) || devices.visible.size() == gpus) {
         plan.notes.emplace_back(
@@ -65,7 +67,8 @@ void settle_order(const Asked& asked, const HostFacts& host, const Devices& devi
 
 void note_instances(const Devices& devices, LaunchPlan& plan) {
     const int each = device_count(devices.visible, true);
-    if (!plan.virtual_local_rank && each > 1 && device_count(devices.visible, false) == 1) {
+    if (!plan.virtual_local_rank && plan.gpus_per_worker == 0 && each > 1 &&
+        device_count(devices.visible, false) == 1) {
         plan.notes.push_back(std::to_string(each) +
                              " MIG instances are visible, but drivers before R570 show a process only one; use "
                              "--virtual-local-rank to give each worker its own");
@@ -193,6 +196,9 @@ DeviceVariables device_variables(const HostFacts& host, const LaunchPlan& plan) 
 }
 
 Devices derive_devices(Asked& asked, const HostFacts& host, LaunchPlan& plan) {
+    constexpr int kMostPerWorker = 1024;
+    plan.gpus_per_worker = asked.value(Flag::kGpusPerWorker, 0,
+                                       [](std::string_view text) { return parse_count(text, 1, kMostPerWorker); });
     Devices devices;
     if (!needs_devices(asked, plan)) {
         return devices;
@@ -213,6 +219,14 @@ Devices derive_devices(Asked& asked, const HostFacts& host, LaunchPlan& plan) {
     return devices;
 }
 
+int workers_for(const Devices& devices, const LaunchPlan& plan) {
+    if (plan.gpus_per_worker == 0) {
+        return device_count(devices.visible, plan.virtual_local_rank);
+    }
+    // If the GPUs do not suffice for one worker, check_devices() says so.
+    return std::max(1, device_count(devices.visible, true) / plan.gpus_per_worker);
+}
+
 void derive_binding(Asked& asked, const HostFacts& host, const Devices& devices, LaunchPlan& plan) {
     settle_order(asked, host, devices, plan);
     const std::optional<Wish> wish = read_wish(asked);
@@ -227,6 +241,7 @@ void derive_binding(Asked& asked, const HostFacts& host, const Devices& devices,
     }
     BindRequest request = wish->request;
     request.workers = plan.workers;
+    request.gpus_per_worker = std::max(1, plan.gpus_per_worker);
     request.gpu_nodes = topology->gpu_nodes;
     auto placements =
         wish->shared_cpus ? share_cpus(*topology, plan.workers, *wish->shared_cpus) : bind_workers(*topology, request);

@@ -28,9 +28,12 @@ struct Devices {
                                                            const char* name);
 [[nodiscard]] DeviceVariables device_variables(const HostFacts& host, const LaunchPlan& plan);
 
-// Needs --virtual-local-rank and another launcher's variables in `plan`; fills in plan.devices and
-// CUDA_VISIBLE_DEVICES.
+// Needs --virtual-local-rank and another launcher's variables in `plan`; fills in plan.gpus_per_worker,
+// plan.devices and CUDA_VISIBLE_DEVICES.
 [[nodiscard]] Devices derive_devices(Asked& asked, const HostFacts& host, LaunchPlan& plan);
+
+// Returns the number of workers that the visible GPUs are enough for.
+[[nodiscard]] int workers_for(const Devices& devices, const LaunchPlan& plan);
 
 // Needs plan.workers. --bind and --numa-binding: plan.placements, without threads, and CUDA_DEVICE_ORDER.
 void derive_binding(Asked& asked, const HostFacts& host, const Devices& devices, LaunchPlan& plan);

@@ -1,6 +1,7 @@
 #include "plan/devices/device_check.hpp"
 
 #include <algorithm>
+#include <functional>
 
 #include "base/plural.hpp"
 #include "base/text.hpp"
@@ -38,11 +39,8 @@ bool is_for_cpus(const Asked& asked, const HostFacts& host, const LaunchPlan& pl
            value_for_workers(host, plan, "DS_ACCELERATOR") == "cpu";
 }
 
-// Who wants a GPU for each worker; empty: nobody.
-std::string wants_one_each(const Requested& requested, const LaunchPlan& plan) {
-    if (plan.virtual_local_rank) {
-        return "--virtual-local-rank";
-    }
+// Returns the other launcher, or its flag, that wants a GPU for each worker. The text is empty if there is none.
+std::string launcher_with_one_each(const Requested& requested, const LaunchPlan& plan) {
     const bool deepspeed = plan.worker_variables == WorkerVariables::kDeepspeed;
     return requested.gpu_for_each.empty() && deepspeed ? "deepspeed" : requested.gpu_for_each;
 }
@@ -64,13 +62,48 @@ void compare(Asked& asked, const HostFacts& host, const Requested& requested, co
     const std::string line = std::to_string(plan.workers) + " workers, but " + std::to_string(count) +
                              (count == 1 ? " GPU is" : " GPUs are") + " visible" +
                              (narrowed.empty() ? "" : " (" + narrowed + ")");
-    const std::string one_each = wants_one_each(requested, plan);
+    const std::string one_each =
+        plan.virtual_local_rank ? "--virtual-local-rank" : launcher_with_one_each(requested, plan);
     if (!one_each.empty() && std::ssize(visible) < plan.workers) {  // MIG instances are counted as they are listed
         return asked.refuse(Flag::kNprocPerNode,
                             line + ", and " + one_each + " gives each worker its own; try " + std::to_string(count));
     }
     plan.notes.push_back(line + ": a program that uses LOCAL_RANK as its GPU index fails from local rank " +
                          std::to_string(count) + " on (\"invalid device ordinal\")");
+}
+
+// With --gpus-per-worker no GPU is shared, so the visible GPUs must be enough for all workers.
+void check_shares(Asked& asked, const HostFacts& host, const Requested& requested, const Devices& devices,
+                  LaunchPlan& plan) {
+    const int each = plan.gpus_per_worker;
+    const int workers = plan.task && !plan.task->has_own_gpus ? plan.task->local_tasks : plan.workers;
+    const int needed = workers * each;
+    const int count = device_count(devices.visible, true);
+    const std::string narrowed = who_narrows(device_variables(host, plan), devices.inventory);
+    const std::string launcher = launcher_with_one_each(requested, plan);
+    if (asked.text(Flag::kNprocPerNode) == "cpu") {
+        asked.refuse(Flag::kGpusPerWorker, "contradicts " + asked.origin(Flag::kNprocPerNode) + "=cpu",
+                     "remove one of them");
+    } else if (!launcher.empty()) {
+        asked.refuse(Flag::kGpusPerWorker,
+                     "contradicts " + launcher + ", whose workers each take the GPU of their LOCAL_RANK",
+                     "remove the flag");
+    } else if (count < needed) {
+        asked.refuse(Flag::kGpusPerWorker,
+                     counted_text(workers, "worker") + " with " + counted_text(each, "GPU") + " each, but " +
+                         host.host_name + " shows " + (count == 0 ? "none" : "only " + std::to_string(count)) +
+                         (narrowed.empty() ? "" : " (" + narrowed + ")"),
+                     count >= each ? "start at most " + counted_text(count / each, "worker") + " here"
+                     : count > 0   ? "try " + std::to_string(count)
+                                   : "remove the flag");
+    } else if (each > 1 && std::any_of(devices.visible.begin(), devices.visible.begin() + needed,
+                                       std::mem_fn(&VisibleDevice::mig))) {
+        asked.refuse(Flag::kGpusPerWorker, "drivers before R570 show a process only one MIG instance",
+                     "try 1, or select whole GPUs with --devices");
+    } else if (count > needed && count < needed + each) {
+        plan.notes.push_back(asked.origin(Flag::kGpusPerWorker) + ": the workers use only " + std::to_string(needed) +
+                             " of the " + std::to_string(count) + " visible GPUs");
+    }
 }
 
 // Slurm gives a task one CPU by default, and a launcher is one task for all GPUs of its node.
@@ -94,6 +127,9 @@ void check_devices(Asked& asked, const HostFacts& host, const Requested& request
                    LaunchPlan& plan) {
     if (plan.platform.is_slurm && !host.is_another && !is_for_cpus(asked, host, plan)) {
         check_cpus_from_slurm(host, plan);
+    }
+    if (plan.gpus_per_worker > 0) {
+        return devices.asked ? check_shares(asked, host, requested, devices, plan) : void();
     }
     if (asked.given(Flag::kDevices)) {
         return std::ssize(plan.devices) < plan.workers ? check_chosen(asked, plan) : void();

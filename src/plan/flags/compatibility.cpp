@@ -14,7 +14,7 @@ namespace ddl::plan {
 
 namespace {
 
-constexpr std::array<VariableNote, 30> kGiven = {{
+constexpr std::array<VariableNote, 31> kGiven = {{
     {"RANK, WORLD_SIZE", "the worker's rank and the number of workers in the job"},
     {"LOCAL_RANK, LOCAL_WORLD_SIZE",
      "the worker's rank within its node (0 with --virtual-local-rank), and that node's number of workers"},
@@ -33,8 +33,9 @@ constexpr std::array<VariableNote, 30> kGiven = {{
     {"TORCH_NCCL_ASYNC_ERROR_HANDLING", "set to 1, unless you have set it"},
     {"OMP_NUM_THREADS", "set by --omp; without it, 1 if there are several workers and you have not set it"},
     {"CUDA_VISIBLE_DEVICES, HIP_VISIBLE_DEVICES",
-     "unchanged, unless --devices or --virtual-local-rank selects some of the GPUs"},
+     "unchanged, unless --devices, --gpus-per-worker or --virtual-local-rank selects some of the GPUs"},
     {"CUDA_DEVICE_ORDER", "with --bind, defaults to PCI_BUS_ID on a node with mixed GPU models, if all GPUs are used"},
+    {"DDLAUNCH_GPUS_PER_WORKER", "the value of --gpus-per-worker, for the library"},
     {"DDLAUNCH_GENERATION", "an id of the round, which increases with each new round"},
     {"DDLAUNCH_TOKEN", "removed from the workers' environment"},
     {"DDLAUNCH_CHECKPOINT_KEY",
@@ -75,7 +76,7 @@ constexpr std::array<VariableNote, 22> kRead = {{
     {"DDLAUNCH_REQUIRE_TOKEN", "if 1, only nodes that have the job's token may join it"},
     {"DDL_ETCD_PASSWORD", "the password for `user` in --rdzv-conf; workers do not inherit it"},
     {"PYTHON_EXEC", "the Python for scripts and modules, unless --python names one"},
-    {"PATH", "searched for Python"},
+    {"PATH", "searched for Python, and for a program that is not in the working directory"},
     {"VIRTUAL_ENV", "only used to warn if the first Python in PATH is not this virtual environment's"},
     {"OMP_NUM_THREADS", "passed to the workers unchanged, unless --omp is given"},
     {"CUDA_VISIBLE_DEVICES, HIP_VISIBLE_DEVICES, ROCR_VISIBLE_DEVICES",

@@ -65,6 +65,8 @@ constexpr FlagInfo kRows[] = {
      "Show each worker only its own GPU, and set LOCAL_RANK=0"},
     {Flag::kDevices, "devices", '\0', "N,...|UUID,...", kWorkers, kUsed, kOurs,
      "Start one worker on each of these GPUs; 0 is the first visible one"},
+    {Flag::kGpusPerWorker, "gpus-per-worker", '\0', "N", kWorkers, kUsed, kOurs,
+     "Give each worker N GPUs of its own, and show it only those"},
     {Flag::kBind, "bind", '\0', "none|numa|socket|cores|core-complex|list:CPUS", kWorkers, kUsed, kOurs,
      "Bind each worker to CPUs near its GPU [none]"},
     {Flag::kNumaBinding, "numa-binding", '\0', "node|socket|exclusive|core-complex", kWorkers, kUsed, kTorchrunTyped,
@@ -217,8 +219,8 @@ constexpr FlagInfo kRows[] = {
      "Directory that all hosts share, needed with pdsh [the current directory]"},
     {Flag::kVenvScript, "venv-script", '\0', "FILE", kHosts, kUsed, kOursTyped,
      "Shell script to source on each host first, such as venv/bin/activate"},
-    {Flag::kWorkerVariables, "worker-variables", '\0', "torchrun|deepspeed", kWorkers, kUsed, kOursTyped,
-     "Whose variables the workers get [the named launcher's, else torchrun]"},
+    {Flag::kWorkerVariables, "worker-variables", '\0', "torchrun|deepspeed|slurm", kWorkers, kUsed, kOursTyped,
+     "Whose variables the workers get [by launcher and program]"},
     {Flag::kConfig, "config", '\0', "FILE", kThisCommand, kUsed, kOurs,
      "Read flags from lines of NAME: VALUE; command line and environment win"},
     {Flag::kEnv, "env", '\0', "NAME=VALUE", kWorkers, kUsed, kOursTyped,
@@ -270,6 +272,7 @@ constexpr std::array kOtherNames = {
     OtherName{"machinefile", Flag::kHostfile},
     OtherName{"x", Flag::kEnv},
     OtherName{"gpu-ids", Flag::kDevices},
+    OtherName{"gpus-per-task", Flag::kGpusPerWorker},
     OtherName{"bind-to", Flag::kBind},
     OtherName{"cpu-bind", Flag::kBind},
     OtherName{"bind-cores-to-rank", Flag::kBind},
@@ -277,12 +280,16 @@ constexpr std::array kOtherNames = {
 };
 
 // A shortened name that means another flag has meant it before these came.
-constexpr auto kInFullOnly = std::to_array<std::string_view>(
-    {"test-first",       "test-fail-on", "metrics-port",       "status-page",         "no-live-line",     "verbose",
-     "log-level",        "debug-log",    "keep-logs",          "gather-events",       "preload",          "mpi",
-     "allow-users",      "store-tls",    "node-failure-limit", "shrink-on-sick-node", "same-error-limit", "node-check",
-     "on-node-excluded", "on-job-end",   "hook-timeout",       "crash-stacks",        "teardown-timeout", "resume",
-     "snapshots"});
+constexpr auto kInFullOnly =
+    std::to_array<std::string_view>({"test-first",          "test-fail-on",     "metrics-port",
+                                     "status-page",         "no-live-line",     "verbose",
+                                     "log-level",           "debug-log",        "keep-logs",
+                                     "gather-events",       "preload",          "mpi",
+                                     "allow-users",         "store-tls",        "node-failure-limit",
+                                     "shrink-on-sick-node", "same-error-limit", "node-check",
+                                     "on-node-excluded",    "on-job-end",       "hook-timeout",
+                                     "crash-stacks",        "teardown-timeout", "resume",
+                                     "snapshots",           "gpus-per-worker"});
 
 constexpr auto kTable = [] {
     auto table = std::to_array(kRows);

@@ -42,6 +42,7 @@ enum class Flag : std::uint8_t {
     kRole,
     kVirtualLocalRank,
     kDevices,
+    kGpusPerWorker,
     kBind,
     kNumaBinding,
     kOmp,

@@ -46,19 +46,18 @@ Result<Endpoint> parse_bracketed(std::string_view text, std::uint16_t default_po
     return rest.empty() ? Result<Endpoint>(Endpoint{std::string(host), default_port}) : with_port(host, rest.substr(1));
 }
 
+// torchrun splits at the last colon, so fd00::1:5000 has a port although it is a whole address too.
 Result<Endpoint> parse_bare_ipv6(std::string_view text, std::uint16_t default_port) {
     const std::size_t colon = text.rfind(':');
     const std::string_view front = text.substr(0, colon);
     const std::string_view back = text.substr(colon + 1);
-    const bool whole_fits = is_ipv6(text);
-    const bool split_fits = is_ipv6(front) && parse_port(back).has_value() && !back.empty();
-    if (whole_fits == split_fits) {
-        return fail(quoted(text) + (whole_fits
-                                        ? " is ambiguous, as its last part may be a port; try [" + std::string(front) +
-                                              "]:" + std::string(back) + " or [" + std::string(text) + "]"
-                                        : std::string(" is not HOST:PORT; try h0:29400 or [fd00::1]:29400")));
+    if (is_ipv6(front) && !back.empty() && parse_port(back)) {
+        return with_port(front, back);
     }
-    return whole_fits ? Result<Endpoint>(Endpoint{std::string(text), default_port}) : with_port(front, back);
+    if (!is_ipv6(text)) {
+        return fail(quoted(text) + " is not HOST:PORT; try h0:29400 or [fd00::1]:29400");
+    }
+    return Endpoint{std::string(text), default_port};
 }
 
 Result<Endpoint> read_endpoint(std::string_view text, std::uint16_t default_port) {

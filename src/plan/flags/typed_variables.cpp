@@ -58,7 +58,7 @@ std::string flag_for(std::string_view name, const LaunchPlan& plan) {
     return found == kFlags.end() ? "" : found->second;
 }
 
-// --devices and --virtual-local-rank choose among the devices that such a variable lists.
+// --devices, --gpus-per-worker and --virtual-local-rank choose among the devices that such a variable lists.
 bool is_chosen_from(std::string_view name) {
     return name == "CUDA_VISIBLE_DEVICES" || name == "HIP_VISIBLE_DEVICES";
 }

@@ -81,12 +81,12 @@ Result<void> put_exported(const std::string& names, const HostFacts& host, Varia
     return {};
 }
 
-Result<void> put_file(const std::string& path, const RemoteFacts& facts, Variables& variables) {
+Result<void> put_file(const std::string& path, const HostFacts& host, const RemoteFacts& facts, Variables& variables) {
     const Result<std::string> text = facts.read_file(path);
     if (!text) {
         return fail("--env-file: " + text.error().message + "; expected a file with lines NAME=VALUE");
     }
-    const Result<std::vector<Variable>> read = parse_env_file(*text, path);
+    const Result<std::vector<Variable>> read = parse_env_file(*text, path, host.environment);
     if (!read) {
         return unexpected(read.error());
     }
@@ -111,7 +111,7 @@ Result<std::vector<std::string>> variables_for_hosts(const Requested& requested,
         }
     }
     if (const std::optional<Setting>& file = requested[Flag::kEnvFile]) {
-        if (const Result<void> done = put_file(file->text, facts, variables); !done) {
+        if (const Result<void> done = put_file(file->text, host, facts, variables); !done) {
             return unexpected(done.error());
         }
     }

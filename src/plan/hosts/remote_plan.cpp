@@ -34,7 +34,8 @@ constexpr std::array kStarterFlags = {Flag::kHostfile,   Flag::kInclude,  Flag::
 constexpr std::array kContradicted = {Flag::kStandalone, Flag::kNodeRank, Flag::kLocalAddr};
 
 // Judged on each host, by its own devices and cpus: this one may have others, or none.
-constexpr std::array kOfTheMachine = {Flag::kDevices, Flag::kBind, Flag::kNumaBinding, Flag::kVirtualLocalRank};
+constexpr std::array kOfTheMachine = {Flag::kDevices, Flag::kGpusPerWorker, Flag::kBind, Flag::kNumaBinding,
+                                      Flag::kVirtualLocalRank};
 
 // Of a scheduler's step or another launcher's job around this command: the agents are in none.
 constexpr std::array<std::string_view, 6> kForeign = {"SLURM_", "OMPI_", "PMI", "PET_", "DDL_", "TORCHELASTIC_"};

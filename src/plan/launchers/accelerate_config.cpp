@@ -1,4 +1,5 @@
 #include "plan/launchers/accelerate_config.hpp"
+#include "plan/config/home_and_variables.hpp"
 
 #include <algorithm>
 #include <array>
@@ -161,11 +162,6 @@ Result<const DdlYamlModule*> load(const YamlSource& yaml) {
     return yaml ? yaml() : fail("YAML support is not available; use JSON, in a file that ends in .json");
 }
 
-std::string in_home(std::string_view path, const std::vector<std::string>& environment) {
-    const bool home = path == "~" || path.starts_with("~/");
-    return home ? std::string(lookup(environment, "HOME").value) + std::string(path.substr(1)) : std::string(path);
-}
-
 }  // namespace
 
 std::string AccelerateConfig::origin(std::string_view name) const {
@@ -190,7 +186,7 @@ std::string default_accelerate_config(const std::vector<std::string>& environmen
     const std::string folder = home.found    ? std::string(home.value)
                                : cache.found ? std::string(cache.value) + "/huggingface"
                                              : "~/.cache/huggingface";
-    return in_home(folder, environment) + "/accelerate/default_config.yaml";
+    return with_home(folder, lookup(environment, "HOME").value) + "/accelerate/default_config.yaml";
 }
 
 }  // namespace ddl::plan

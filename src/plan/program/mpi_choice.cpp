@@ -127,7 +127,7 @@ Result<void> choose_mpi(LaunchPlan& plan, const HostFacts& host, const MpiFacts&
                                  "program with one of those, or link it with MPICH or Open MPI");
             return {};
         }
-    } else if (mpi.detect) {
+    } else if (mpi.detect && !mpi.served()) {
         return {};
     }
     if (plan.rendezvous.max_nodes > 1 && plan.worker_store == WorkerStore::kWorker) {

@@ -74,21 +74,21 @@ bool has_macro(const std::string& name) {
     return has_placeholder(name) || fill_template(name, kMacros, Dollars::kLeft) != name;
 }
 
-void check_executable(Asked& asked, const HostFacts& host, const std::string& name) {
-    if (has_macro(name)) {
-        return;  // known per worker only; a start that fails says why
-    }
-    if (const std::string flaw = why_not_started(asked, host, name); !flaw.empty()) {
+Program without_python(Asked& asked, const HostFacts& host) {
+    const std::string& name = asked.program().front();
+    // A name with a macro is known per worker only; a start that fails says why.
+    if (const std::string flaw = has_macro(name) ? "" : why_not_started(asked, host, name); !flaw.empty()) {
         asked.refuse(quoted(name) + ": " + flaw);
     }
+    return Program{asked.program(), "", name};
 }
 
 // "nohup ddlaunch torchrun ..." for "nohup torchrun ...": what starts other programs belongs in front of us. Empty for
 // any other line.
-std::string behind_starter(const std::vector<std::string>& program) {
+std::string behind_starter(const std::vector<std::string>& program, bool counts_python) {
     for (auto next = program.begin() + 1; next != program.end(); ++next) {
         const auto line = find_launcher_line({*next}, false);
-        if (is_python_name(*next) || (line && *line)) {
+        if ((counts_python && is_python_name(*next)) || (line && *line)) {
             return command_line(without_secrets({program.begin(), next})) + " ddlaunch " + shell_word(*next) + " ...";
         }
     }
@@ -102,6 +102,25 @@ std::optional<std::string> nearest_command(const std::string& name) {
     }
     const std::optional<std::string> launcher = nearest_launcher(name);
     return launcher || name.find('.') != std::string::npos ? launcher : nearest_name(name, names);
+}
+
+bool is_slurm_command(std::string_view name) {
+    return name == "srun" || name == "sbatch" || name == "salloc";
+}
+
+// Whether the line begins with a program that is found in `path`, as in "perf stat ./train". That does not hold for a
+// line in which each worker would start a job of its own, or for a word that was probably meant as a command of ours.
+bool runs_from_path(const std::vector<std::string>& words, const HostFacts& host, std::string_view path) {
+    const std::string& name = words.front();
+    const FileFacts here = host.probe(name);
+    const bool is_here = here.exists && (!here.is_directory || why_no_package(host, name).empty());
+    if (is_here || name.find('/') != std::string::npos || find_in_path(host, path, name).empty()) {
+        return false;
+    }
+    const bool is_subcommand = std::ranges::count(kSubcommands, name, &SubcommandInfo::name) > 0;
+    const bool is_command = (is_subcommand && (name != "env" || words.size() == 1)) || name == "ps" || name == "kill";
+    return !is_command && !is_slurm_command(name) && launcher_in_program(words, false).empty() &&
+           behind_starter(words, false).empty();
 }
 
 // What to type instead of a program that is not there.
@@ -128,14 +147,14 @@ std::string advice_for_missing(const Asked& asked, const HostFacts& host, const 
         return "a launcher cannot be another launcher's script, so remove " + quoted(launcher) + " and its flags";
     }
     const bool script = name.find('.') != std::string::npos;  // whose arguments may name a Python
-    if (const std::string turned = behind_starter(asked.program()); bare && !script && !turned.empty()) {
+    if (const std::string turned = behind_starter(asked.program(), true); bare && !script && !turned.empty()) {
         return "try " + turned;
     }
     if (name == "ps" || name == "kill") {  // Other tools give these names to their commands.
         return name == "ps" ? "did you mean `ddlaunch status`?" : "did you mean `ddlaunch stop`?";
     }
-    if (bare && !find_in_path(host, lookup(host.environment, "PATH").value, name).empty()) {
-        return "for the program in PATH try --no-python " + name;
+    if (is_slurm_command(name)) {
+        return "put " + name + " in front of ddlaunch";
     }
     if (std::ranges::count(kSubcommands, name, &SubcommandInfo::name) > 0) {
         return "a subcommand goes before the options: ddlaunch " + name + " ...";
@@ -233,7 +252,8 @@ bool is_only_for_ddlaunch(const Requested& requested, const HostFacts& host) {
         return false;
     }
     const std::string bytes = host.probe(name).first_bytes;
-    return names_python(host, name) || is_elf(bytes) || (bytes.starts_with("#!") && !is_for_python(bytes));
+    return names_python(host, name) || is_elf(bytes) || (bytes.starts_with("#!") && !is_for_python(bytes)) ||
+           runs_from_path(requested.program, host, Asked(requested).variable("PATH", host.environment));
 }
 
 // Typed under ddlaunch's own name, it makes a line that torchrun does not accept. A dry run shows the line without it.
@@ -254,6 +274,9 @@ Program by_its_looks(Asked& asked, const HostFacts& host) {
     }
     if (names_python(host, name)) {
         return with_named_python(asked, host);
+    }
+    if (runs_from_path(asked.program(), host, asked.variable("PATH", host.environment))) {
+        return without_python(asked, host);
     }
     const FileFacts facts = host.probe(name);
     if (!facts.exists) {
@@ -352,8 +375,7 @@ Program choose_program(Asked& asked, const HostFacts& host) {
         return with_python(asked, host, true);
     }
     if (asked.on(Flag::kNoPython)) {
-        check_executable(asked, host, asked.program().front());
-        return Program{asked.program(), "", asked.program().front()};
+        return without_python(asked, host);
     }
     return by_its_looks(asked, host);
 }

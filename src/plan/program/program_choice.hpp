@@ -1,9 +1,10 @@
 // What a worker executes: the complete argument vector, with a Python in front where one is needed.
 //
 // Rules in this order: --run-path, -m and --no-python as given; a line that begins with a Python runs under that one; a
-// name that ends in .py goes to Python whatever its permissions, as does any Python script on a line that says
-// torchrun; an ELF or #! file that may be executed is; everything else goes to Python. Pure: looks at files through
-// HostFacts::probe. Called by make_plan(), and by whoever wants to know which Python it would be.
+// name that is no file here is looked up in PATH; a name that ends in .py goes to Python whatever its permissions, as
+// does any Python script on a line that says torchrun; an ELF or #! file that may be executed is; everything else goes
+// to Python. Pure: looks at files through HostFacts::probe.
+// Called by make_plan(), and by whoever wants to know which Python it would be.
 #pragma once
 
 #include "plan/flags/asked.hpp"

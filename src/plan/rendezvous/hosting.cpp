@@ -76,10 +76,14 @@ std::string line_for_others(const LaunchPlan& plan) {
 }
 
 std::string line_for_this_node(const LaunchPlan& plan) {
+    const RendezvousPlan& rendezvous = plan.rendezvous;
+    if (!rendezvous.first_node.empty() && rendezvous.endpoint_name.empty()) {
+        return "one of the job's own nodes must have the address " + rendezvous.endpoint.host +
+               "; if none has, name its first node: " + flags_for(rendezvous, rendezvous.first_node);
+    }
     if (line_for_others(plan).empty()) {
         return "";
     }
-    const RendezvousPlan& rendezvous = plan.rendezvous;
     if (is_loopback_host(rendezvous.endpoint.host)) {
         return rendezvous.endpoint.host +
                " is this machine; if the coordinator runs on another one, use: " + flags_for(rendezvous, "HOST");

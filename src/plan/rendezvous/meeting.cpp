@@ -41,10 +41,11 @@ std::uint16_t default_port_of(Backend backend) {
     return kRendezvousPort;
 }
 
-// A static torchrun waits for its nodes as long as the key `timeout` says.
+// With the backends static and etcd, torchrun waits for its nodes as long as the key `timeout` says. Its other
+// backends, etcd-v2 among them, do not read that key.
 bool sets_join_timeout(const Asked& asked, const Meeting& meeting) {
-    return meeting.is_static_form() && meeting.conf.timeout && !meeting.conf.join_timeout &&
-           !asked.typed(Flag::kJoinTimeout);
+    const bool is_read = meeting.is_static_form() || asked.text(Flag::kRdzvBackend) == "etcd";
+    return is_read && meeting.conf.timeout && !meeting.conf.join_timeout && !asked.typed(Flag::kJoinTimeout);
 }
 
 // To torchrun the endpoint is then the path of a file in which the nodes meet.
@@ -135,6 +136,14 @@ void read_limits(Asked& asked, const Meeting& meeting, const HostFacts& host, La
                      "contradicts join_timeout in " + asked.origin(Flag::kRdzvConf) + "; remove one of them");
     }
     rendezvous.join_timeout = sets_join_timeout(asked, meeting) ? meeting.conf.timeout.value_or(shortcut) : shortcut;
+    // With c10d, torchrun waits `read_timeout` for the endpoint to answer, and only then for the other nodes.
+    const Duration for_endpoint = meeting.conf.read_timeout.value_or(Duration::zero());
+    if (meeting.backend == Backend::kC10d && for_endpoint > rendezvous.join_timeout &&
+        !asked.typed(Flag::kJoinTimeout)) {
+        rendezvous.join_timeout = for_endpoint;
+    } else if (meeting.conf.read_timeout) {
+        asked.note_no_effect(Flag::kRdzvConf, "read_timeout");
+    }
     plan.job.rejoin_timeout = meeting.conf.rejoin_timeout.value_or(default_rejoin_timeout(rendezvous, host));
 }
 

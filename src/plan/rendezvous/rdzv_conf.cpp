@@ -47,8 +47,8 @@ constexpr std::array<RdzvConfKey, 26> kKeys = {{
     {"keep_alive_max_attempt", false, "use lease_timeout"},
     {"cas_backoff_max_seconds", false, "only the coordinator writes the job's state, so updates never conflict"},
     {"store_type", false, "nodes always meet over TCP; file is accepted for one node"},
-    {"read_timeout", false, "nothing is polled"},
-    {"timeout", true, "Same as join_timeout with the static backend, as in torchrun; otherwise ignored"},
+    {"read_timeout", true, "With c10d, lengthens join_timeout to this time, for which torchrun waits for the endpoint"},
+    {"timeout", true, "Same as join_timeout with the backends static and etcd, as in torchrun; otherwise ignored"},
     {"etcd_prefix", false, "keys of different jobs are told apart by --rdzv-id"},
 }};
 
@@ -133,8 +133,9 @@ Result<void> apply(RdzvConf& conf, const std::string& key, std::string_view text
     if (key == "store_type") {
         conf.store_type = lower_case(text);
     }
-    if (const Result<Duration> limit = parse_duration(text, kShortestLimit, kYear); limit && key == "timeout") {
-        conf.timeout = *limit;
+    if (const Result<Duration> limit = parse_duration(text, kShortestLimit, kYear);
+        limit && (key == "timeout" || key == "read_timeout")) {
+        (key == "timeout" ? conf.timeout : conf.read_timeout) = *limit;
         return {};
     }
     conf.no_effect.push_back(key);

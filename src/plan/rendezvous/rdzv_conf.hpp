@@ -26,7 +26,8 @@ struct EtcdConf {
 
 struct RdzvConf {
     std::optional<Duration> join_timeout;
-    std::optional<Duration> timeout;  // counts only in a static job
+    std::optional<Duration> timeout;       // counts only with the backends static and etcd
+    std::optional<Duration> read_timeout;  // counts only with c10d
     std::optional<Duration> last_call_timeout;
     std::optional<Duration> rejoin_timeout;
     std::optional<Duration> lease_timeout;

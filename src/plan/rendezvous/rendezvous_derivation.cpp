@@ -53,7 +53,7 @@ void place_local_store(Asked& asked, const Meeting& meeting, LaunchPlan& plan) {
 
     const std::uint16_t other_port = at_endpoint ? meeting.master_port : endpoint.port;
     plan.second_store_port = other_port == port ? 0 : other_port;
-    if (is_binding) {
+    if (is_binding && !plan.platform.is_array_task) {  // all tasks of an array name the same port
         fix_store_port(asked, plan, port, asked.origin(at_endpoint ? Flag::kRdzvEndpoint : Flag::kMasterPort));
     } else if (plan.store_ports.first != 0) {
         asked.note_no_effect(Flag::kMasterPort);

@@ -4,6 +4,7 @@
 
 #include "base/slurm_step.hpp"
 #include "plan/schedulers/mpi_environment.hpp"
+#include "plan/schedulers/own_step.hpp"
 #include "plan/schedulers/platform_table.hpp"
 #include "plan/schedulers/slurm.hpp"
 
@@ -11,7 +12,17 @@ namespace ddl::plan {
 
 namespace {
 
-Platform platform_of(const SlurmStep& step) {
+// In a step that the user has started, a node without GPUs gets a worker for each CPU. A step that ddlaunch has started
+// in place of srun gets no more workers than tasks there.
+Setting workers_of(const SlurmStep& step, std::string_view worker_for) {
+    if (worker_for == kWorkerForTask || (!worker_for.empty() && step.gpus == 0)) {
+        return {"1", kEachSlurmTask};
+    }
+    return step.gpus > 0 ? Setting{std::to_string(step.gpus), step.gpus_variable}
+                         : Setting{"auto", "auto in a Slurm step"};
+}
+
+Platform platform_of(const SlurmStep& step, const HostFacts& host) {
     TaskGroup group;
     group.name = "Slurm step " + step.name;
     group.nodes = static_cast<int>(step.nodes.size());
@@ -26,30 +37,36 @@ Platform platform_of(const SlurmStep& step) {
     group.switches = step.switches;
     group.order_variable = step.switches.empty() ? "SLURM_NODEID" : "SLURM_NODEID, grouped by SLURM_TOPOLOGY_ADDR";
     group.job_id = {step.name, "SLURM_JOB_ID and SLURM_STEP_ID"};
-    group.workers = step.gpus > 0 ? Setting{std::to_string(step.gpus), step.gpus_variable}
-                                  : Setting{"auto", "auto in a Slurm step"};
+    group.workers = workers_of(step, lookup(host.environment, kWorkerForVariable).value);
     group.job_ends = step.job_ends;
     group.has_munge = true;
     // Without --ntasks, srun would ignore --ntasks-per-node in an allocation for more tasks.
     group.one_per_node = "srun --ntasks-per-node=1 --ntasks=" + std::to_string(group.nodes);
     group.more_nodes = "srun -N";
+    group.task = step.task;
+    group.chosen_gpu = step.chosen_gpu;
+    for (std::size_t node = 0; node < step.tasks_per_node.size(); ++node) {
+        const auto tasks = static_cast<std::size_t>(step.tasks_per_node[node]);
+        group.node_of_each_task.insert(group.node_of_each_task.end(), tasks, step.nodes[node]);
+    }
+    group.gpus_per_task = {step.gpus_per_task > 0 ? std::to_string(step.gpus_per_task) : "", "SLURM_GPUS_PER_TASK"};
     return group;
 }
 
 Platform platform_of(const SlurmAllocation& found) {
-    if (found.nodes == 1) {
-        return {};
-    }
     const std::string nodes = std::to_string(found.nodes);
     std::string where = "--ntasks-per-node=1";
+    std::string option;
     // The Slurm step of this interactive shell already holds the nodes, so a new step needs --overlap. It also needs -N
     // and -n, because srun would otherwise inherit the counts of the shell's step.
     if (found.in_terminal_of_srun) {
-        where = "--overlap -N " + nodes + " -n " + nodes;
+        option = "--overlap";
+        where = option + " -N " + nodes + " -n " + nodes;
     } else if (found.components > 1) {
-        where = "--het-group=0-" + std::to_string(found.components - 1) + " " + where;
+        option = "--het-group=0-" + std::to_string(found.components - 1);
+        where = option + " " + where;
     }
-    return Allocation{"Slurm job " + found.job, found.nodes, "srun " + where};
+    return Allocation{"Slurm job " + found.job, found.nodes, "srun " + where, option};
 }
 
 // Describes the launchers that an mpirun has started. MPI's variables give no number of nodes, so each process is
@@ -98,7 +115,7 @@ Result<Platform> read_platform(const HostFacts& host, bool with_table) {
         return unexpected(slurm.error());
     }
     if (const auto* step = std::get_if<SlurmStep>(&*slurm)) {
-        return platform_of(*step);
+        return platform_of(*step, host);
     }
     if (const auto* allocation = std::get_if<SlurmAllocation>(&*slurm)) {
         return platform_of(*allocation);

@@ -7,6 +7,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <variant>
 #include <vector>
@@ -48,13 +49,19 @@ struct TaskGroup {
     // This is set if the job has several nodes, but it is uncertain that a launcher was started on each of them. The
     // text tells the user what to type to run one job across all nodes.
     std::string doubt;
+    // These four are set only for a Slurm step with several tasks on a node.
+    std::optional<TaskPlace> task;
+    std::vector<std::string> node_of_each_task;
+    Setting gpus_per_task;
+    std::optional<int> chosen_gpu;  // See SlurmStep::chosen_gpu.
 };
 
-// Describes a shell or a batch script that has several nodes allocated, but runs on only one of them.
+// Describes a shell or a batch script of a Slurm job. It is one process, however many nodes the job has.
 struct Allocation {
     std::string name;  // The allocation's name in messages, such as "Slurm job 123".
     int nodes = 1;
-    std::string starter;  // The srun prefix that runs a command once on each node.
+    std::string starter;      // The srun prefix that runs a command once on each node.
+    std::string srun_option;  // The option, if any, without which srun would not reach all of the nodes.
 };
 
 using Platform = std::variant<std::monostate, Allocation, TaskGroup>;

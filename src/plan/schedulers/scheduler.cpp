@@ -9,6 +9,7 @@
 #include "plan/flags/typed_command.hpp"
 #include "plan/quoted.hpp"
 #include "plan/rendezvous/rendezvous_derivation.hpp"
+#include "plan/schedulers/own_step.hpp"
 #include "plan/schedulers/platform.hpp"
 #include "plan/schedulers/typed_job.hpp"
 #include "plan/shell_words.hpp"
@@ -42,9 +43,9 @@ Obstacle shared_node_of(const TaskGroup& group) {
         group.node_names.empty()
             ? "started " + std::to_string(group.tasks_per_node) + " copies of ddlaunch on this node"
             : counted_text(group.tasks, "task") + " on " + counted_text(group.nodes, "node");
-    return {
-        group.name + " has " + tasks + ", but ddlaunch must run once per node",
-        group.one_per_node + ", and --nproc-per-node for the number of workers, which must read RANK and LOCAL_RANK"};
+    return {group.name + " has " + tasks + ", but this command must run once per node",
+            group.one_per_node + (group.task ? ", or a command without numbers of nodes and workers"
+                                             : ", and --nproc-per-node for the number of workers")};
 }
 
 std::optional<Obstacle> obstacle_of(const TaskGroup& group, const TypedJob& job) {
@@ -163,7 +164,9 @@ void supply_job(const TaskGroup& group, const TypedJob& job, Scheduler& schedule
     std::vector<std::string> supplied;
     if (!job.nodes_said) {
         offer(scheduler, Flag::kNnodes, {std::to_string(group.nodes), group.nodes_variable});
-        supplied.push_back(counted_text(group.nodes, "node"));
+        supplied.push_back(scheduler.task ? counted_text(group.tasks, "task") + " on " +
+                                                counted_text(scheduler.task->nodes, "node")
+                                          : counted_text(group.nodes, "node"));
     }
     if (!job.names_place() && !group.head.empty()) {  // with node ranks, so that only the head's port must be open
         const std::string endpoint = host_and_port(group.head, job.master_port != 0 ? job.master_port : group.port);
@@ -174,7 +177,8 @@ void supply_job(const TaskGroup& group, const TypedJob& job, Scheduler& schedule
     } else if (!job.names_place() && group.nodes > 1) {
         const std::vector<std::string> endpoints = endpoints_of(group, job);
         offer(scheduler, Flag::kRdzvEndpoint, {join(endpoints, ","), group.names_variable});
-        scheduler.own_endpoint = static_cast<std::size_t>(group.index) < endpoints.size() ? group.index : -1;
+        const TaskPlace place = scheduler.task.value_or(TaskPlace{.node = group.index});
+        scheduler.own_endpoint = place.local_rank == 0 && place.node < std::ssize(endpoints) ? place.node : -1;
         supplied.push_back("endpoint " + endpoints.front());
     }
     offer(scheduler, Flag::kRdzvId, group.job_id);
@@ -188,7 +192,8 @@ void supply(const TaskGroup& group, const TypedJob& job, Fit fit, Scheduler& sch
     supply_node_facts(group, scheduler);
     // --devices starts a worker for each device. A command with an endpoint has one worker, as with torchrun.
     const bool has_one_worker = (group.is_of_table && job.names_place()) || (job.says_torchrun && job.is_complete());
-    const bool counts_workers = !scheduler.requested[Flag::kDevices] && !has_one_worker;
+    const bool divides_gpus = scheduler.requested[Flag::kGpusPerWorker] && group.workers.text != "1";
+    const bool counts_workers = !scheduler.requested[Flag::kDevices] && !has_one_worker && !divides_gpus;
     if (fit >= Fit::kNeedsMore && counts_workers && !scheduler.requested[Flag::kNprocPerNode]) {
         offer(scheduler, Flag::kNprocPerNode, group.workers);
         scheduler.requested.one_without_gpus |= group.is_of_table;
@@ -198,6 +203,37 @@ void supply(const TaskGroup& group, const TypedJob& job, Fit fit, Scheduler& sch
     }
     if (fit == Fit::kFits) {
         supply_job(group, job, scheduler);
+    }
+}
+
+// Makes each task a node with one worker. The first task of a machine does what must be done once on each machine.
+void supply_tasks(TaskGroup group, const TaskPlace& task, const TypedJob& job, Scheduler& scheduler) {
+    supply_node_facts(group, scheduler);
+    scheduler.task = task;
+    group.nodes = group.tasks;
+    group.nodes_variable = "SLURM_STEP_NUM_TASKS";
+    group.index = task.rank;
+    group.index_variable = group.order_variable = "SLURM_PROCID";
+    offer(scheduler, Flag::kNprocPerNode, {"1", kEachSlurmTask});
+    offer(scheduler, Flag::kGpusPerWorker, group.gpus_per_task);
+    supply_order(group, job, scheduler);
+    supply_job(group, job, scheduler);
+    scheduler.node_names = group.node_of_each_task;
+    Requested& requested = scheduler.requested;
+    if (group.chosen_gpu && !requested.is_on(Flag::kVirtualLocalRank) && !requested[Flag::kGpusPerWorker]) {
+        requested.environment.push_back({"LOCAL_RANK", std::to_string(*group.chosen_gpu), "one of the task's GPUs"});
+    }
+    for (const Flag flag : {Flag::kNodeCheck, Flag::kOnJobEnd, Flag::kMetricsPort, Flag::kStatusPage}) {
+        if (task.local_rank > 0) {
+            requested.unset(flag);
+        }
+    }
+    for (const Flag flag : {Flag::kBind, Flag::kNumaBinding}) {
+        if (requested[flag] && !task.has_own_gpus) {
+            requested.notes.push_back(requested[flag]->origin +
+                                      " is ignored, because each worker has its task's CPUs; try srun's --cpu-bind");
+            requested.unset(flag);
+        }
     }
 }
 
@@ -231,6 +267,10 @@ Result<void> ask(const TaskGroup& group, const TypedJob& job, Scheduler& schedul
     if (maybe_single) {
         return {};
     }
+    if (group.task && job.leaves_size_to_scheduler) {
+        supply_tasks(group, *group.task, job, scheduler);
+        return {};
+    }
     if (group.tasks_per_node > 1) {
         note_shared_node(group, job, scheduler);
     }
@@ -253,7 +293,7 @@ Result<void> ask(const TaskGroup& group, const TypedJob& job, Scheduler& schedul
 }
 
 Result<void> ask(const Allocation& allocation, const TypedJob& job, Scheduler& scheduler) {
-    if (job.is_alone() || (job.nodes_said && job.nodes.max == 1)) {
+    if (allocation.nodes == 1 || job.is_alone() || (job.nodes_said && job.nodes.max == 1)) {
         return {};
     }
     const Obstacle obstacle = obstacle_of(allocation, scheduler.requested);
@@ -286,7 +326,7 @@ Result<void> ask(const Result<Platform>& platform, TypedJob job, Scheduler& sche
 // The same flags under ddlaunch's own name would make one job of all nodes.
 void note_torchruns_default(const Platform& platform, Requested& requested) {
     const auto* group = std::get_if<TaskGroup>(&platform);
-    if (const auto* allocation = std::get_if<Allocation>(&platform)) {
+    if (const auto* allocation = std::get_if<Allocation>(&platform); allocation != nullptr && allocation->nodes > 1) {
         note_alone(obstacle_of(*allocation, requested), requested);
     } else if (group != nullptr && group->nodes > 1 && group->doubt.empty()) {
         const std::string nodes = std::to_string(group->nodes);
@@ -311,6 +351,30 @@ std::string inference_of(const Requested& requested) {
            "; for a separate job on this node add " + requested.alone_flag;
 }
 
+// A command for one node has always had one worker, which a script with several tasks may not expect.
+void note_unused_tasks(const Allocation& allocation, const HostFacts& host, Requested& requested) {
+    const std::int64_t tasks = parse_integer(lookup(host.environment, "SLURM_NTASKS").value).value_or(1);
+    if (allocation.nodes == 1 && tasks > 1) {
+        requested.notes.push_back(allocation.name + " has " + std::to_string(tasks) +
+                                  " tasks, but this command starts one worker; for one in each task, try srun " +
+                                  typed_again(requested));
+    }
+}
+
+// Returns the platform's first node if all of the job's nodes come from the platform, and the typed endpoint is not
+// known to be one of them. No command of the platform is run for this, since it only improves a message.
+std::string first_node_of(HostFacts host, const TypedJob& job, const Requested& typed) {
+    host.answer_of = nullptr;
+    const Platform platform = read_platform(host, true).value_or(Platform{});
+    const auto* group = std::get_if<TaskGroup>(&platform);
+    const Result<Endpoint> endpoint = parse_endpoint(typed.text(Flag::kRdzvEndpoint), kRendezvousPort);
+    if (group == nullptr || !endpoint || !group->doubt.empty() || job.nodes.max > group->tasks ||
+        endpoint->host == group->head || std::ranges::count(group->node_names, endpoint->host) > 0) {
+        return "";
+    }
+    return group->node_names.empty() ? group->head : group->node_names.front();
+}
+
 }  // namespace
 
 Result<Scheduler> ask_scheduler(const Requested& typed, const HostFacts& host) {
@@ -322,7 +386,14 @@ Result<Scheduler> ask_scheduler(const Requested& typed, const HostFacts& host) {
         note_torchruns_default(read_platform(host, true).value_or(Platform{}), scheduler.requested);
     }
     const bool says_all = job.standalone || (job.nodes_said && job.is_complete());
-    const Result<void> asked = ask(read_platform(host, !says_all), job, scheduler);
+    const Result<Platform> platform = read_platform(host, !says_all);
+    if (platform && job.leaves_size_to_scheduler && std::holds_alternative<Allocation>(*platform)) {
+        note_unused_tasks(std::get<Allocation>(*platform), host, scheduler.requested);
+    }
+    if (job.place == Place::kShared && !job.is_etcd) {
+        scheduler.first_node = first_node_of(host, job, typed);
+    }
+    const Result<void> asked = ask(platform, job, scheduler);
     scheduler.inference = inference_of(scheduler.requested);
     return asked ? Result<Scheduler>(std::move(scheduler)) : unexpected(asked.error());
 }

@@ -10,9 +10,13 @@
 //
 // A line that says torchrun has torchrun's defaults: one node, and one worker unless the group must complete the line.
 //
-// Where the group cannot form the job (a batch script, several tasks on a node, no place to meet, half of the
-// variables), a command that gives its number of workers runs alone with a note. Any other is refused. Where it is in
-// doubt whether the other nodes run a launcher at all, the command runs alone with a note, unless it has --nnodes.
+// If a Slurm step has several tasks on a node, and the command gives no number of workers or nodes, each task is a node
+// with one worker (TaskPlace).
+//
+// Where the group cannot form the job (a batch script, other groups with several tasks on a node, no place to meet,
+// half of the variables), a command that gives its number of workers runs alone with a note. Any other is refused.
+// Where it is in doubt whether the other nodes run a launcher at all, the command runs alone with a note, unless it
+// has --nnodes.
 // A command that needs nothing from the group is never refused for the number of tasks: each may have its own port.
 //
 // Pure; called by make_plan() before anything is derived. The values become settings like those of PET_* variables,
@@ -47,6 +51,8 @@ struct Scheduler {
     bool tells_endpoint = false;
     std::string inference{};    // see RendezvousPlan
     std::string shared_node{};  // see RendezvousPlan
+    std::string first_node{};   // see RendezvousPlan
+    std::optional<TaskPlace> task{};
 };
 
 [[nodiscard]] Result<Scheduler> ask_scheduler(const Requested& typed, const HostFacts& host);

@@ -1,6 +1,7 @@
 #include "plan/schedulers/slurm.hpp"
 
 #include <algorithm>
+#include <numeric>
 #include <optional>
 #include <string_view>
 
@@ -16,6 +17,8 @@
 namespace ddl::plan {
 
 namespace {
+
+constexpr const char* kGpusOfTask = "CUDA_VISIBLE_DEVICES";
 
 class Variables {
 public:
@@ -88,14 +91,17 @@ void read_gpus_of_step(const Variables& variables, SlurmStep& step) {
     step.gpus_variable = step.gpus > 0 ? "SLURM_STEP_GPUS" : "";
 }
 
+int count_visible_gpus(const Variables& variables) {
+    return static_cast<int>(
+        visible_devices(std::string(variables.text(kGpusOfTask, "ROCR_VISIBLE_DEVICES")), {}).size());
+}
+
 // --gpus-per-task and --gpu-bind can give the task fewer GPUs than its step has on the node.
-void read_gpus(const Variables& variables, SlurmStep& step) {
-    constexpr const char* kVisible = "CUDA_VISIBLE_DEVICES";
-    read_gpus_of_step(variables, step);
-    const auto visible = static_cast<int>(visible_devices(std::string(variables.text(kVisible)), {}).size());
+void keep_visible_gpus(const Variables& variables, SlurmStep& step) {
+    const int visible = count_visible_gpus(variables);
     if (visible > 0 && visible < step.gpus) {
         step.gpus = visible;
-        step.gpus_variable = kVisible;
+        step.gpus_variable = kGpusOfTask;
     }
 }
 
@@ -132,6 +138,43 @@ Result<void> read_own_node(const Variables& variables, SlurmStep& step) {
     return {};
 }
 
+// Chooses one of the `visible` GPUs for a task that shares them, as the tasks of a socket do with --gpu-bind=closest.
+// Slurm does not say whether it has dealt the tasks to the sockets in blocks or in turn. The shift makes the choices of
+// the tasks of a socket differ in both cases.
+int choose_shared_gpu(int local_rank, int visible, int gpus_of_node) {
+    const int sockets = gpus_of_node / visible;
+    const int shift = local_rank / std::lcm(sockets, visible);
+    return (local_rank + shift) % visible;
+}
+
+// `step.gpus` must still count all of the step's GPUs on the node.
+void read_own_task(const Variables& variables, SlurmStep& step) {
+    const auto counts = expand_slurm_counts(variables.text("SLURM_STEP_TASKS_PER_NODE"), step.nodes.size());
+    if (step.tasks <= std::ssize(step.nodes) || !counts || counts->size() != step.nodes.size() ||
+        std::accumulate(counts->begin(), counts->end(), std::int64_t{0}) != step.tasks) {
+        return;
+    }
+    const int local_tasks = (*counts)[static_cast<std::size_t>(step.node)];
+    const Result<int> rank = variables.number("SLURM_PROCID", 0, step.tasks - 1);
+    const Result<int> local_rank = variables.number("SLURM_LOCALID", 0, local_tasks - 1);
+    if (!rank || !local_rank) {
+        return;
+    }
+    // The request may name a type, as in "a100:2". With --gpu-bind=none, the task sees its neighbours' GPUs too.
+    const std::string_view request = variables.text("SLURM_GPUS_PER_TASK");
+    const int visible = count_visible_gpus(variables);
+    const bool sees_request = visible > 0 && parse_integer(request.substr(request.rfind(':') + 1)) == visible;
+    step.gpus_per_task = sees_request && !variables.text(kGpusOfTask).empty() ? visible : 0;
+    const bool sees_part = visible > 0 && visible < step.gpus;
+    const bool has_own_gpus =
+        sees_request || (sees_part && visible * local_tasks <= step.gpus) || (visible == 1 && local_tasks > 1);
+    if (sees_part && !has_own_gpus) {
+        step.chosen_gpu = choose_shared_gpu(*local_rank, visible, step.gpus);
+    }
+    step.task = TaskPlace{*rank, *local_rank, local_tasks, step.node, static_cast<int>(counts->size()), has_own_gpus};
+    step.tasks_per_node = *counts;
+}
+
 Result<SlurmPlace> read_step(const Variables& variables, std::string_view job, std::int64_t number) {
     const auto job_number = parse_integer(job);
     if (!job_number || *job_number < 1) {
@@ -147,13 +190,15 @@ Result<SlurmPlace> read_step(const Variables& variables, std::string_view job, s
     step.port = slurm_port(static_cast<std::uint64_t>(*job_number), static_cast<std::uint64_t>(number));
     step.switches = slurm_switches([&variables](const char* name) { return variables.text(name); });
     step.job_ends = parse_integer(variables.text("SLURM_JOB_END_TIME")).value_or(0);
-    read_gpus(variables, step);
+    read_gpus_of_step(variables, step);
     if (const Result<void> nodes = read_nodes(variables, step); !nodes) {
         return unexpected(nodes.error());
     }
     if (const Result<void> own = read_own_node(variables, step); !own) {
         return unexpected(own.error());
     }
+    read_own_task(variables, step);
+    keep_visible_gpus(variables, step);
     return step;
 }
 
@@ -177,6 +222,7 @@ Result<SlurmPlace> read_slurm(const std::vector<std::string>& environment, bool 
     Result<SlurmPlace> place = read_step(variables, job, *number);
     if (place && in_pty_shell) {
         std::get<SlurmStep>(*place).tasks = 1;  // whatever srun was told: the others have ended
+        std::get<SlurmStep>(*place).task.reset();
     }
     return place;
 }

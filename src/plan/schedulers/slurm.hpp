@@ -6,11 +6,13 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <variant>
 #include <vector>
 
 #include "base/result.hpp"
+#include "plan/launch_plan.hpp"
 
 namespace ddl::plan {
 
@@ -35,6 +37,13 @@ struct SlurmStep {
     std::string gpus_variable;       // who said so
     std::string switches;            // above this node, from the top: "core.leaf7"; empty: not said
     std::int64_t job_ends = 0;       // seconds since 1970; 0: not said (releases before 23.02)
+    // These two are set only if some node has several tasks, and Slurm's variables say which task this one is.
+    std::optional<TaskPlace> task;
+    std::vector<int> tasks_per_node;
+    int gpus_per_task = 0;  // --gpus-per-task, if the task sees just that many GPUs; else 0
+    // If the task shares a part of the node's GPUs with other tasks, this is the device number of the one it should
+    // use.
+    std::optional<int> chosen_gpu;
 
     friend bool operator==(const SlurmStep&, const SlurmStep&) = default;
 };

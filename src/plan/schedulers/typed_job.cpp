@@ -81,6 +81,8 @@ TypedJob read_typed_job(const Requested& requested) {
     job.host_said = meeting.conf.is_host.has_value();
     const bool own_program = !requested.program.empty() && requested.program.front() == kOwnProgram;
     job.workers_said = !own_program && (asked.given(Flag::kNprocPerNode) || asked.given(Flag::kDevices));
+    job.leaves_size_to_scheduler = !own_program && requested.command_line.empty() && !job.workers_said &&
+                                   !job.nodes_said && !job.rank_said && !job.is_alone();
     const bool at_master = asked.given(Flag::kWorkerStore) || (!job.has_endpoint && !asked.given(Flag::kRdzvBackend));
     job.needs_rank = job.is_static || (!meeting.master_addr.empty() && at_master);
     job.defaults_to_localhost = !job.names_place() && meeting.is_static_form() && job.rank_said && job.nodes_said;

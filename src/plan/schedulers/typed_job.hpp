@@ -37,6 +37,9 @@ struct TypedJob {
     bool host_said = false;  // Whether --rdzv-conf sets the key is_host.
     // Whether --nproc-per-node or --devices is given. It is always false for the built-in workers of `ddlaunch test`.
     bool workers_said = false;
+    // Whether this is ddlaunch's own command line for a program of the user's, and it gives no number of workers or
+    // nodes. Only then can a scheduler's tasks be its workers.
+    bool leaves_size_to_scheduler = false;
     // Whether every node must know its node rank, because the node at the master's address has to be rank 0.
     bool needs_rank = false;
     // Whether the command gives a node count and a node rank but no address, so that torchrun would use localhost.

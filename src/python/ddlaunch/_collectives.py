@@ -1,6 +1,7 @@
 """Broadcast, all-gather, all-reduce and barrier for small values. <ddlaunch/collectives.h> documents the rules.
 
-Each call blocks for at most `timeout` seconds (300 if None), and then raises Timeout, which names the missing ranks.
+Each call blocks for at most `timeout` seconds, and then raises Timeout, which names the missing ranks. With None, a
+worker of ddlaunch waits as long as it takes, because ddlaunch reports a hang. Under another launcher, None means 300.
 The calls go through the job's key-value store. Each rank sends it a few requests and receives only the result, and
 repeated calls do not make the store grow.
 """
@@ -24,7 +25,8 @@ def barrier(timeout: float | None = None) -> None:
     """Returns when all ranks have called it.
 
     Like broadcast, all_gather and all_reduce, it goes through the job's store, and works for up to 131,072 ranks. After
-    `timeout` seconds (None: 300) it raises Timeout, which names at most 16 missing ranks.
+    `timeout` seconds it raises Timeout, which names at most 16 missing ranks. None means no limit in a worker of
+    ddlaunch, and 300 under another launcher.
     """
     _check(library.ddl_barrier(milliseconds(timeout)))
 

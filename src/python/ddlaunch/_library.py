@@ -197,7 +197,7 @@ def text_of(buffer):
 
 
 def milliseconds(seconds):
-    """None is the library's own limit of 300 s."""
+    """None is the library's own limit for the call."""
     return -1 if seconds is None else max(0, round(seconds * 1000))
 
 

@@ -8,6 +8,8 @@
 #include "base/text.hpp"
 #include "core/agent/last_words.hpp"
 #include "core/rounds/restart_policy.hpp"
+#include "run/output/known_errors.hpp"
+#include "run/views/view_text.hpp"
 #include "wire/json_text.hpp"
 
 namespace ddl::run {
@@ -77,22 +79,38 @@ std::string place_text(const wire::Frames& frames) {
            (inner.is_python() || library.empty() ? wire::call_chain({inner}) : library);
 }
 
+// Returns a line of the worker's output only if it is known to be an error, because other output is not to be recorded.
+std::string error_line(const wire::Death& death) {
+    if (core::LastWords words = core::last_words(death); words.kind != core::Words::kNoError) {
+        return std::move(words.error);
+    }
+    return find_known_error(death) != nullptr ? core::final_error(death) : core::failed_gpu_call(death);
+}
+
 }  // namespace
 
 JobRecord failure_record(const wire::Death& death) {
     constexpr std::size_t kMaxErrorColumns = 400;
-    const core::LastWords words = core::last_words(death);
     const bool has_ended_itself = death.kind == wire::DeathKind::kExited || death.kind == wire::DeathKind::kSignalled;
-    // Record the worker's last output only if it is an error: either a recognized kind, or a line such as argparse's
-    // "train.py: error: unrecognized arguments".
-    const bool is_error = words.kind != core::Words::kNoError || words.error.find("error: ") != std::string::npos;
-    const std::string error = has_ended_itself && is_error && !death.may_be_old && !death.ran_on ? words.error : "";
+    const std::string error = has_ended_itself && !death.may_be_old && !death.ran_on ? error_line(death) : "";
     const wire::Frames frames = death.stack.frames.empty() && !error.empty()
                                     ? traceback_of(death, error)
                                     : wire::without_wrappers(death.stack.frames);
     // If there are no frames, `stack.source` holds a hint on how to get a stack, which is recorded instead.
-    return {{"error", cut_to_columns(printable(error), kMaxErrorColumns)},
-            {"place", frames.empty() ? death.stack.source : place_text(frames)}};
+    JobRecord record{{"error", cut_to_columns(printable(error), kMaxErrorColumns)},
+                     {"place", frames.empty() ? death.stack.source : place_text(frames)}};
+    if (!death.core_dump.empty()) {
+        record["core_dump"] = concat({"on ", death.node, ": ", death.core_dump});
+    }
+    return record;
+}
+
+JobRecord stall_record(const core::Stall& stall) {
+    const std::string lasted = span_text((stall.until - stall.since) / std::chrono::milliseconds(1));
+    return {{"stall", concat({stall.is_hang ? "the job had hung for " : "the job had made no step for ", lasted,
+                              stall.summary.empty() ? "" : ": ", stall.summary})},
+            {"stall_place", stall.places},
+            {"hung", stall.is_hang ? "true" : "false"}};
 }
 
 // The part of the reason that describes the first death is rebuilt from the death's fields. The remaining text is cut

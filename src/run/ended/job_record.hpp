@@ -9,6 +9,7 @@
 #include <string>
 #include <string_view>
 
+#include "core/rounds/job.hpp"
 #include "wire/agent_message.hpp"
 
 namespace ddl::run {
@@ -20,8 +21,12 @@ using JobRecord = std::map<std::string, std::string>;
 // command line. Such text could hold a secret.
 [[nodiscard]] std::string unquoted_reason(const wire::JobOver& over);
 
-// Returns the keys "error" and "place" for a job's first failure. The error is one line.
+// Returns the keys "error" and "place" for a job's first failure, and "core_dump" if it has left one. The error is one
+// line.
 [[nodiscard]] JobRecord failure_record(const wire::Death& death);
+
+// Returns the keys "stall", "stall_place" and "hung" for a job that makes no progress.
+[[nodiscard]] JobRecord stall_record(const core::Stall& stall);
 
 // Returns the record as a line of JSON, made of `launch` and selected keys of `result`. `result` is the text of the
 // result file, or empty while the job runs.

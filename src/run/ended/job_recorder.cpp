@@ -76,6 +76,13 @@ void JobRecorder::begin(Children& children, const plan::LaunchPlan& plan, const 
     }
 }
 
+void JobRecorder::note_stall(const std::optional<core::Stall>& stall) {
+    if (stall != stall_ && !launch_.contains("why")) {
+        stall_ = stall;
+        write("", false);
+    }
+}
+
 void JobRecorder::note_reason(const wire::JobOver& over) {
     launch_["why"] = unquoted_reason(over);
     if (!over.deaths.empty()) {
@@ -85,7 +92,9 @@ void JobRecorder::note_reason(const wire::JobOver& over) {
 
 void JobRecorder::write(const std::string& result, bool is_final) const {
     if (helper_.socket) {
-        static_cast<void>(os::send_whole(helper_.socket.get(), job_record_text(launch_, result)));
+        JobRecord record = stall_ ? stall_record(*stall_) : JobRecord();
+        record.insert(launch_.begin(), launch_.end());
+        static_cast<void>(os::send_whole(helper_.socket.get(), job_record_text(record, result)));
         if (is_final) {
             // The EOF lets the helper exit while the agent is still cleaning up.
             ::shutdown(helper_.socket.get(), SHUT_WR);

@@ -18,6 +18,8 @@ class JobRecorder {
 public:
     // Starts the helper and writes the first record. Further calls do nothing.
     void begin(Children& children, const plan::LaunchPlan& plan, const std::string& job_id);
+    // Writes the record again if the stall has changed, because a hung job is often killed before it has a result.
+    void note_stall(const std::optional<core::Stall>& stall);
     void note_reason(const wire::JobOver& over);
     // Updates the record from `result`, the text of the result file. Does nothing before begin().
     void write(const std::string& result, bool is_final) const;
@@ -27,6 +29,7 @@ public:
 private:
     std::optional<Instant> began_;
     JobRecord launch_;
+    std::optional<core::Stall> stall_;
     Helper helper_;
 };
 

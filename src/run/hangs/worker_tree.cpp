@@ -4,7 +4,7 @@
 #include <set>
 #include <utility>
 
-#include "os/family.hpp"
+#include "os/by_argument.hpp"
 
 namespace ddl::run {
 
@@ -22,7 +22,7 @@ std::vector<TreeProcess> read_worker_tree(pid_t worker) {
         }
         tree.push_back({std::move(facts), is_tracker});
     }
-    const pid_t program = tree.size() > 1 ? os::program_of(worker) : worker;
+    const pid_t program = tree.size() > 1 ? os::program_behind_tools(worker) : worker;
     std::ranges::stable_partition(tree, [program](const TreeProcess& process) { return process.facts.pid == program; });
     return tree;
 }

@@ -16,7 +16,7 @@ struct TreeProcess {
     bool is_tracker = false;
 };
 
-// Returns the worker and its descendants. The process that runs the user's program (os::program_of) comes first. The
+// Returns the worker and its descendants. The process that runs the user's program comes first. The
 // list is empty if the worker is gone.
 [[nodiscard]] std::vector<TreeProcess> read_worker_tree(pid_t worker);
 

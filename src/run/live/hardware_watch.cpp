@@ -37,8 +37,9 @@ core::HardwareUse hardware_use(const plan::LaunchPlan& plan) {
                : inherited != nullptr ? std::optional<std::string>(inherited)
                                       : std::nullopt;
     };
-    return {value("CUDA_VISIBLE_DEVICES"), plan.workers, value("NCCL_IB_HCA").value_or(""),
-            value("NCCL_IB_DISABLE").value_or(""), value("NCCL_NET").value_or("")};
+    return {value("CUDA_VISIBLE_DEVICES"),     plan.workers,
+            value("NCCL_IB_HCA").value_or(""), value("NCCL_IB_DISABLE").value_or(""),
+            value("NCCL_NET").value_or(""),    std::max(1, plan.gpus_per_worker)};
 }
 
 std::string unchecked_because(const std::string& reason) {

@@ -50,7 +50,9 @@ void Journal::begin_round(const core::StartWorkers& start, const std::string& lo
 std::string Journal::round_line(const wire::Assignment& round) const {
     constexpr int kShown = 16;
     std::vector<std::string> places;
-    if (const std::optional<core::Overview> view = node_.overview(os::now())) {
+    if (plan_.task) {  // each rank has an agent, so a list of the agents would name each machine many times
+        places.push_back(std::to_string(round.world_size) + " ranks, one in each task");
+    } else if (const std::optional<core::Overview> view = node_.overview(os::now())) {
         for (const wire::NodeStatus& node : view->status.nodes) {
             if (node.group_rank >= 0 && node.group_rank < kShown) {
                 places.push_back(ranks_on(node.base_rank, node.workers, node.name));
@@ -60,7 +62,7 @@ std::string Journal::round_line(const wire::Assignment& round) const {
     if (places.empty()) {
         places.push_back(ranks_on(round.base_rank, plan_.workers, plan_.node_name));
     }
-    const std::string all = std::ssize(places) < round.group_world_size
+    const std::string all = !plan_.task && std::ssize(places) < round.group_world_size
                                 ? " (the job has " + std::to_string(round.world_size) + " ranks on " +
                                       std::to_string(round.group_world_size) + " nodes)"
                                 : "";

@@ -7,8 +7,8 @@
 #include <utility>
 
 #include "core/stacks/threads.hpp"
+#include "os/by_argument.hpp"
 #include "os/clock.hpp"
-#include "os/family.hpp"
 #include "os/wall_clock.hpp"
 #include "wire/progress.hpp"
 
@@ -113,7 +113,7 @@ void RankReports::sample(Ranks& ranks, Duration window, std::size_t stack_bytes)
     std::vector<pid_t> programs;
     for (wire::RankStatus& rank : ranks) {
         if (rank.is_alive()) {
-            programs.push_back(os::program_of(rank.pid));
+            programs.push_back(os::program_behind_tools(rank.pid));
             rank.profile = sampler_.profile(programs.back(), window, stack_bytes);
         }
     }

@@ -1,15 +1,19 @@
 #include "run/mpi/mpi_round.hpp"
 
+#include <fcntl.h>
 #include <sys/socket.h>
 
+#include <cerrno>
 #include <chrono>
 #include <csignal>
+#include <cstring>
 #include <utility>
 
 #include "os/fd_pair.hpp"
 #include "os/host.hpp"
 #include "os/leftovers.hpp"
 #include "os/own_program.hpp"
+#include "os/unix_socket.hpp"
 #include "plan/mpi_variables.hpp"
 #include "run/mpi/pmix_server.hpp"
 
@@ -52,6 +56,9 @@ MpiRound::MpiRound(Children& children, const plan::LaunchPlan& plan, const wire:
                           "with MPI, and a ddlaunch version that supports --mpi"));
     });
     std::string records = wire::encode_record({MpiKind::kNode, first_rank_, plan.workers, os::host_name()});
+    if (plan.task) {
+        records += describe_task(*plan.task);
+    }
     // The first node names the MPI world. The name is random, because it acts as a password for PMIx clients.
     if (first_rank_ == 0) {
         records += wire::encode_record({MpiKind::kName, 0, 0, "ddlaunch-" + os::random_hex(kWorldNameBytes)});
@@ -70,6 +77,16 @@ MpiRound::~MpiRound() {
         pmix_process_->wait(std::chrono::milliseconds(100));
     }
     os::remove_mpi_directory(directory_);
+}
+
+// The socket is opened before the others hear of it, so they never have to try again.
+std::string MpiRound::describe_task(const plan::TaskPlace& task) {
+    std::string socket;
+    if (plan_.mpi.pmix && task.local_rank == 0) {
+        socket = directory_ + "/agents";
+        pmix_listener_ = os::listen_at(socket).value_or(os::Fd());
+    }
+    return wire::encode_record({MpiKind::kTask, first_rank_, task.node, socket});
 }
 
 // Does an all-gather of `records` between the agents. It uses the workers' store, so no new port is needed. The result
@@ -103,12 +120,33 @@ void MpiRound::on_layout(const std::string& records) {
         finish_start(fail(layout ? "the nodes disagree about the number of ranks" : layout.error().message));
         return;
     }
-    world_.emplace(std::move(*layout));
+    world_.emplace(*layout);
     if (!plan_.mpi.pmix) {
         finish_start({});
-    } else if (Result<void> started = start_pmix(records); !started) {
+        return;
+    }
+    const std::vector<core::MpiMachine> machines = layout->machines();
+    const core::MpiMachine& machine = machines[core::machine_of(machines, first_rank_)];
+    const bool is_first = machine.ranks.front() == first_rank_;
+    if (Result<void> started = is_first ? start_pmix(records) : join_pmix(machine.pmix_socket); !started) {
         finish_start(std::move(started));
     }
+}
+
+Result<void> MpiRound::join_pmix(const std::string& socket) {
+    os::Fd connection = os::connect_to_own_user(socket);
+    if (!connection || ::fcntl(connection.get(), F_SETFL, O_NONBLOCK) != 0) {
+        return fail("cannot reach the PMIx process of this node's first task at " + socket + ": " +
+                    std::strerror(errno) + "; the tasks of a node must share that directory");
+    }
+    listen_to_pmix(std::move(connection));
+    return {};
+}
+
+void MpiRound::listen_to_pmix(os::Fd socket) {
+    pmix_ = std::make_unique<net::Stream>(
+        children_.loop(), std::move(socket), [this](std::string_view bytes) { on_pmix(bytes); },
+        [this] { on_pmix_lost("the PMIx process has ended"); });
 }
 
 Result<void> MpiRound::start_pmix(const std::string& records) {
@@ -118,15 +156,15 @@ Result<void> MpiRound::start_pmix(const std::string& records) {
     }
     // Send the records before spawning the process. If the process failed first, the write would fail and close the
     // stream, and the process's error message would be lost.
-    pmix_ = std::make_unique<net::Stream>(
-        children_.loop(), std::move(sockets->ours), [this](std::string_view bytes) { on_pmix(bytes); },
-        [this] { on_pmix_lost("the PMIx process has ended"); });
+    listen_to_pmix(std::move(sockets->ours));
     pmix_->send(records + wire::encode_record({MpiKind::kStart, first_rank_}));
     os::SpawnRequest request;
     request.arguments = {std::string(os::kRunningProgram), std::string(kServePmix), plan_.mpi.pmix_library, directory_};
     request.environment = std::move(environment_);
     std::erase_if(request.environment, plan::ties_to_mpi_launcher);
     request.passed = sockets->theirs.get();
+    const os::Fd listener = std::move(pmix_listener_);
+    request.standard_in = listener.get();
     auto child = children_.spawn(request);
     if (!child) {
         return fail("cannot start the PMIx process: " + child.error().text());
@@ -147,7 +185,9 @@ void MpiRound::on_pmix(std::string_view bytes) {
         }
         wire::MpiRecord& record = **next;
         if (record.kind == MpiKind::kVariable) {
-            pmix_variables_.at(static_cast<std::size_t>(record.rank - first_rank_)).push_back(std::move(record.text));
+            if (const auto own = static_cast<std::size_t>(record.rank - first_rank_); own < pmix_variables_.size()) {
+                pmix_variables_[own].push_back(std::move(record.text));
+            }
         } else if (record.kind == MpiKind::kReady) {
             finish_start({});
         } else if (record.kind == MpiKind::kFailed) {
@@ -195,7 +235,10 @@ Result<os::Fd> MpiRound::admit(const plan::RankPlace& place, os::SpawnRequest& r
         request.passed = sockets->theirs.get();
         access.pmi_descriptor = os::kPassedDescriptor;
     }
-    plan::set_mpi_variables(request.environment, access, place, plan_.workers);
+    plan::RankPlace on_machine = place;
+    on_machine.local_rank = plan_.task ? plan_.task->local_rank : place.local_rank;
+    plan::set_mpi_variables(request.environment, access, on_machine,
+                            plan_.task ? plan_.task->local_tasks : plan_.workers);
     return std::move(sockets->theirs);
 }
 
@@ -243,7 +286,9 @@ void MpiRound::perform(core::MpiExchange& effect) {
 }
 
 void MpiRound::perform(core::PmixFenceDone& effect) {
-    pmix_->send(wire::encode_record({MpiKind::kFence, 0, 0, std::move(effect.data)}));
+    if (pmix_process_) {
+        pmix_->send(wire::encode_record({MpiKind::kFence, 0, 0, std::move(effect.data)}));
+    }
 }
 
 void MpiRound::perform(const core::MpiRankFailed& effect) const {

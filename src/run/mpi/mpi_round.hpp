@@ -54,6 +54,9 @@ private:
     void on_exchanged(const Result<std::string>& records);
     void on_layout(const std::string& records);
     [[nodiscard]] Result<void> start_pmix(const std::string& records);
+    [[nodiscard]] std::string describe_task(const plan::TaskPlace& task);
+    [[nodiscard]] Result<void> join_pmix(const std::string& socket);
+    void listen_to_pmix(os::Fd socket);
     void on_pmix(std::string_view bytes);
     void on_pmix_lost(const std::string& why);
     void finish_start(Result<void> result);
@@ -80,6 +83,7 @@ private:
     int exchanges_ = 0;
     std::optional<core::MpiWorld> world_;
     std::vector<std::unique_ptr<net::Stream>> pmi_;  // The PMI connection of each local rank.
+    os::Fd pmix_listener_;  // The machine's other Slurm tasks reach this agent's PMIx process here.
     std::unique_ptr<Child> pmix_process_;
     std::unique_ptr<net::Stream> pmix_;
     wire::MpiRecordParser pmix_parser_;

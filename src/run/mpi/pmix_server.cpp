@@ -1,5 +1,7 @@
 #include "run/mpi/pmix_server.hpp"
 
+#include <fcntl.h>
+#include <poll.h>
 #include <sys/prctl.h>
 #include <unistd.h>
 
@@ -18,6 +20,7 @@
 #include "core/mpi/mpi_layout.hpp"
 #include "os/module.hpp"
 #include "os/process.hpp"
+#include "os/unix_socket.hpp"
 #include "run/mpi/pmix_abi.hpp"
 
 namespace ddl::run {
@@ -74,6 +77,7 @@ struct PmixState {
     // The fences that have not completed, oldest first. Only the first has been sent to the agent.
     std::deque<PendingFence> fences;
     std::size_t world_size = 0;
+    std::vector<os::Fd> other_agents;  // The agents of the machine's other Slurm tasks.
     std::thread completing;  // The newest thread of complete_later(). Each of these threads joins its predecessor.
 };
 
@@ -82,7 +86,13 @@ PmixState& pmix_state() {
     return state;
 }
 
+// Sends the record to all agents of this machine, each of which picks out what concerns its worker. Every agent takes
+// part in a fence, but only the first one carries its data.
 void write_record(const Record& record) {
+    for (const os::Fd& agent : pmix_state().other_agents) {
+        const bool is_fence = record.kind == Record::Kind::kFence;
+        static_cast<void>(os::send_whole(agent.get(), wire::encode_record(is_fence ? Record{record.kind} : record)));
+    }
     const std::string bytes = wire::encode_record(record);
     for (std::string_view rest = bytes; !rest.empty();) {
         const ssize_t count = ::write(os::kPassedDescriptor, rest.data(), rest.size());
@@ -184,17 +194,36 @@ void complete_fence(std::string data) {
     fence.done(pmix::kSuccess, kept->empty() ? nullptr : kept->data(), kept->size(), fence.context, release, kept);
 }
 
-std::string ranks_of(const core::MpiNode& node) {
-    std::string text = std::to_string(node.first_rank);
-    for (int i = 1; i < node.workers; ++i) {
-        text += "," + std::to_string(node.first_rank + i);
+std::string ranks_of(const core::MpiMachine& machine) {
+    std::vector<std::string> ranks;
+    for (const int rank : machine.ranks) {
+        ranks.push_back(std::to_string(rank));
     }
-    return text;
+    return join(ranks, ",");
+}
+
+// The listening socket is this process's standard input. The agent ends this process if the others do not come.
+void accept_other_agents(std::size_t count) {
+    std::vector<os::Fd>& agents = pmix_state().other_agents;
+    while (agents.size() < count) {
+        pollfd listener{STDIN_FILENO, POLLIN, 0};
+        ::poll(&listener, 1, -1);
+        if (std::optional<os::UnixPeer> agent = os::accept_peer(STDIN_FILENO)) {
+            ::fcntl(agent->fd.get(), F_SETFL, 0);  // writes must block, as those to the first agent do
+            agents.push_back(std::move(agent->fd));
+        }
+    }
 }
 
 class PmixServer {
 public:
-    PmixServer(const std::string& path, std::string directory) : path_(path), directory_(std::move(directory)) {
+    PmixServer(const std::string& path, std::string directory, const core::MpiLayout& layout)
+        : path_(path),
+          directory_(std::move(directory)),
+          layout_(layout),
+          machines_(layout.machines()),
+          own_(core::machine_of(machines_, layout.here().first_rank)) {
+        accept_other_agents(machines_[own_].agents - 1);
         const Result<os::SharedLibrary> library = os::SharedLibrary::open(path);
         if (!library) {
             fail_to_serve("cannot load libpmix: " + library.error().message);
@@ -210,18 +239,18 @@ public:
         }
     }
 
-    void start(const core::MpiLayout& layout) {
-        pmix_state().world_size = static_cast<std::size_t>(layout.size());
+    void start() {
+        pmix_state().world_size = static_cast<std::size_t>(layout_.size());
         host_ = {on_client<Record::Kind::kJoined>, on_client<Record::Kind::kFinalized>, on_abort, on_fence};
         host_.log = on_log;
         InfoList options;
         options.text("pmix.srvr.tmpdir", directory_);
         options.text("pmix.sys.tmpdir", directory_);
-        options.text("pmix.hname", layout.here().host);
+        options.text("pmix.hname", machines_[own_].host);
         check("PMIx_server_init", calls_.server_init(&host_, options.data(), options.size()));
-        register_world(layout);
-        for (int i = 0; i < layout.here().workers; ++i) {
-            register_worker(layout, layout.here().first_rank + i);
+        register_world();
+        for (const int rank : machines_[own_].ranks) {
+            register_worker(rank);
         }
         tell_record({Record::Kind::kReady});
     }
@@ -244,12 +273,12 @@ private:
         check(name, status == pmix::kSuccess ? result->get_future().get() : status);
     }
 
-    void add_maps(InfoList& world, const core::MpiLayout& layout) const {
+    void add_maps(InfoList& world) const {
         std::vector<std::string> hosts;
         std::vector<std::string> ranks;
-        for (const core::MpiNode& node : layout.nodes) {
-            hosts.push_back(node.host);
-            ranks.push_back(ranks_of(node));
+        for (const core::MpiMachine& machine : machines_) {
+            hosts.push_back(machine.host);
+            ranks.push_back(ranks_of(machine));
         }
         add_map(world, "pmix.nmap", calls_.generate_regex, join(hosts, ","));
         add_map(world, "pmix.pmap", calls_.generate_ppn, join(ranks, ";"));
@@ -266,41 +295,42 @@ private:
 
     // Registers the MPI world with libpmix. Only this node's ranks are described one by one; libpmix derives the
     // locations of the other ranks from the node and process maps.
-    void register_world(const core::MpiLayout& layout) const {
-        const core::MpiNode& here = layout.here();
+    void register_world() const {
+        const core::MpiMachine& here = machines_[own_];
+        const int local_size = static_cast<int>(here.ranks.size());
         InfoList world;
-        world.text("pmix.jobid", layout.name);
+        world.text("pmix.jobid", layout_.name);
         for (const char* key : {"pmix.univ.size", "pmix.job.size", "pmix.max.size"}) {
-            world.count(key, layout.size());
+            world.count(key, layout_.size());
         }
         world.count("pmix.job.napps", 1);
-        world.count("pmix.num.nodes", static_cast<int>(layout.nodes.size()));
-        add_maps(world, layout);
-        world.count("pmix.local.size", here.workers);
+        world.count("pmix.num.nodes", static_cast<int>(machines_.size()));
+        add_maps(world);
+        world.count("pmix.local.size", local_size);
         world.text("pmix.lpeers", ranks_of(here));
-        world.count("pmix.lldr", here.first_rank, pmix::Type::kRank);
+        world.count("pmix.lldr", here.ranks.front(), pmix::Type::kRank);
         world.text("pmix.tmpdir", directory_);
         world.text("pmix.nsdir", directory_ + "/session");
         world.count("pmix.tdir.rmclean", 1, pmix::Type::kBool);
         std::deque<InfoList> workers;
-        for (int i = 0; i < here.workers; ++i) {
+        for (int i = 0; i < local_size; ++i) {
             InfoList& worker = workers.emplace_back();
-            worker.count("pmix.rank", here.first_rank + i, pmix::Type::kRank);
+            worker.count("pmix.rank", here.ranks[static_cast<std::size_t>(i)], pmix::Type::kRank);
             worker.count("pmix.appnum", 0);
             worker.count("pmix.lrank", i, pmix::Type::kUint16);
             worker.count("pmix.nrank", i, pmix::Type::kUint16);
-            worker.count("pmix.nodeid", static_cast<int>(layout.own));
+            worker.count("pmix.nodeid", static_cast<int>(own_));
             worker.text("pmix.hname", here.host);
             world.list("pmix.pdata", worker);
         }
         await("PMIx_server_register_nspace", [&](pmix::Completed done, void* context) {
-            return calls_.register_nspace(layout.name.c_str(), here.workers, world.data(), world.size(), done, context);
+            return calls_.register_nspace(layout_.name.c_str(), local_size, world.data(), world.size(), done, context);
         });
     }
 
-    void register_worker(const core::MpiLayout& layout, int rank) const {
+    void register_worker(int rank) const {
         pmix::Proc worker;
-        layout.name.copy(worker.nspace.data(), worker.nspace.size() - 1);
+        layout_.name.copy(worker.nspace.data(), worker.nspace.size() - 1);
         worker.rank = static_cast<std::uint32_t>(rank);
         await("PMIx_server_register_client", [&](pmix::Completed done, void* context) {
             return calls_.register_client(&worker, ::geteuid(), ::getegid(), nullptr, done, context);
@@ -314,6 +344,9 @@ private:
 
     std::string path_;
     std::string directory_;
+    const core::MpiLayout& layout_;
+    std::vector<core::MpiMachine> machines_;
+    std::size_t own_;
     pmix::Library calls_;
     pmix::Host host_;
     mutable std::vector<std::shared_ptr<std::promise<pmix::Status>>> results_;
@@ -331,7 +364,6 @@ void serve_pmix(const std::string& library, const std::string& directory) {
     // Select libpmix's "hash" data store. Its shared-memory stores work only if client and server have the same
     // release.
     ::setenv("PMIX_MCA_gds", "hash", 0);
-    PmixServer server(library, directory);
     wire::MpiRecordParser parser;
     std::vector<Record> records;
     while (records.empty() || records.back().kind != Record::Kind::kStart) {
@@ -341,7 +373,8 @@ void serve_pmix(const std::string& library, const std::string& directory) {
     if (!layout) {
         fail_to_serve(layout.error().message);
     }
-    server.start(*layout);
+    PmixServer server(library, directory, *layout);
+    server.start();
     for (;;) {
         complete_fence(read_record(parser).text);
     }

@@ -2,7 +2,8 @@
 //
 // libpmix starts threads and blocks, so it is kept out of the agent. run::MpiRound starts the process with a socket as
 // os::kPassedDescriptor, over which both sides send wire::MpiRecord messages. The process makes no decisions, and exits
-// when the socket closes.
+// when the socket closes. Open MPI's ranks share memory only if they share a server, so the agents of a machine's other
+// Slurm tasks connect to the first task's process, and only listen to it.
 #pragma once
 
 #include <string>

@@ -78,7 +78,8 @@ std::string hint_for_error(const Death& death, const LocalProgram& local) {
     return "";
 }
 
-std::string hint_for_signal(int number, bool said_why) {
+std::string hint_for_signal(int number, const Death& death) {
+    const bool said_why = !death.stderr_tail.empty();
     switch (number) {
         case SIGKILL:
             return "ddlaunch did not send this SIGKILL; the node may be out of memory (dmesg), or a scheduler sent it";
@@ -86,7 +87,8 @@ std::string hint_for_signal(int number, bool said_why) {
             return said_why ? "the program aborted, as after a failed assertion; the reason is in the lines above"
                             : "the program aborted, as after a failed assertion or an uncaught C++ exception";
         case SIGSEGV:
-            return "invalid memory access, or a stack overflow; run with ulimit -c unlimited for a core dump";
+            return concat({"invalid memory access, or a stack overflow",
+                           death.core_dump.empty() ? "; run with ulimit -c unlimited for a core dump" : ""});
         case SIGBUS:
             return "most often /dev/shm or a disk under a mapped file is full (df -h /dev/shm; containers: --shm-size)";
         case SIGFPE:
@@ -203,10 +205,9 @@ std::string hint_for(const Death& death, std::string_view served_store, const Lo
     }
     // Shells and wrappers exit with 128 + N when the program that they run is killed by signal N.
     const bool of_a_child = death.kind == DeathKind::kExited && death.status > 128 && death.status < 128 + 32;
-    const std::string hint = death.kind == DeathKind::kSignalled
-                                 ? hint_for_signal(death.status, !death.stderr_tail.empty())
-                             : of_a_child ? hint_for_signal(death.status - 128, !death.stderr_tail.empty())
-                                          : "";
+    const std::string hint = death.kind == DeathKind::kSignalled ? hint_for_signal(death.status, death)
+                             : of_a_child                        ? hint_for_signal(death.status - 128, death)
+                                                                 : "";
     if (of_a_child && !hint.empty()) {
         return "code " + std::to_string(death.status) + " stands for " + signal_name(death.status - 128) + ": " + hint;
     }

@@ -65,6 +65,7 @@ constexpr auto kKnownErrors = std::to_array<KnownError>({
     {kRankArgument, "not used by the HfArgumentParser*--local[-_]rank"},
     {kRankArgument, "No such option*--local[-_]rank"},            // click
     {kRankArgument, "Unknown command line flag 'local[-_]rank"},  // Abseil and gflags
+    {kUnknown, "error: "},  // Command-line parsers and many programs mark an error in this way.
 });
 
 bool matches(std::string_view text, const char* pattern) {

@@ -128,6 +128,9 @@ void add_evidence(ReportLines& report, const Death& first, const std::vector<std
     } else if (!first.stack.source.empty()) {
         add_detail(report, first.stack.source);
     }
+    if (!first.core_dump.empty()) {
+        add_detail(report, concat({"its core dump is on ", first.node, ": ", first.core_dump}));
+    }
     if (!first.log_file.empty()) {
         add_detail(report, concat({"its stderr: ", first.node, ":", first.log_file}));
     }
@@ -189,6 +192,10 @@ void add_own_dumps(ReportLines& report, const wire::JobOver& over) {
     }
 }
 
+bool has_failed_by_worker(const wire::JobOver& over) {
+    return over.origin == wire::ExitOrigin::kWorker && !core::is_stopped_by_signal(over);
+}
+
 const char* origin_name(wire::ExitOrigin origin) {
     switch (origin) {
         case wire::ExitOrigin::kSuccess:
@@ -217,6 +224,7 @@ nlohmann::ordered_json json_of(const Death& death, const Death& first, os::WallT
                                       : hint_for_later(death, who(first), served_store, local)},
             {"error_file", death.error_file},
             {"log_file", death.log_file},
+            {"core_dump", death.core_dump},
             {"hardware", death.hardware},
             {"told_to_end", death.told_to_end},
             {"undecided", death.undecided},
@@ -275,7 +283,7 @@ ReportLine verdict(const wire::JobOver& over, int reported) {
     if (over.origin == wire::ExitOrigin::kSuccess) {
         return {.message = {code + ": every rank exited with code 0"}};
     }
-    if (over.origin == wire::ExitOrigin::kWorker && !over.deaths.empty()) {
+    if (has_failed_by_worker(over) && !over.deaths.empty()) {
         const auto with_status = std::find_if(over.deaths.begin(), over.deaths.end(), core::has_own_status);
         const Death& first = with_status == over.deaths.end() ? over.deaths[0] : *with_status;
         const bool rank = first.kind != DeathKind::kNodeLost && first.rank >= 0;
@@ -283,7 +291,7 @@ ReportLine verdict(const wire::JobOver& over, int reported) {
                                 ? code + ": the job hung"
                                 : code + ": " + (rank ? rank_on_node(first) : who(first)) + " failed"}};
     }
-    if (over.origin == wire::ExitOrigin::kWorker) {
+    if (has_failed_by_worker(over)) {
         return {.message = {.what = code + ": a worker failed", .outcome = over.why}};
     }
     const UserMessage reason = with_remedy_at_end(over.why, static_cast<std::size_t>(over.remedy_bytes));
@@ -323,7 +331,7 @@ ReportLines account_report(const wire::JobOver& over) {
 ReportLines failure_report(const wire::JobOver& over, int reported, os::WallTime now, std::string_view served_store,
                            const ReportLines& on_history, const LocalProgram& local) {
     ReportLines report;
-    if (over.origin == wire::ExitOrigin::kWorker && over.restart_count > 0 && over.account) {
+    if (has_failed_by_worker(over) && over.restart_count > 0 && over.account) {
         report.push_back({.message = {"round " + std::to_string(over.account->rounds) +
                                       " failed, and no restart is left (--max-restarts)"}});
     }

@@ -98,17 +98,22 @@ CrashCatcher::CrashCatcher(net::Loop& loop, StackReader& reader, ShimLookup& shi
     }
 }
 
-void CrashCatcher::add_stack(core::WorkerEnded ended, const std::function<void(core::AgentEvent)>& sink) {
-    constexpr auto kLimit = std::chrono::seconds(3);
+bool CrashCatcher::has_recent_record() const {
     // An older crash record is ignored, because a script may survive a child's crash and later fail for another reason.
     constexpr auto kRecent = std::chrono::seconds(10);
+    struct stat info {};
+    return ::fstat(record_.get(), &info) == 0 && info.st_size > 0 &&
+           os::wall_now().time_since_epoch() - std::chrono::seconds(info.st_mtim.tv_sec) < kRecent;
+}
+
+void CrashCatcher::add_stack(core::WorkerEnded ended, const std::function<void(core::AgentEvent)>& sink) {
+    constexpr auto kLimit = std::chrono::seconds(3);
     constexpr int kShellsOffset = 128;
     const int signal = ended.status - (ended.signalled ? 0 : kShellsOffset);
     const bool is_crash = std::ranges::count(stacks::kCrashSignals, signal) > 0;
     struct stat info {};
     ::fstat(record_.get(), &info);
-    const bool is_recent = os::wall_now().time_since_epoch() - std::chrono::seconds(info.st_mtim.tv_sec) < kRecent;
-    const bool has_record = info.st_size > 0 && (is_crash || (!ended.signalled && is_recent));
+    const bool has_record = is_crash ? info.st_size > 0 : !ended.signalled && has_recent_record();
     // With --crash-stacks=trace, ask the stack reader even without a record, because it may know why there is none.
     if (!has_record && !(is_crash && mode_ == plan::CrashStacks::kTrace)) {
         ended.stack.source = is_crash && mode_ == plan::CrashStacks::kAuto ? advice_for(target_, signal) : "";

@@ -47,6 +47,9 @@ public:
     CrashCatcher(net::Loop& loop, StackReader& reader, ShimLookup& shim, plan::CrashStacks mode,
                  os::SpawnRequest& request);
 
+    // Whether one of the worker's processes has crashed in the last seconds.
+    [[nodiscard]] bool has_recent_record() const;
+
     // Adds the crash stack to a failed worker's `ended` event, and passes the event to `sink`. That happens at once, or
     // within 3 s if a crash record must be read. `sink` may destroy this object.
     void add_stack(core::WorkerEnded ended, const std::function<void(core::AgentEvent)>& sink);

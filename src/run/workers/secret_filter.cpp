@@ -76,6 +76,7 @@ void hide_node_secrets(const plan::LaunchPlan& plan, core::AgentEvent& event) {
         filter.hide(ended->message);
         filter.hide(ended->stderr_tail);
         filter.hide(ended->stdout_tail);
+        filter.hide(ended->core_dump);
     } else if (auto* const released = std::get_if<core::WorkerReleased>(&event)) {
         filter.hide(released->doubt);
     } else if (auto* const judged = std::get_if<core::WorkerJudged>(&event)) {

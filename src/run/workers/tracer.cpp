@@ -13,6 +13,7 @@
 #include "core/stacks/traces.hpp"
 #include "core/stacks/waits.hpp"
 #include "os/bounded_read.hpp"
+#include "os/by_argument.hpp"
 #include "os/clock.hpp"
 #include "os/family.hpp"
 #include "os/host.hpp"
@@ -96,7 +97,7 @@ void Tracer::take(const std::vector<TraceTarget>& targets, std::vector<core::Hun
     }
     early_ = !hung_.empty();
     for (const TraceTarget& target : targets) {
-        const pid_t program = os::program_of(target.pid);
+        const pid_t program = os::program_behind_tools(target.pid);
         if (os::is_dying(program)) {
             continue;  // it has said what it had to say, and ptrace could cut its dump short
         }

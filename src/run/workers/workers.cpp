@@ -11,6 +11,7 @@
 
 #include "core/agent/last_words.hpp"
 #include "core/rounds/first_cause.hpp"
+#include "core/rounds/restart_policy.hpp"
 #include "os/bounded_read.hpp"
 #include "os/clock.hpp"
 #include "os/host.hpp"
@@ -28,6 +29,7 @@
 #include "run/mpi/mpi_watch.hpp"
 #include "run/output/log_files.hpp"
 #include "run/preload/preloader.hpp"
+#include "run/workers/core_dump.hpp"
 #include "run/workers/left_children.hpp"
 #include "run/workers/terminal_group.hpp"
 #include "stacks/python_stack.hpp"
@@ -638,12 +640,41 @@ void Workers::ended(int serial, os::ExitStatus status) {
     }
     if (failed || worker.last_output.is_error) {
         add_last_output(worker, ended);
+        ended.core_dump = core_dump_of(worker, status, ended);
     }
     if (ended.stopped && !succeeded && !status.signalled) {
         explain_lost_loader(worker);
     }
     channel_.on_worker_ended(ended);
+    if (worker.succeeded && worker.crash->has_recent_record()) {
+        return tell_of_hidden_crash(worker, ended);
+    }
     failed ? worker.crash->add_stack(std::move(ended), sink_) : sink_(std::move(ended));
+}
+
+// perf stat exits with 0 even if its program has crashed. The worker still counts as finished, because a script may
+// have dealt with the crash.
+void Workers::tell_of_hidden_crash(Worker& worker, const core::WorkerEnded& ended) {
+    worker.crash->add_stack(ended, [this, ended](const core::AgentEvent& with_stack) {
+        const std::string place =
+            wire::call_chain(wire::without_wrappers(std::get<core::WorkerEnded>(with_stack).stack.frames));
+        warn_("rank " + std::to_string(base_rank_ + ended.local_rank) +
+              " exited with code 0 and counts as finished, although one of its processes had crashed" +
+              (place.empty() ? "" : " in " + place));
+        sink_(ended);
+    });
+}
+
+// A shell's exit code does not tell of its child's core dump, but its message does.
+std::string Workers::core_dump_of(const Worker& worker, os::ExitStatus status, const core::WorkerEnded& ended) const {
+    if (status.core_dumped) {
+        return local_core_dump_place(worker.wrapped_failure ? 0 : worker.child->pid(), status.number,
+                                     working_directory_);
+    }
+    const int signal = status.number - core::kExitSignalBase;
+    const bool is_told_by_shell =
+        signal > 0 && !ended.stderr_tail.empty() && ended.stderr_tail.back().find("(core dumped)") != std::string::npos;
+    return is_told_by_shell ? local_core_dump_place(0, signal, working_directory_) : "";
 }
 
 void Workers::add_last_output(Worker& worker, core::WorkerEnded& ended) const {
@@ -717,16 +748,42 @@ bool Workers::signal_only_wrapper_if_raised(const Worker& worker) {
     return true;
 }
 
-// A program behind `timeout` or `setsid` has a group of its own. A worker in which nothing is prepared for the signal
-// gets it all the same, so that the warning is not lost in silence.
-void Workers::forward(const Worker& worker, int signal) const {
+// A program behind `timeout` or `setsid` has a group of its own.
+std::vector<pid_t> Workers::prepared_processes(const Worker& worker, int signal) const {
     const pid_t pid = worker.child->pid();
     std::vector<pid_t> groups = groups_of(worker);
-    const pid_t program = os::program_of(pid);
-    groups.push_back(::getpgid(program));
+    groups.push_back(::getpgid(os::program_of(pid)));
     std::vector<pid_t> others = children_.known();
     std::erase(others, pid);
-    std::vector<pid_t> prepared = os::processes_prepared_for(signal, groups, others);
+    return os::processes_prepared_for(signal, groups, others);
+}
+
+// Whether the program has its own answer to the signal. A rank that ignores a stop signal leaves that answer to
+// another rank. A worker that is already exiting may have had the signal from Slurm.
+bool Workers::handles(const Worker& worker, int signal) const {
+    if (worker.reaped || library_defers(worker.local_rank, signal)) {
+        return false;
+    }
+    const bool is_stop = !contains(plan_.supervision.forward_signals, signal);
+    const auto answers = [signal, is_stop](pid_t process) {
+        const std::uint64_t ignored = os::read_process(process).value_or(os::ProcessFacts()).ignored_signals;
+        return is_stop || (ignored >> (signal - 1) & 1U) == 0;
+    };
+    const pid_t pid = worker.child->pid();
+    return os::is_ending(pid) ? os::catches(pid, signal)
+                              : std::ranges::any_of(prepared_processes(worker, signal), answers);
+}
+
+// A worker in which nothing is prepared for the signal gets it all the same, so that the warning is not lost in
+// silence. Returns false for Slurm's stop signal if the program itself is not prepared: the whole group must get that.
+bool Workers::forward(const Worker& worker, int signal) const {
+    const pid_t pid = worker.child->pid();
+    const pid_t program = os::program_of(pid);
+    std::vector<pid_t> prepared = prepared_processes(worker, signal);
+    if (plan_.platform.is_slurm && !contains(plan_.supervision.forward_signals, signal) &&
+        !contains(prepared, program)) {
+        return false;
+    }
     if (plan_.supervision.signal_ranks_only) {
         const pid_t rank = contains(prepared, pid) ? pid : program;
         std::erase_if(prepared, [rank](pid_t process) { return process != rank; });
@@ -737,6 +794,7 @@ void Workers::forward(const Worker& worker, int signal) const {
     for (const pid_t process : prepared) {
         ::kill(process, signal);
     }
+    return true;
 }
 
 void Workers::signal(const std::vector<int>& local_ranks, int signal, bool forwarded, bool ends_dumps) {
@@ -776,8 +834,7 @@ void Workers::signal(const std::vector<int>& local_ranks, int signal, bool forwa
         if (signal == group_signal_ && terminal_ && ::getpgid(worker.child->pid()) == terminal_->id()) {
             continue;  // it has it already; twice would interrupt what it does because of the first
         }
-        if (forwarded && os::is_fatal_by_default(signal)) {
-            forward(worker, signal);
+        if (forwarded && os::is_fatal_by_default(signal) && forward(worker, signal)) {
             continue;
         }
         const bool whole_group = !spares_dumps && (signal == SIGKILL || !plan_.supervision.signal_ranks_only);
@@ -950,7 +1007,9 @@ core::SignalCatcher Workers::catcher_of(int signal) const {
     if (!workers_.empty() && std::ranges::all_of(workers_, defers)) {
         return core::SignalCatcher::kLibrary;
     }
-    return ranks_that_catch(signal).empty() ? core::SignalCatcher::kNone : core::SignalCatcher::kProgram;
+    const bool is_handled =
+        std::ranges::any_of(workers_, [this, signal](const Worker& worker) { return handles(worker, signal); });
+    return is_handled ? core::SignalCatcher::kProgram : core::SignalCatcher::kNone;
 }
 
 bool Workers::all_are_dying() const {

@@ -147,8 +147,13 @@ private:
     void look_for_exits();
     void report_if_lingering(Worker& worker);
     void add_last_output(Worker& worker, core::WorkerEnded& ended) const;
+    void tell_of_hidden_crash(Worker& worker, const core::WorkerEnded& ended);
     [[nodiscard]] bool signal_only_wrapper_if_raised(const Worker& worker);
-    void forward(const Worker& worker, int signal) const;
+    [[nodiscard]] std::vector<pid_t> prepared_processes(const Worker& worker, int signal) const;
+    [[nodiscard]] bool handles(const Worker& worker, int signal) const;
+    [[nodiscard]] bool forward(const Worker& worker, int signal) const;
+    [[nodiscard]] std::string core_dump_of(const Worker& worker, os::ExitStatus status,
+                                           const core::WorkerEnded& ended) const;
     void release_steps();
     [[nodiscard]] bool library_defers(int local_rank, int signal) const;
     void keep_one(const plan::RankPlace& place);

@@ -4,6 +4,7 @@
 #include <stdexcept>
 
 #include "base/concat.hpp"
+#include "base/slurm_step.hpp"
 #include "state/format/checksum.hpp"
 #include "state/peers/transfer.hpp"
 #include "worker/agent_link.hpp"
@@ -21,6 +22,17 @@ std::string absolute_directory(const std::string& directory) {
                                             std::to_string(wire::kMaxPartDirectoryBytes), " bytes as a whole path"}));
     }
     return path;
+}
+
+// To snapshots, a node is the ranks of one agent, since that agent keeps their parts.
+ddlaunch::World with_agents_as_nodes(ddlaunch::World world) {
+    if (!worker::text_of(kOwnAgentVariable).empty()) {
+        world.local_rank = 0;
+        world.local_world_size = 1;
+        world.node = world.rank;
+        world.nodes = world.world_size;
+    }
+    return world;
 }
 
 }  // namespace
@@ -44,7 +56,7 @@ std::string debug_snapshot() {
 
 SnapshotSession::SnapshotSession(ddlaunch::World own_world, const std::string& directory,
                                  ddlaunch::SnapshotOptions own_options)
-    : world(std::move(own_world)),
+    : world(with_agents_as_nodes(std::move(own_world))),
       options(std::move(own_options)),
       named_directory(directory),
       agent(world.generation, absolute_directory(directory), wire::TrainingKey{checksum_of(options.identity)}),

@@ -86,8 +86,11 @@ namespace ddlaunch::detail {
 
 std::vector<std::string> run_collective(const CollectiveCall& call, std::string_view data, Store::Timeout timeout) {
     namespace worker = ddl::worker;
-    const worker::Deadline deadline(timeout.count() < 0 ? StoreOptions().timeout : timeout);
     const auto process = worker::CurrentChannel::of_process().get();
+    // A rank may stay away for as long as it likes, as under MPI, because ddlaunch's hang watch names a real hang.
+    const bool is_supervised = process->world.source == WorldSource::kDdlaunch;
+    const Store::Timeout by_default = is_supervised ? Store::Timeout::max() : StoreOptions().timeout;
+    const worker::Deadline deadline(timeout.count() < 0 ? by_default : timeout);
     const std::string request = worker::request_or_throw(call, data, process->world.rank, process->world.world_size);
     const std::unique_lock<std::mutex> lock(process->in_call, std::try_to_lock);
     if (!lock) {

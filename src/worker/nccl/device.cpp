@@ -71,14 +71,17 @@ std::vector<int> claim_devices(const ddl_nccl_calls& calls, const ddlaunch::nccl
     int visible = 0;
     check_cuda(calls, calls.device_count(&visible), who + ": counting the devices");
     const bool is_told = wanted.numbers != nullptr || request.device >= 0;
+    // Under --gpus-per-worker all visible devices are this process's own, unless a wrapper has changed the selection.
+    const bool owns_all = text_of("DDLAUNCH_GPUS_PER_WORKER") == std::to_string(visible);
+    const int first = owns_all ? 0 : world.local_rank * wanted.count;
     std::vector<int> devices;
     for (int index = 0; index < wanted.count; ++index) {
         // If the process sees too few devices, ask for one that does not exist, so that choose_device() throws.
         const int usual = request.device >= 0                        ? request.device + index
                           : index < visible || request.share_devices ? -1
                                                                      : index;
-        devices.push_back(choose_device(wanted.numbers != nullptr ? wanted.numbers[index] : usual,
-                                        world.local_rank * wanted.count + index, visible, who));
+        devices.push_back(
+            choose_device(wanted.numbers != nullptr ? wanted.numbers[index] : usual, first + index, visible, who));
     }
     check_cuda(calls, calls.set_device(devices.front()), who + ": device " + std::to_string(devices.front()));
     if (store == nullptr || is_told || request.share_devices || visible >= world.local_world_size * wanted.count) {

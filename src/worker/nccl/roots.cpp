@@ -5,6 +5,7 @@
 #include "base/concat.hpp"
 #include "ddlaunch/group_meeting.hpp"
 #include "worker/nccl/results.hpp"
+#include "worker/world_variables.hpp"
 
 namespace ddl::worker::nccl {
 namespace {
@@ -24,7 +25,8 @@ int number_of_roots(int ranks, int ranks_per_root, int version, const std::strin
                                             "here is " + std::to_string(version));
     }
     const int per_root = ranks_per_root > 0 ? ranks_per_root : ddlaunch::nccl::kRanksPerRoot;
-    return version < kScalableVersion ? 1 : (ranks - 1) / per_root + 1;
+    // With NCCL_COMM_ID, every unique id names the same address, so there can be only one root.
+    return version < kScalableVersion || !text_of("NCCL_COMM_ID").empty() ? 1 : (ranks - 1) / per_root + 1;
 }
 
 int root_of(int rank, int ranks, int roots) {

@@ -5,6 +5,7 @@ host of a Cluster. Nothing is read from or written to /etc/slurm and /etc/munge;
 """
 import os
 import shutil
+import stat
 import subprocess
 import tempfile
 import time
@@ -20,6 +21,7 @@ CONTROLLER_PORT, FIRST_NODE_PORT = 6817, 6818
 KILL_WAIT = 2  # seconds between TERM and KILL when Slurm ends a step
 CREDENTIAL_LIFETIME = 5  # seconds, the least that Slurm accepts; a requeued job waits as long
 FREEZER = Path("/sys/fs/cgroup/freezer")
+LOCAL_USE_MAJOR = 60  # Linux gives this device number to no driver of its own
 GPUS = 3  # of each node, made of plain files: enough to be counted
 
 CONFIGURATION = """\
@@ -234,3 +236,13 @@ class BindingSlurm(Slurm):
     """Binds a task to the CPUs that it has asked for, and grants memory by the CPU, as most clusters do."""
 
     RESOURCES = "TaskPlugin=task/affinity\nSelectTypeParameters=CR_Core_Memory\nDefMemPerCPU=10"
+
+
+class DeviceSlurm(BindingSlurm):
+    """Also sets CUDA_VISIBLE_DEVICES, which Slurm does only for GPUs that are device files. No driver has these."""
+
+    def _configure(self):
+        super()._configure()
+        for i in range(GPUS):
+            (self.folder / f"gpu{i}").unlink()
+            os.mknod(self.folder / f"gpu{i}", stat.S_IFCHR | 0o666, os.makedev(LOCAL_USE_MAJOR, i))

@@ -4,7 +4,7 @@ import shlex
 import subprocess
 import sys
 
-from generated.outcomes import FREE, GENERATED, REFUSES, SOME_FILE, STARTS, UNKNOWN
+from generated.outcomes import FREE, GENERATED, REFUSES, SOME_FILE, STARTS, STARTS_STEP, UNKNOWN
 
 STREAMS = {"out": 1, "err": 2, "out+err": 3}
 
@@ -77,4 +77,6 @@ def outcome_of(line, environment, ddlaunch):
         return {"start": STARTS, **local_job(text)}
     if text.startswith("on every host"):
         return {"start": STARTS, **remote_job(text)}
+    if text.startswith("runs in a new Slurm step"):
+        return {"start": STARTS_STEP, "reason": ""}
     return {"start": REFUSES, "reason": "it prints a text"}

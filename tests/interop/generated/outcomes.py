@@ -7,7 +7,7 @@ and "arguments". A real run adds "console" and "exit".
 """
 from dataclasses import dataclass
 
-STARTS, REFUSES = "starts", "starts nothing"
+STARTS, STARTS_STEP, REFUSES = "starts", "starts a Slurm step", "starts nothing"
 FREE, GENERATED, SOME_FILE = "<a free port>", "<a generated id>", "<a file>"
 UNKNOWN = "<not known before the start>"
 PYTHON = "<the environment's Python>"

@@ -3,7 +3,7 @@ import os
 import re
 
 from generated import lines
-from generated.outcomes import FREE, GENERATED, PYTHON, REFUSES, SOME_FILE, STARTS
+from generated.outcomes import FREE, GENERATED, PYTHON, REFUSES, SOME_FILE, STARTS, STARTS_STEP
 from generated.platforms import PLATFORMS
 
 RANK_VARIABLES = {"RANK", "LOCAL_RANK", "WORLD_SIZE", "LOCAL_WORLD_SIZE", "GROUP_RANK", "GROUP_WORLD_SIZE", "ROLE_NAME",
@@ -121,6 +121,11 @@ def platform_supplies_workers(finding):
     return (finding.line.platform and not given(finding, "nproc_per_node") and not is_standalone(finding)
             and finding.there == 1
             and finding.here == per_node and (finding.line.own_name or finding.ours["nodes"][1] > 1))
+
+
+def stands_in_place_of_srun(finding):
+    return (finding.line.platform == "Slurm, batch script" and is_under_own_defaults(finding)
+            and not is_standalone(finding) and finding.here == STARTS_STEP)
 
 
 def platform_cannot_form_job(finding):

@@ -45,6 +45,40 @@ TEST_F(ConfigOption, FillsInWhatNobodySaid) {
     EXPECT_EQ(value_of(launch, Flag::kMaxRestarts), "3");
 }
 
+TEST_F(ConfigOption, ExpandsTheHomeFolderAndVariablesInPathsAndEnv) {
+    file("a",
+         "log-dir: ~/logs\nevents: \"${WORK}/e\"\non-job-end: echo $WORK ~/x\n"
+         "env: A=~/cache\nenv: B=$WORK:$UNSET:${ddlaunch.RANK}\nenv: C='~/$WORK'\n");
+    const std::string home = folder_.string();
+    const Launch launch = launch_of({"--config=~/a", "--result-file=~/r", "--role=~", "x.py", "--out=~/o"},
+                                    {"HOME=" + home, "WORK=/w", "DDL_DEBUG_LOG=~/d"});
+    EXPECT_EQ(value_of(launch, Flag::kLogDir), home + "/logs");
+    EXPECT_EQ(value_of(launch, Flag::kEvents), "/w/e");
+    EXPECT_EQ(value_of(launch, Flag::kResultFile), home + "/r");
+    EXPECT_EQ(value_of(launch, Flag::kDebugLog), home + "/d");
+    EXPECT_EQ(value_of(launch, Flag::kOnJobEnd), "echo $WORK ~/x");
+    EXPECT_EQ(value_of(launch, Flag::kRole), "~");
+    EXPECT_THAT(launch.requested.program, ElementsAre("x.py", "--out=~/o"));
+    const auto has_value = [](const std::string& value) {
+        return ::testing::Field(&plan::Variable::value, value);
+    };
+    EXPECT_THAT(launch.requested.inherited,
+                ElementsAre(has_value(home + "/cache"), has_value("/w:$UNSET:${ddlaunch.RANK}"), has_value("~/$WORK")));
+}
+
+TEST_F(ConfigOption, ExpandsAPathInSingleQuotesToo) {
+    const Launch launch =
+        launch_of({"--config", file("a", "log-dir: '$HOME/x'\nevents: '~/e'\n"), "x.py"}, {"HOME=/h"});
+    EXPECT_EQ(value_of(launch, Flag::kLogDir), "/h/x");
+    EXPECT_EQ(value_of(launch, Flag::kEvents), "/h/e");
+}
+
+TEST_F(ConfigOption, RefusesAPathThatItCannotExpand) {
+    EXPECT_THAT(error_of({"--log-dir=~/logs", "x.py"}), HasSubstr("because HOME is not set"));
+    EXPECT_THAT(error_of({"--config", file("a", "log-dir: $WORK/logs\n"), "x.py"}),
+                HasSubstr(":1: log-dir: cannot expand"));
+}
+
 TEST_F(ConfigOption, ComesFromAVariableToo) {
     const std::string path = file("a", "nnodes: 3\n");
     EXPECT_EQ(value_of(launch_of({"x.py"}, {"DDL_CONFIG=" + path}), Flag::kNnodes), "3");
@@ -73,6 +107,13 @@ const Wanted* subcommand_of(const Result<Command>& command) {
     return command ? std::get_if<Wanted>(&*command) : nullptr;
 }
 
+TEST_F(ConfigOption, ASubcommandsFlagMayNameTheHomeFolder) {
+    ::setenv("HOME", folder_.c_str(), 1);
+    const Result<Command> command = command_of({"config", "--default", "--output=~/f"});
+    ASSERT_NE(subcommand_of<plan::WriteConfig>(command), nullptr);
+    EXPECT_EQ(subcommand_of<plan::WriteConfig>(command)->output, folder_ / "f");
+}
+
 TEST(SubCommands, ConfigAndEnv) {
     const Result<Command> command = command_of({"config", "--default", "--output=f"});
     const auto* wish = subcommand_of<plan::WriteConfig>(command);
@@ -80,7 +121,8 @@ TEST(SubCommands, ConfigAndEnv) {
     EXPECT_TRUE(wish->lines && !wish->force);
     EXPECT_EQ(wish->output, "f");
     EXPECT_NE(subcommand_of<plan::DescribeMachine>(command_of({"env"})), nullptr);
-    EXPECT_THAT(error_of({"env", "A=1", "./train"}), HasSubstr("ddlaunch env --help"));
+    EXPECT_THAT(error_of({"env", "--json"}), HasSubstr("ddlaunch env --help"));
+    EXPECT_THAT(launch_of({"env", "-i", "./train"}).requested.program, ElementsAre("env", "-i", "./train"));
     EXPECT_THAT(error_of({"config", "--defautl"}), HasSubstr("config: "));
     EXPECT_THAT(error_of({"config", "--from", "torchrun", "x"}), HasSubstr("--from: \"torchrun\" is not supported"));
     EXPECT_THAT(error_of({"config", "--from", "accelerate", "/proc/absent"}),

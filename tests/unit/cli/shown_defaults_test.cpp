@@ -30,8 +30,9 @@ COMPARE_MEMBERS(PortRange, first, last)
 COMPARE_MEMBERS(RendezvousPlan, kind, endpoint, endpoints, is_host, own_endpoint, scheduler_order, announced_nodes,
                 node_names, one_console, switches, job_id, job_id_typed, min_nodes, max_nodes, node_rank, local_addr,
                 token, token_file, token_is_standard, allows_meetings, munge, is_open_to_all, command_digest,
-                join_timeout, etcd, nodes_are_replaced, endpoint_name, is_told_by_platform, inference, shared_node)
-COMPARE_MEMBERS(PlatformPlan, name, is_pod, shutdown_timeout, stop, failure_file, is_slurm)
+                join_timeout, etcd, nodes_are_replaced, endpoint_name, is_told_by_platform, inference, shared_node,
+                first_node)
+COMPARE_MEMBERS(PlatformPlan, name, is_pod, shutdown_timeout, stop, failure_file, is_slurm, is_array_task)
 COMPARE_MEMBERS(Program, argv, python_source, target, macros, has_added_rank_argument)
 COMPARE_MEMBERS(PreloadPlan, allowed, modules)
 COMPARE_MEMBERS(MpiPlan, detect, pmi, pmix, reason, pmix_library)
@@ -44,12 +45,12 @@ COMPARE_MEMBERS(Supervision, forward_signals, restart_grace, shutdown_timeout, t
 COMPARE_MEMBERS(TestPlan, when, fail_on, python)
 COMPARE_MEMBERS(TypedCommand, before_resume, after_resume)
 COMPARE_MEMBERS(LaunchPlan, platform, rendezvous, job, workers, role, node_name, program, preload, mpi, test,
-                supervision, logs, views, worker_store, worker_variables, store_ports, store_port_is_optional,
-                second_store_port, master_addr, master_addr_is_optional, loopback_only, stdin_mode, stdin_rank,
-                virtual_local_rank, inherited_environment, devices, placements, binding, fixed_environment, sources,
-                given_flags, notes, log_level, events_file, result_file, debug_log, error_file, typed_command,
-                chooses_snapshot, gather_events, exit_code_class, exit_code_pod, store_compat, store_allow, store_tls,
-                store_key, user, allowed_users)
+                supervision, logs, views, worker_store, worker_variables, sets_slurm_variables, task, stands_for_srun,
+                store_ports, store_port_is_optional, second_store_port, master_addr, master_addr_is_optional,
+                loopback_only, stdin_mode, stdin_rank, virtual_local_rank, gpus_per_worker, inherited_environment,
+                devices, placements, binding, fixed_environment, sources, given_flags, notes, log_level, events_file,
+                result_file, debug_log, error_file, typed_command, chooses_snapshot, gather_events, exit_code_class,
+                exit_code_pod, store_compat, store_allow, store_tls, store_key, user, allowed_users)
 }  // namespace ddl::plan
 
 namespace ddl::cli::testing {

@@ -6,6 +6,8 @@
 #include "base/text.hpp"
 #include "core/rounds/restart_policy.hpp"
 #include "run/ended/job_record.hpp"
+#include "run/output/hints.hpp"
+#include "run/workers/core_dump.hpp"
 
 namespace ddl::commands {
 namespace {
@@ -101,6 +103,67 @@ TEST(EndedJobs, ThePlaceIsInTheProgramsOwnCode) {
     death.stack.frames = {{"memcpy", "libc.so.6"}, {"load", "train", "data.cpp", 5}, {"main", "train", "main.cpp", 9}};
     EXPECT_EQ(run::failure_record(death),
               (run::JobRecord{{"error", ""}, {"place", "load at data.cpp:5, inside libc.so.6"}}));
+}
+
+wire::Death exit_after(std::vector<std::string> stderr_tail) {
+    wire::Death death;
+    death.status = 1;
+    death.stderr_tail = std::move(stderr_tail);
+    return death;
+}
+
+TEST(EndedJobs, TheErrorOfACheckingMacroIsKept) {
+    const std::vector<std::vector<std::string>> outputs{
+        {"CUDA error at attention.cu:77: an illegal memory access was encountered"},
+        {"Failed: NCCL error train.cu:9 'invalid usage'", "exiting"},
+        {"GPUassert: out of memory train.cu 9"},
+        {"gemm.cu:40: CUBLAS_STATUS_NOT_SUPPORTED"},
+        {"h0: Test CUDA failure common.cu:12 'invalid device ordinal'", " .. h0 pid 7: Test failure common.cu:500"},
+        {"cannot write the checkpoint: No space left on device"},
+        {"train.py: error: unrecognized arguments: --typo"}};
+    for (const std::vector<std::string>& output : outputs) {
+        wire::Death death = exit_after(output);
+        death.stderr_tail.insert(death.stderr_tail.begin(), "step 1");
+        EXPECT_EQ(run::failure_record(death)["error"], output.front());
+    }
+    wire::Death on_stdout = exit_after({"a note"});
+    on_stdout.stdout_tail = {"[CUDA ERROR] at file a.cu:3:", "out of memory"};
+    EXPECT_EQ(run::failure_record(on_stdout)["error"], "[CUDA ERROR] at file a.cu:3: out of memory");
+    EXPECT_THAT(run::hint_for(on_stdout, ""), HasSubstr("GPU's memory"));
+    for (const char* line : {"using CUDA device 0", "Warning: cuDNN failed, so the slow path is used", "loss 0.3",
+                             "epoch 3 on cuda:0: test error 0.12"}) {
+        EXPECT_EQ(run::failure_record(exit_after({line}))["error"], "") << line;
+    }
+}
+
+TEST(EndedJobs, AHangIsToldAlsoIfTheJobWasKilled) {
+    run::JobRecord record = run::stall_record(
+        {Instant{}, Instant{} + std::chrono::seconds(425), true, "rank 1 is late", "rank 1 is in load"});
+    record["job_id"] = "a";
+    for (const char* result : {"", R"({"exit_code": 66, "stopped_by": "signal"})"}) {
+        const std::string text = ended_text("a", {run::job_record_text(record, result)});
+        EXPECT_THAT(text, HasSubstr("had hung for 7m 05s: rank 1 is late\n  where      rank 1 is in load\n"));
+        EXPECT_EQ(text.find("--hang-timeout") != std::string::npos, *result != '\0');
+    }
+}
+
+TEST(EndedJobs, AStopWithCodeZeroIsNoFinish) {
+    const std::string text =
+        ended_text("a", {R"({"job_id": "a", "exit_code": 0, "stopped_by": "signal", "max_nodes": "1"})"});
+    EXPECT_THAT(text, ::testing::AllOf(HasSubstr("was stopped"), HasSubstr("again")));
+}
+
+TEST(EndedJobs, TheCoreDumpIsWhereTheKernelsPatternSays) {
+    const auto place = [](const char* pattern, bool uses_pid = false, int pid = 71) {
+        return run::core_dump_place({pattern, uses_pid, pid, 11, "/run7"});
+    };
+    EXPECT_EQ(place("core"), "/run7/core");
+    EXPECT_EQ(place("core", true), "/run7/core.71");
+    EXPECT_EQ(place("core", true, 0), "/run7/core.*");
+    EXPECT_EQ(place("/cores/%e.%p.%s.%%%", true), "/cores/*.71.11.%");
+    EXPECT_THAT(place("|/usr/lib/systemd/systemd-coredump %P %u"), ::testing::EndsWith("coredumpctl info 71"));
+    EXPECT_THAT(place("|/usr/share/apport/apport -p%p"), HasSubstr("/var/lib/apport/coredump/core.*.71.*"));
+    EXPECT_THAT(place("|/usr/libexec/abrt-hook-ccpp %s"), ::testing::EndsWith(" /usr/libexec/abrt-hook-ccpp"));
 }
 
 TEST(EndedJobs, TheReasonQuotesNobody) {

@@ -51,8 +51,17 @@ TEST(HeldExits, AnExitIsHeldOnlyUnderSlurm) {
     EXPECT_EQ(agent.now(), Instant{} + milliseconds(150));
 }
 
+TEST(HeldExits, AQuickSuccessIsHeldForAQuarterOfItsTime) {
+    AgentHarness agent = running(true);
+    agent.advance(milliseconds(40));
+    EXPECT_EQ(agent.text(AgentHarness::ended(0, 0)), "-");
+    agent.time();
+    EXPECT_EQ(agent.now(), Instant{} + milliseconds(50));
+}
+
 TEST(HeldExits, HandlersThatExitWithZeroDoNotFinishTheJob) {
     AgentHarness agent = running(true);
+    agent.advance(milliseconds(600));
     agent.step(AgentHarness::ended(0, 0));
     agent.step(AgentHarness::ended(1, 0));
     EXPECT_EQ(agent.text(SignalCame{SIGTERM}), "leaving 15, say, sweep TERM");

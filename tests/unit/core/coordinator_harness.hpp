@@ -65,6 +65,9 @@ public:
     [[nodiscard]] Instant now() const {
         return now_;
     }
+    [[nodiscard]] const std::optional<Stall>& stall() const {
+        return coordinator_.stall();
+    }
     // What was last sent to that peer, of that type; fails loudly when nothing was.
     template <class T>
     [[nodiscard]] T sent(int peer) const {

@@ -90,6 +90,9 @@ inline std::string text_of(const wire::Message& message) {
         std::string operator()(const wire::StoreClients& m) const {
             return "store used by " + std::to_string(m.addresses.size());
         }
+        std::string operator()(const wire::AdvanceSignal& m) const {
+            return (m.is_stop ? "stopping at " : "warned by ") + signal_name(m.signal).substr(3);
+        }
         std::string operator()(const wire::WhoRuns&) const {
             return "who runs";
         }

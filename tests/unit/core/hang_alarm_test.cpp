@@ -122,6 +122,33 @@ TEST_F(HangAlarmTest, AJobThatWorksIsNeitherExaminedNorEnded) {
     EXPECT_THAT(said_at_, IsEmpty());
 }
 
+TEST_F(HangAlarmTest, AHangThatLastsUntilTheStopIsKeptAndCountsAsLostTime) {
+    for (const bool has_steps : {false, true}) {
+        start(false);
+        if (has_steps) {
+            train();
+            pause_steps();
+        }
+        begin(JobWork::kDeadlocked, 0s);
+        run_until(445s);
+        job_.say(0, wire::Leaving{SIGTERM, ""});
+        EXPECT_EQ(job_.sent<wire::JobOver>(0).account->standstill, 445s);
+        EXPECT_EQ(job_.stall(),
+                  (Stall{began_, began_ + 445s, true, "rank 1 is late", "rank 1 is in load (train.py:5)"}));
+    }
+}
+
+TEST_F(HangAlarmTest, AHangThatHasEndedIsOnlyLostTime) {
+    start(false);
+    begin(JobWork::kWaitsOutside, 0s);
+    run_until(100s);
+    begin(JobWork::kWaitsOutside, 48h);
+    run_until(1h);
+    job_.say(0, wire::Leaving{SIGTERM, ""});
+    EXPECT_EQ(job_.sent<wire::JobOver>(0).account->standstill, 120s);
+    EXPECT_EQ(job_.stall(), std::nullopt);
+}
+
 TEST_F(HangAlarmTest, TheDefaultWarnsAtDoublingIntervalsAndEndsNothing) {
     start(false);
     begin(JobWork::kDeadlocked, 0s);

@@ -61,6 +61,14 @@ TEST(HardwareJudge, OldCountersUnusedPortsAndTheProgramsXidsAreNoFault) {
     EXPECT_EQ(round.fault(), wire::HardwareFault()) << "a driver that tells nothing";
 }
 
+TEST(HardwareJudge, BlamesTheWorkerThatOwnsTheGpuAmongSeveral) {
+    Round round({.workers = 2, .gpus_per_worker = 2});
+    round.node.gpus[2].process_bytes[101] = kGiB;
+    round.node.gpus[3].xids[48] = 1;
+    EXPECT_THAT(round.fault().text, StartsWith("GPU 3 "));
+    EXPECT_EQ(round.fault().local_rank, 1);
+}
+
 TEST(HardwareJudge, NamesTheDeviceItsSignsAndTheRemedy) {
     Round round;
     round.node.gpus[1].ecc_errors = 9;

@@ -71,7 +71,27 @@ TEST(MpiLayout, IsOrderedByRankWithUniqueHosts) {
     ASSERT_TRUE(layout);
     EXPECT_EQ(layout->size(), 4);
     EXPECT_EQ(layout->own, 1U);
-    EXPECT_EQ(layout->here().host, "a-r3");
+    EXPECT_EQ(layout->machines().back().host, "a-r3");
+}
+
+TEST(MpiLayout, TasksOfOneMachineAreOneNodeToMpi) {
+    const auto layout_of = [](const std::vector<int>& machines) {
+        std::vector<wire::MpiRecord> records = {{MpiKind::kName, 0, 0, "w"}};
+        for (int rank = 0; const int machine : machines) {
+            records.push_back({MpiKind::kNode, rank, 1, "h"});
+            records.push_back({MpiKind::kTask, rank, machine, "socket" + std::to_string(rank)});
+            ++rank;
+        }
+        return *make_mpi_layout(records, 0);
+    };
+    EXPECT_EQ(pmi_process_mapping(layout_of({0, 0, 1, 1, 2})), "(vector,(0,2,2),(2,1,1))");
+    EXPECT_EQ(pmi_process_mapping(layout_of({0, 1, 0, 1, 0})), "(vector,(0,2,1),(0,2,1),(0,1,1))");
+    const std::vector<MpiMachine> machines = layout_of({0, 1, 0, 1, 0}).machines();
+    ASSERT_EQ(machines.size(), 2U);
+    EXPECT_EQ(machines[1].ranks, (std::vector{1, 3}));
+    EXPECT_EQ(machines[1].pmix_socket, "socket1");
+    EXPECT_EQ(machines[1].agents, 2U);
+    EXPECT_EQ(machine_of(machines, 4), 0U);
 }
 
 TEST(MpiLayout, RefusesGapsAndMissingParts) {
@@ -121,6 +141,15 @@ TEST(MpiWorld, PmixFenceGetsTheDataOfAllNodes) {
     node.world.on_pmix({MpiKind::kFence, 0, 0, "ab"});
     EXPECT_EQ(node.effects(), Effects{"exchange"});
     EXPECT_EQ(node.exchanged(node.sent + wire::encode_record({MpiKind::kFence, 0, 0, "c"})), Effects{"fence abc"});
+}
+
+TEST(MpiWorld, AnEarlyPmixFenceWaitsForTheExchangeBeforeIt) {
+    MpiTestNode node = node_with({1, 1}, 1);
+    node.world.on_pmix({MpiKind::kFence});
+    node.world.on_pmix({MpiKind::kFence});
+    EXPECT_EQ(node.effects(), Effects{"exchange"});
+    EXPECT_EQ(node.exchanged(""), (Effects{"fence ", "exchange"}));
+    EXPECT_EQ(node.exchanged(""), Effects{"fence "});
 }
 
 TEST(MpiWorld, AbortIsAlwaysAFailure) {

@@ -26,6 +26,14 @@ TEST_F(Signals, AnAlarmIsATermUnlessItWasTyped) {
     EXPECT_TRUE(policy.is_stopping());
 }
 
+TEST_F(Signals, UnderSlurmAnAlarmReachesAProgramThatHandlesIt) {
+    plan.platform.is_slurm = true;
+    SignalPolicy policy(plan);
+    EXPECT_EQ(next(policy, SIGALRM).signal, SIGTERM);
+    is_caught = true;
+    EXPECT_EQ(next(policy, SIGALRM).signal, SIGALRM);
+}
+
 TEST_F(Signals, OnlyANewRequestIsImpatient) {
     SignalPolicy policy(plan);
     EXPECT_TRUE(next(policy, SIGTERM).is_impatient);

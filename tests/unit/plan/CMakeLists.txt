@@ -40,6 +40,7 @@ ddl_unit_test(plan_test
     remote_plan_test.cpp
     rendezvous_test.cpp
     scheduler_test.cpp
+    slurm_tasks_test.cpp
     slurm_test.cpp
     supervision_test.cpp
     template_text_test.cpp

@@ -105,6 +105,81 @@ TEST(DevicesFlag, SaysWhatIsWrong) {
               "--devices: HIP_VISIBLE_DEVICES is set; select AMD GPUs with that variable instead");
 }
 
+TEST(GpusPerWorker, DividesTheVisibleGpus) {
+    const LaunchPlan plan = plan_of(request({{Flag::kGpusPerWorker, "2"}}));
+    EXPECT_EQ(plan.workers, 2);
+    EXPECT_EQ(worker_value(plan, 0, "CUDA_VISIBLE_DEVICES"), "0,1");
+    EXPECT_EQ(worker_value(plan, 1, "CUDA_VISIBLE_DEVICES"), "2,3");
+    EXPECT_EQ(worker_value(plan, 1, "LOCAL_RANK"), "1");
+    EXPECT_EQ(worker_value(plan, 1, "DDLAUNCH_GPUS_PER_WORKER"), "2");
+    EXPECT_THAT(describe(plan, server(), ""), HasSubstr("  devices 2, 3\n"));
+    EXPECT_EQ(plan_of(request({{Flag::kGpusPerWorker, "2"}, {Flag::kNprocPerNode, "auto"}})).workers, 2);
+    EXPECT_EQ(plan_of(request({{Flag::kGpusPerWorker, "2"}, {Flag::kNprocPerNode, "1"}})).workers, 1);
+    EXPECT_THAT(plan_of(request({{Flag::kGpusPerWorker, "3"}})).notes, Contains(HasSubstr("only 3 of the 4 visible")));
+}
+
+TEST(GpusPerWorker, CountsWithinTheSelection) {
+    const std::vector<std::string> inherited = {"CUDA_VISIBLE_DEVICES=3,2,0,1"};
+    const LaunchPlan listed = plan_of(request({{Flag::kGpusPerWorker, "2"}}), server(inherited));
+    EXPECT_EQ(worker_value(listed, 0, "CUDA_VISIBLE_DEVICES", inherited), "3,2");
+    const LaunchPlan chosen = plan_of(request({{Flag::kGpusPerWorker, "2"}, {Flag::kDevices, "3,1"}}));
+    EXPECT_EQ(chosen.workers, 1);
+    EXPECT_EQ(worker_value(chosen, 0, "CUDA_VISIBLE_DEVICES"), "3,1");
+    EXPECT_EQ(worker_value(plan_of(request({})), 0, "DDLAUNCH_GPUS_PER_WORKER", {"DDLAUNCH_GPUS_PER_WORKER=4"}),
+              "absent");
+}
+
+TEST(GpusPerWorker, NarrowsTheVariableThatRocmReads) {
+    for (const auto& [variable, second] :
+         {std::pair{"ROCR_VISIBLE_DEVICES=3,2,1,0", "2,3"}, {"HIP_VISIBLE_DEVICES=3,2,1,0", "1,0"}}) {
+        HostFacts host = server({variable});
+        host.gpus = [inventory = host.gpus()]() mutable {
+            inventory.make = GpuMake::kAmd;
+            return inventory;
+        };
+        const LaunchPlan plan = plan_of(request({{Flag::kGpusPerWorker, "2"}, {Flag::kBind, "numa"}}), host);
+        EXPECT_EQ(worker_value(plan, 1, "HIP_VISIBLE_DEVICES", {variable}), second);
+        EXPECT_THAT(cpus_of(plan), ElementsAre("8-15,24-31", "0-7,16-23"));
+    }
+}
+
+TEST(GpusPerWorker, BindsAWorkerNearAllItsGpus) {
+    const auto bound = [](const char* each, const char* mode) {
+        return plan_of(request({{Flag::kGpusPerWorker, each}, {Flag::kBind, mode}}));
+    };
+    EXPECT_THAT(cpus_of(bound("2", "numa")), ElementsAre("0-7,16-23", "8-15,24-31"));
+    EXPECT_THAT(bound("2", "numa").placements.at(1).memory_nodes, ElementsAre(1));
+    EXPECT_THAT(cpus_of(bound("2", "cores")), ElementsAre("0-7,16-23", "8-15,24-31"));
+    EXPECT_THAT(cpus_of(bound("4", "numa")), ElementsAre("0-31"));
+    EXPECT_EQ(bound("4", "numa").placements.at(0).memory, MemoryRule::kNone);
+    const LaunchPlan across =
+        plan_of(request({{Flag::kGpusPerWorker, "2"}, {Flag::kBind, "cores"}, {Flag::kDevices, "0,2,1,3"}}));
+    EXPECT_THAT(cpus_of(across), ElementsAre("0-3,8-11,16-19,24-27", "4-7,12-15,20-23,28-31"));
+}
+
+TEST(GpusPerWorker, SaysWhatIsWrong) {
+    const auto error = [](const char* each, const char* workers, const HostFacts& host = server()) {
+        return error_of(request({{Flag::kGpusPerWorker, each}, {Flag::kNprocPerNode, workers}}), host);
+    };
+    EXPECT_EQ(error("2", "3"),
+              "--gpus-per-worker: 3 workers with 2 GPUs each, but n0 shows only 4; start at most 2 workers here");
+    EXPECT_THAT(error("2", "gpu", server({"CUDA_VISIBLE_DEVICES=1"})),
+                HasSubstr("only 1 (CUDA_VISIBLE_DEVICES=1); try 1"));
+    EXPECT_THAT(error("1", "auto", server({"CUDA_VISIBLE_DEVICES="})), HasSubstr("shows none"));
+    EXPECT_THAT(error("1", "cpu"), HasSubstr("contradicts --nproc-per-node=cpu"));
+    EXPECT_THAT(error("0", "1"), HasSubstr("--gpus-per-worker: \"0\""));
+    Requested accelerate = request({{Flag::kGpusPerWorker, "2"}});
+    accelerate.gpu_for_each = "--multi_gpu";
+    EXPECT_THAT(error_of(accelerate, server()), HasSubstr("contradicts --multi_gpu"));
+    HostFacts divided = server();
+    divided.gpus = [] {
+        return GpuInventory{true, {{"GPU-0", "", "A", true, {"MIG-a", "MIG-b"}}}};
+    };
+    EXPECT_THAT(error("2", "1", divided), HasSubstr("only one MIG instance"));
+    EXPECT_EQ(worker_value(plan_of(request({{Flag::kGpusPerWorker, "1"}}), divided), 1, "CUDA_VISIBLE_DEVICES"),
+              "MIG-b");
+}
+
 TEST(Instances, AreOneForAProcessAndOneForEachWorker) {
     HostFacts host = server();
     host.gpus = [] {

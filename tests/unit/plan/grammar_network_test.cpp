@@ -62,9 +62,9 @@ TEST(EndpointGrammar, BareIpv6IsTakenWhereItCanBeReadInOneWayOnly) {
     EXPECT_EQ(parse_endpoint("1:2:3:4:5:6:7:8:9000", 1), (Endpoint{"1:2:3:4:5:6:7:8", 9000}));
 }
 
-TEST(EndpointGrammar, BareIpv6ThatCanBeReadInTwoWaysIsRefused) {
-    EXPECT_EQ(reason(parse_endpoint("fd00::1:5000", 29400)),
-              "\"fd00::1:5000\" is ambiguous, as its last part may be a port; try [fd00::1]:5000 or [fd00::1:5000]");
+TEST(EndpointGrammar, BareIpv6ThatCanBeReadInTwoWaysEndsInItsPort) {
+    EXPECT_EQ(parse_endpoint("fd00::1:5000", 29400), (Endpoint{"fd00::1", 5000}));
+    EXPECT_EQ(parse_endpoint("[fd00::1:5000]", 29400), (Endpoint{"fd00::1:5000", 29400}));
 }
 
 // Everything that people have typed or pasted instead of HOST:PORT, with the text to type in its place.

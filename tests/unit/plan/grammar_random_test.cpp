@@ -179,7 +179,7 @@ TEST(RdzvConfTable, EveryKeyIsTakenAndItsEffectIsAsSaid) {
         EXPECT_EQ(listed, !key.used) << name;
         const bool has_effect = conf->join_timeout || conf->last_call_timeout || conf->rejoin_timeout ||
                                 conf->timeout || conf->is_host || conf->lease_timeout || conf->takeover ||
-                                conf->interruption_timeout || !conf->of_etcd.empty();
+                                conf->interruption_timeout || conf->read_timeout || !conf->of_etcd.empty();
         EXPECT_EQ(has_effect, key.used) << name;
         EXPECT_FALSE(key.meaning.empty()) << name;
     }

@@ -109,15 +109,13 @@ TEST(ProgramChoice, SaysWhatIsWrong) {
     const HostFacts host = machine({{"./digits", plain_file("\x7F"
                                                             "ELF")},
                                     {"./tool", plain_file("abcd")},
-                                    {"./dir", {true, true, true, ""}},
-                                    {"/usr/bin/true", elf_file()}});
+                                    {"./dir", {true, true, true, ""}}});
     const Bad table[] = {
         {{}, {}, "no program to run; try: ddlaunch --standalone --nproc-per-node 2 train.py"},
         {{}, {""}, "no program to run; try: ddlaunch --standalone --nproc-per-node 2 train.py"},
         {{},
          {"missing.py"},
          "\"missing.py\": no such file; for a Python module try -m, and put ddlaunch's own options before the script"},
-        {{}, {"true"}, "\"true\": no such file; for the program in PATH try --no-python true"},
         {{}, {"./digits"}, "\"./digits\": is a program, but is not executable; try chmod +x"},
         {{{Flag::kNoPython, "1"}}, {"./none"}, "\"./none\": no such file"},
         {{{Flag::kNoPython, "1"}}, {"./dir"}, "\"./dir\": is a directory"},
@@ -193,15 +191,35 @@ TEST(ProgramChoice, AFileCalledPythonGoesFirstIfItCanRun) {
                 ElementsAre("./python3"));
 }
 
+TEST(ProgramChoice, RunsAProgramFromPathUnlessAFileHereHasItsName) {
+    const HostFacts host = machine({{"/usr/bin/perf", elf_file()},
+                                    {"perf", {true, true, true, ""}},
+                                    {"/usr/bin/env", elf_file()},
+                                    {"/usr/bin/run", elf_file()},
+                                    {"run", plain_file()}});
+    for (const Words& words : {Words{"perf", "stat", "./train"}, {"perf", "python3", "train.py"}, {"env", "./train"}}) {
+        EXPECT_EQ(program_of(request({}, words), host).argv, words);
+    }
+    EXPECT_THAT(program_of(request({}, {"run"}), host).argv, ElementsAre("/usr/bin/python3", "-u", "run"));
+    Requested separated = request({}, {"perf", "--", "./train"});
+    separated.separator = 1;
+    EXPECT_THAT(with_program_as_run(separated, host).program, ElementsAre("perf", "--", "./train"));
+}
+
 TEST(ProgramChoice, SaysWhatToTypeInstead) {
-    const HostFacts host = machine({{"/usr/bin/nohup", elf_file()}});
+    const HostFacts host = machine({{"/usr/bin/nohup", elf_file()},
+                                    {"/usr/bin/srun", elf_file()},
+                                    {"/usr/bin/mpirun", elf_file()},
+                                    {"/usr/bin/ps", elf_file()},
+                                    {"/usr/bin/test", elf_file()}});
     const std::pair<Words, const char*> table[] = {
         {{"torchrun.exe"}, "did you mean torchrun?"},
         {{"A=1", "x.py"}, "for a variable try --env A=1"},
         {{"nproc_per_node=2", "x.py"}, "did you mean --nproc_per_node=2?"},
         {{"nohup", "-x", "torchrun", "x.py"}, "try nohup -x ddlaunch torchrun ..."},
-        {{"nohup", "python3", "x.py"}, "try nohup ddlaunch python3 ..."},
-        {{"nohup", "x.py"}, "try --no-python nohup"},
+        {{"srun", "./train"}, "put srun in front of ddlaunch"},
+        {{"mpirun", "./train"}, "remove \"mpirun\""},
+        {{"test"}, "ddlaunch test ..."},
         {{"uv", "run", "python3", "x.py"}, "try uv run ddlaunch python3 ..."},
         {{"torchrun --nnodes=1 x.py"}, "the quotes make it a single file name; remove them"},
         {{"python3 x.py"}, "remove them"},

@@ -298,6 +298,12 @@ TEST(RemotePlan, MakesTheStandardTokenAndDoesNotRunWithoutOne) {
     EXPECT_THAT(plan.error().message, HasSubstr("cannot look for /h/.config/ddlaunch/token"));
 }
 
+TEST(RemotePlan, EnvFileExpandsTheHomeFolderAndVariables) {
+    const auto hosts = hosts_of(make_remote_plan(with({{Flag::kEnvFile, "vars"}}), machine({}, {"HOME=/h"}),
+                                                 facts(kTwo, "A=~/a\nB=\"$HOME/b:${A}\"\nC='$HOME'\nD=pa$word\n")));
+    EXPECT_THAT(hosts[0].environment, ::testing::IsSupersetOf({"A=/h/a", "B=/h/b:/h/a", "C=$HOME", "D=pa$word"}));
+}
+
 TEST(RemotePlan, VariablesByPrefixNameAndFile) {
     const HostFacts host = machine({}, {"NCCL_DEBUG=INFO", "PYTHONPATH=/p", "OTHER=1", "MINE=a b\nc",
                                         "OMP_NUM_THREADS=1", "CUDA_VISIBLE_DEVICES=5"});

@@ -202,7 +202,7 @@ TEST(SlurmPlan, SpareNodesOfAStep) {
     EXPECT_EQ(plan.rendezvous.own_endpoint, 2);
 }
 
-TEST(SlurmPlan, SeveralTasksOnANodeAreRefused) {
+TEST(SlurmPlan, SeveralTasksOnANodeAreRefusedIfTheirCountsDisagree) {
     const std::string message = refusal(changed(srun_task(1), {{"SLURM_STEP_NUM_TASKS", "24"}}));
     EXPECT_NE(message.find("24 tasks on 3 nodes"), std::string::npos) << message;
     EXPECT_NE(message.find("--ntasks-per-node=1"), std::string::npos) << message;

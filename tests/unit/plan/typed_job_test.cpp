@@ -314,6 +314,18 @@ TEST(StaticForm, WaitsForItsNodesAsLongAsTimeoutSays) {
     EXPECT_EQ(wait("rdzv-endpoint=h0 rdzv-backend=c10d rdzv-conf=timeout=3600"), 600s);
 }
 
+TEST(RdzvConf, LengthensTheWaitWhereTorchrunsBackendDoes) {
+    const auto wait = [](const std::string& flags) {
+        return plan_of("nnodes=2 rdzv-endpoint=h0 rdzv-id=a " + flags).rendezvous.join_timeout;
+    };
+    EXPECT_EQ(wait("rdzv-backend=etcd rdzv-conf=timeout=1500 strict"), 1500s);
+    EXPECT_EQ(wait("rdzv-backend=etcd-v2 rdzv-conf=timeout=1500"), 600s);
+    EXPECT_EQ(wait("rdzv-backend=c10d rdzv-conf=read_timeout=1500 strict"), 1500s);
+    EXPECT_EQ(wait("rdzv-backend=c10d rdzv-conf=read_timeout=60"), 600s);
+    EXPECT_EQ(wait("rdzv-backend=c10d rdzv-conf=read_timeout=1500 join-timeout=5"), 5s);
+    EXPECT_EQ(wait("rdzv-backend=etcd rdzv-conf=read_timeout=1500"), 600s);
+}
+
 // ---- what else torchrun takes -----------------------------------------------------------------------------------
 
 TEST(TorchrunLine, MayHaveQuotesLeftInItsConf) {

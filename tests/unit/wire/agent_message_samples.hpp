@@ -154,6 +154,7 @@ inline std::vector<Message> sample_messages() {
                                    StepPace{true, true, Duration(4), Duration(5), Duration(6), 7}});
     all.emplace_back(JobKey{"00ff", Joining::kByPlace});
     all.emplace_back(KeyRefused{"copy the token", true});
+    all.emplace_back(AdvanceSignal{{1, 6}, 10, true});
     return all;
 }
 

@@ -35,6 +35,13 @@ void expect_error(Errc code, const std::string& text, const std::function<void()
     }
 }
 
+TEST(Roots, OnlyOneAtTheAddressThatTheUserHasChosen) {
+    ::setenv("NCCL_COMM_ID", "h0:23456", 1);
+    EXPECT_EQ(number_of_roots(129, 0, 22300, "x"), 1);
+    EXPECT_EQ(number_of_roots(10, 3, 22300, "x"), 1);
+    ::unsetenv("NCCL_COMM_ID");
+}
+
 TEST(Roots, OneForEachBlock) {
     EXPECT_EQ(number_of_roots(1, 0, 22300, "x"), 1);
     EXPECT_EQ(number_of_roots(128, 0, 22300, "x"), 1);
