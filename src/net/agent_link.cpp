@@ -13,6 +13,9 @@
 namespace ddl::net {
 namespace {
 
+// Nodes that start together often dial a moment before the endpoint listens, so the first few tries follow quickly.
+constexpr auto kQuickPause = std::chrono::milliseconds(5);
+constexpr int kQuickTries = 10;
 constexpr auto kFirstPause = std::chrono::milliseconds(50);
 constexpr auto kLongestPause = std::chrono::milliseconds(1000);
 constexpr auto kLongestHurriedPause = std::chrono::milliseconds(250);
@@ -33,6 +36,7 @@ struct AgentLink::Impl {
     std::shared_ptr<const LinkCallbacks> callbacks;
     Timer pause;
     Duration next_pause = kFirstPause;
+    int quick_tries_left = kQuickTries;
     std::string last_reason;
     std::vector<std::string> addresses;  // of this try
     std::size_t next_address = 0;
@@ -295,7 +299,12 @@ void AgentLink::Impl::try_failed(const std::string& why, bool nobody_listens) {
         return;
     }
     const std::string all = std::exchange(failures, "");
-    pause_then_try();
+    if (nobody_listens && quick_tries_left > 0) {
+        --quick_tries_left;
+        pause.start(kQuickPause, [this] { begin_try(); });
+    } else {
+        pause_then_try();
+    }
     if (all != last_reason) {
         last_reason = all;
         const auto keep = callbacks;
