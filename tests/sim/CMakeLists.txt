@@ -16,8 +16,7 @@ target_link_libraries(snapshot_test PRIVATE ddlaunch::worker_static ddl_core GTe
 ddl_test_code(snapshot_test)
 
 add_executable(lifecycle_test lifecycle_agent.cpp lifecycle_call.cpp lifecycle_cluster.cpp lifecycle_history.cpp
-  lifecycle_job.cpp lifecycle_oracle.cpp lifecycle_program.cpp lifecycle_storage.cpp lifecycle_sweep_test.cpp
-  lifecycle_test.cpp)
+  lifecycle_job.cpp lifecycle_oracle.cpp lifecycle_program.cpp lifecycle_storage.cpp lifecycle_test.cpp)
 target_include_directories(lifecycle_test PRIVATE ${PROJECT_SOURCE_DIR}/tests)
 target_link_libraries(lifecycle_test PRIVATE ddlaunch::worker_static ddl_core GTest::gtest_main)
 ddl_test_code(lifecycle_test)

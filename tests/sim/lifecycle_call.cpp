@@ -56,10 +56,6 @@ void OpenCall::own() {
 }
 
 void OpenCall::apply_effects() {
-    if (!lifecycle_.refusal().empty()) {
-        lead_->save_failed_probation(*lead_->tracker().probation());
-        throw Refused{lifecycle_.refusal()};
-    }
     job_.tell(lifecycle_.take_lines());
     lead_->save();
 }
@@ -151,9 +147,8 @@ SnapshotId OpenCall::resume(std::uint64_t checkpoint_step) {
     for (std::size_t rank = 1; rank < storages_.size(); ++rank) {
         record_copies_.emplace_back(storages_[rank], place_.first, tracker.record(), are_disks_known_to_differ_);
     }
-    lifecycle_.on_resumed({.has_snapshot = static_cast<bool>(task.chosen),
-                           .is_explicit = tracker.request().mode.is_explicit(),
-                           .is_on_probation = tracker.probation().has_value()});
+    lifecycle_.on_resumed(
+        {.has_snapshot = static_cast<bool>(task.chosen), .is_explicit = tracker.request().mode.is_explicit()});
     return task.chosen;
 }
 

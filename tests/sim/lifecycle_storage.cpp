@@ -89,11 +89,6 @@ void SimulatedStorage::remove_finished_record(const std::string& directory, wire
     job_.disk_of(host_)[{directory, key}].finished_record.clear();
 }
 
-std::optional<std::uint64_t> SimulatedStorage::comparable_step(const std::string& /*directory*/,
-                                                               wire::TrainingKey /*key*/) {
-    return job_.dice.one_in(5) ? std::nullopt : std::optional(job_.dice.below(kStepsOfTraining));
-}
-
 std::optional<state::OwnerClaim> SimulatedStorage::claim(const std::string& /*directory*/, wire::TrainingKey /*key*/,
                                                          wire::LaunchId /*launch*/) {
     return state::OwnerClaim();

@@ -32,7 +32,6 @@ public:
     Result<state::TrainingRecord> read_record(const std::string& path) override;
     bool write_record(const std::string& directory, const state::TrainingRecord& record) override;
     void remove_finished_record(const std::string& directory, wire::TrainingKey key) override;
-    std::optional<std::uint64_t> comparable_step(const std::string& directory, wire::TrainingKey key) override;
     std::optional<state::OwnerClaim> claim(const std::string& directory, wire::TrainingKey key,
                                            wire::LaunchId launch) override;
 

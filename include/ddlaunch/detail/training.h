@@ -36,9 +36,7 @@ typedef enum ddl_training_fact {
     DDL_FACT_TRAIT = 8,
     /* The name of an environment variable that the program has read. It may also be reported after the resume. */
     DDL_FACT_VARIABLE = 9,
-    /* A text that describes the freshly initialised state, which a resume would overwrite. If it is reported between
-     * the resume and the load, it describes the state that the program has built since the resume. That later call
-     * fails if a changed environment variable has led to different state. */
+    /* A text that describes the freshly initialised state, which a resume would overwrite. */
     DDL_FACT_FRESH_STATE = 10,
     /* The caller can load the snapshots that resumable() of releases 0.4.0 to 0.6.0 has stored, although their records
      * name another model. The value is ignored. */

@@ -39,14 +39,6 @@ class Lifecycle:
         _check(library.ddl_lifecycle_start(self._snapshots._handle, bool(is_last_snapshot), checkpoint_lead, order))
         return order
 
-    def on_state_built(self, describe: Callable[[], str]) -> None:
-        """Reports the initial state that a trainer has built after open_training(), as the text from `describe`.
-
-        Call this once that state exists, and before a snapshot is loaded into it.
-        """
-        if os.environ.get("RANK", "0") == "0":
-            _describe_fresh_state(self._snapshots, describe)
-
     def before_first_step(self) -> None:
         """Reports again which environment variables the program has read.
 

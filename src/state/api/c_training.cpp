@@ -59,7 +59,7 @@ void add_fact(ddl::state::OpenTraining& training, ddl_training_fact fact, const 
             }
             break;
         case DDL_FACT_FRESH_STATE:
-            training.describe_fresh_state(value);
+            program.fresh_state = value;
             break;
         case DDL_FACT_REMARKS:
             if (lead != nullptr) {

@@ -144,7 +144,7 @@ bool SnapshotEngine::due(std::uint64_t step) noexcept {
     const bool is_stop = stop != 0 && std::exchange(planned_stop_, stop) != stop;
     is_due_at_once_ = pacer_->is_due(step) || is_due_at_once_;
     stop_step_ = is_stop ? std::optional(step) : stop_step_;
-    if (session_.agent.is_on_probation() || (!is_stop && (!is_due_at_once_ || copier_->protects_resumed()))) {
+    if (!is_stop && (!is_due_at_once_ || copier_->protects_resumed())) {
         return false;
     }
     is_due_at_once_ = false;

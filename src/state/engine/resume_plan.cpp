@@ -284,8 +284,7 @@ private:
     }
 
     [[nodiscard]] bool is_wanted(const SnapshotId& id) const {
-        return id.step >= rules_.at_least && id.step <= rules_.at_most &&
-               (rules_.exact_step ? id.step == *rules_.exact_step : !is_abandoned(id));
+        return id.step >= rules_.at_least && (rules_.exact_step ? id.step == *rules_.exact_step : !is_abandoned(id));
     }
 
     [[nodiscard]] bool fits(const SnapshotId& id) const {
@@ -569,7 +568,7 @@ private:
                 furthest = is_whole ? std::max(furthest, id.step) : furthest;
             }
         }
-        if (furthest > start && furthest <= rules_.at_most && job_.training == 0 && !rules_.exact_step) {
+        if (furthest > start && job_.training == 0 && !rules_.exact_step) {
             const std::string step = std::to_string(furthest);
             say({"not using the snapshot of step ", step, " in ", rules_.directory,
                  ", because the training has gone back since it was taken; to continue from it, pass --resume=", step});

@@ -101,8 +101,6 @@ struct ResumeRules {
     bool is_resume_explicit = false;
     // Whether no record shows that this training ever committed a snapshot. The resume then waits for no missing parts.
     bool is_new_training = false;
-    // Snapshots with a step above this limit are skipped, but stay valid for later resumes.
-    std::uint64_t at_most = UINT64_MAX;
     // The offers of the spare nodes. Only their contacts and their lists of parts are used.
     std::vector<ResumeOffer> spares{};
 };

@@ -52,10 +52,6 @@ wire::MemoryAdvice AgentParts::memory_advice() const {
 
 AgentParts::Answer AgentParts::ask(wire::PartAction action, const std::string& name, int passed,
                                    std::uint64_t number) const {
-    using enum wire::PartAction;
-    if ((action == kLoading || action == kLoaded || action == kReject || action == kDisk) && is_on_probation_) {
-        return {};
-    }
     const wire::PartRequest request = request_for(action, name, number);
     std::optional<Answer> answer = exchange(request, passed);
     if (!answer || answer->code == wire::PartAnswer::Code::kRefused) {

@@ -33,16 +33,6 @@ public:
     [[nodiscard]] wire::MemoryAdvice memory_advice() const;
 
     Answer ask(wire::PartAction action, const std::string& name = {}, int passed = -1, std::uint64_t number = 0) const;
-    // A launch whose variables have changed is on probation until its repeated steps agree with those of the earlier
-    // run (training/choice.hpp). Meanwhile ask() skips the requests that could mark, move or remove the training's
-    // files, and returns an empty answer. The flag needs no lock, because before the first snapshot only the training
-    // thread makes those requests.
-    void set_probation(bool is_on) {
-        is_on_probation_ = is_on;
-    }
-    [[nodiscard]] bool is_on_probation() const {
-        return is_on_probation_;
-    }
     void hold(const wire::PartName& name, int file) const;
     // Returns the part's file, or an invalid descriptor if the agent does not hold the part.
     [[nodiscard]] os::Fd get(const wire::PartName& name) const;
@@ -77,7 +67,6 @@ private:
 
     std::string socket_;
     wire::PartRequest request_;
-    bool is_on_probation_ = false;
 };
 
 }  // namespace ddl::state

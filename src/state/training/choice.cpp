@@ -93,7 +93,6 @@ public:
         const auto needs_evidence = [this](const StoredTraining* one) {
             return !request_.mode.is_explicit() && !is_requeued(*one) && !changes_since(*one).empty();
         };
-        std::ranges::copy_if(matches_, std::back_inserter(with_other_variables_), needs_evidence);
         std::erase_if(matches_, needs_evidence);
     }
 
@@ -423,7 +422,6 @@ private:
             return;
         }
         if (matches_.empty()) {
-            choose_on_probation();
             return;
         }
         const StoredTraining& best = *matches_.front();
@@ -442,39 +440,6 @@ private:
                 "to end the job at once in this case, pass --resume=latest");
         } else {
             continue_with(best);
-        }
-    }
-
-    // Handles stored trainings that match except for environment variables. The most similar one is continued on
-    // probation, which means that two steps are repeated and must give the same results as before. At another world
-    // size the results cannot be compared, so the launch is refused and the user must choose.
-    void choose_on_probation() {
-        if (with_other_variables_.empty()) {
-            return;
-        }
-        const StoredTraining& one = **std::ranges::min_element(with_other_variables_, {}, [this](const auto* other) {
-            return std::pair(!has_same_fresh_state(*other), changes_since(*other).size());
-        });
-        const TrainingHistory& history = one.record.history;
-        const bool is_over = one.is_finished || history.has_ended || profile_of(one).was_left;
-        if (is_over || one.is_running || history.has_twin || one.steps.empty()) {
-            return;
-        }
-        Probation probation{.variables = changes_since(one),
-                            .change = concat({change_text(changes_since(one)), " since the training in ",
-                                              request_.directory, " last ran"}),
-                            .remedy = concat({"repeat the command to start a new training, or pass --resume=",
-                                              std::to_string(furthest_step(&one)), " to continue the old one"})};
-        if (one.record.profile.world_size != request_.call.profile.world_size) {
-            refuse(
-                {probation.refusal("with another number of ranks ddlaunch cannot test whether that matters").line()});
-            choice_.probation = probation;
-        } else if (const auto step = has_same_fresh_state(one) ? request_.comparable_step(history.key) : std::nullopt) {
-            probation.step = *step;
-            choice_.probation = probation;
-            continue_with(one);
-            say(LogLevel::kInfo, {"repeating two steps as a test: ", probation.change,
-                                  "; the job goes on only if they give the same results as before"});
         }
     }
 
@@ -577,7 +542,7 @@ private:
                 {"continuing the training ", has_identity ? "with this identity" : "in this directory", ", although ",
                  argument_difference(earlier.arguments, now_.arguments)},
                 kStartAnewRemedy);
-        } else if (!choice_.probation && !changes_since(one).empty()) {
+        } else if (!changes_since(one).empty()) {
             say(LogLevel::kWarning, {"continuing the training although ", change_text(changes_since(one))});
         }
     }
@@ -653,8 +618,6 @@ private:
     Trainings of_other_calls_;
     // The candidates that this launch may continue without an explicit --resume.
     Trainings matches_;
-    // The candidates that would be in `matches_` if no environment variable had changed.
-    Trainings with_other_variables_;
     TrainingChoice choice_;
     // Tells the user why a matching training is not continued.
     std::string reason_;
@@ -663,10 +626,6 @@ private:
 };
 
 }  // namespace
-
-UserMessage Probation::refusal(std::string_view reason) const {
-    return {"not continuing the training", concat({change, ", and ", reason}), "its snapshots are kept", remedy};
-}
 
 TrainingChoice choose_training(const std::vector<StoredTraining>& stored, const ChoiceRequest& request) {
     return TrainingChooser(stored, request).choose();

@@ -69,9 +69,6 @@ struct ChoiceRequest {
     // The environment variables and initial state that would be recorded if this call started a new training.
     Origin origin{};
     VariableLookup digest_of_variable{};
-    // Returns the step of a training's newest snapshot whose following steps were sampled, so that a resume can repeat
-    // and compare them. Returns nullopt if the training has no such snapshot.
-    std::function<std::optional<std::uint64_t>(wire::TrainingKey)> comparable_step{};
 };
 
 inline constexpr char kStartAnewRemedy[] = "to start a new training instead, pass --resume=never";
@@ -79,18 +76,6 @@ inline constexpr char kStartAnewRemedy[] = "to start a new training instead, pas
 struct UserLine {
     LogLevel level = LogLevel::kInfo;
     UserMessage message{};
-};
-
-// A launch whose environment variables have changed continues a training on probation. It changes none of the
-// training's files until the steps that it repeats have given the same results as in the earlier run.
-struct Probation {
-    std::uint64_t step = 0;                // The step of the snapshot to start from.
-    std::vector<std::string> variables{};  // The names of the environment variables that have changed.
-    std::string change{};                  // A clause for the user that names those variables and the training.
-    std::string remedy{};                  // What the user can do if the probation fails.
-
-    // Returns the error for a failed probation. `reason` continues the sentence about the change.
-    [[nodiscard]] UserMessage refusal(std::string_view reason) const;
 };
 
 struct TrainingChoice {
@@ -112,8 +97,6 @@ struct TrainingChoice {
     wire::TrainingKey predecessor{};
     // The messages for the user. With kRefused, the only message is the error.
     std::vector<UserLine> lines{};
-    // Set if the training is continued on probation. With kRefused, it describes a probation that could not even begin.
-    std::optional<Probation> probation{};
 };
 
 [[nodiscard]] TrainingChoice choose_training(const std::vector<StoredTraining>& stored, const ChoiceRequest& request);

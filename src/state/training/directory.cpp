@@ -12,7 +12,6 @@
 #include "os/durable_file.hpp"
 #include "os/snapshot_directory.hpp"
 #include "os/write_all.hpp"
-#include "state/check/sample.hpp"
 #include "state/io/io.hpp"
 #include "state/training/arguments.hpp"
 
@@ -80,21 +79,6 @@ TrainingsByKey list_or_warn(const std::string& directory, std::string_view prefi
         return {};
     }
     return std::move(*trainings);
-}
-
-std::optional<std::uint64_t> comparable_step(const std::string& directory, wire::TrainingKey key) {
-    std::map<Moment, std::optional<std::uint64_t>> newest;
-    const TrainingFiles files = list_or_warn(directory)[key];
-    for (const std::string& name : files.others) {
-        const wire::SnapshotId id = wire::snapshot_in_name(name).value_or(wire::SnapshotId());
-        if (name == wire::observations_name({id, 0}) && files.steps().contains(id.step)) {
-            const std::string notes = read_start_of_file(concat({directory, "/", name}), kMaxRecordBytes).value_or("");
-            for (const Sample& sample : decode_notes(notes)) {
-                newest[sample.moment] = std::max(newest[sample.moment].value_or(0), id.step);
-            }
-        }
-    }
-    return newest[Moment::kFirstStep] ? newest[Moment::kFirstStep] : newest[Moment::kFirstUpdate];
 }
 
 std::string record_path(const std::string& directory, wire::TrainingKey key, std::string_view suffix) {

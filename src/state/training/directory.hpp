@@ -6,7 +6,6 @@
 
 #include <cstdint>
 #include <map>
-#include <optional>
 #include <set>
 #include <string>
 #include <vector>
@@ -38,10 +37,6 @@ using TrainingsByKey = std::map<wire::TrainingKey, TrainingFiles>;
 // Does the same as list_trainings(), but warns and returns an empty list if the directory cannot be read. Ranks use it,
 // because they keep training in that case.
 [[nodiscard]] TrainingsByKey list_or_warn(const std::string& directory, std::string_view prefix = {});
-
-// Returns the step of the newest snapshot that a resume can be checked against, because rank 0 sampled the state after
-// the next step. Failing that, a sample after the next optimiser update is enough. Returns nullopt if there is neither.
-[[nodiscard]] std::optional<std::uint64_t> comparable_step(const std::string& directory, wire::TrainingKey key);
 
 [[nodiscard]] std::string record_path(const std::string& directory, wire::TrainingKey key,
                                       std::string_view suffix = wire::kRecordSuffix);

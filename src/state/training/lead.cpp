@@ -35,9 +35,6 @@ TrainingLead::TrainingLead(Lifecycle& lifecycle, TrainingStorage& storage, Call 
       named_directory_(call.request.directory),
       legacy_identities_(std::move(call.legacy_identities)),
       request_(std::move(call.request)) {
-    request_.comparable_step = [this](wire::TrainingKey key) {
-        return storage_.comparable_step(request_.directory, key);
-    };
 }
 
 TrainingDecision TrainingLead::decide(const std::optional<std::vector<StoredTraining>>& of_other_nodes) {
@@ -67,8 +64,7 @@ TrainingDecision TrainingLead::decide(const std::optional<std::vector<StoredTrai
     return {.key = note.history.key,
             .launch = request_.launch,
             .series = note.series,
-            .first_directory = note.directory != named_directory_ ? note.directory : "",
-            .is_on_probation = tracker().probation().has_value()};
+            .first_directory = note.directory != named_directory_ ? note.directory : ""};
 }
 
 // Continues the training that this launch had opened before the restart. Its record may be missing, either because the
@@ -171,9 +167,6 @@ TrainingDecision TrainingLead::choose_and_claim(std::vector<StoredTraining> stor
     for (;;) {
         const TrainingChoice choice = choose_training(stored, tracker().request());
         if (choice.kind == TrainingChoice::Kind::kRefused) {
-            if (choice.probation) {
-                save_failed_probation(*choice.probation);
-            }
             return {.error = choice.lines.front().message.line()};
         }
         if (choice.kind == TrainingChoice::Kind::kFinished) {
@@ -225,15 +218,6 @@ void TrainingLead::set_remarks(std::string remarks) {
     storage_.put_remarks(tracker().note().series, remarks);
     tracker().set_remarks(std::move(remarks));
     save();
-}
-
-void TrainingLead::save_failed_probation(const Probation& probation) {
-    // Record all changed variables, since a framework's trainer may not have read some of them yet.
-    for (const std::string& name : probation.variables) {
-        tracker().on_variable(name);
-    }
-    storage_.write_record(request_.directory,
-                          tracker().record_after_probation(storage_.random_key(), storage_.unix_milliseconds()));
 }
 
 void TrainingLead::save() {

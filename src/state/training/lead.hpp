@@ -32,7 +32,6 @@ struct TrainingDecision {
     std::uint64_t listing = 0;
     std::string resume_flag{};  // The value of --resume on rank 0's node.
     std::string error{};        // If this is not empty, the choice has failed and the other members are meaningless.
-    bool is_on_probation = false;
     // At a restart, the name of one of the launch's owner files. A node that sees this file shares rank 0's directory.
     std::string owner_file{};
 };
@@ -40,7 +39,7 @@ struct TrainingDecision {
 class TrainingLead {
 public:
     struct Call {
-        ChoiceRequest request{};  // TrainingLead fills in its members `launch` and `comparable_step`.
+        ChoiceRequest request{};  // TrainingLead fills in its member `launch`.
         std::uint64_t generation = 0;
         // The identities that release 0.3.0 may have given to this training.
         std::vector<std::string> legacy_identities{};
@@ -66,7 +65,6 @@ public:
     void on_module(SourceFile module);
     void set_remarks(std::string remarks);
 
-    void save_failed_probation(const Probation& probation);
     // Writes the records and notes that the tracker has changed, if any, and prints its messages.
     void save();
     // Tries again to write a record that could not be written earlier. It is called at each snapshot.

@@ -31,9 +31,6 @@ Lifecycle::Start Lifecycle::start(const SnapshotFacts& snapshot) {
         lines_.push_back(
             {LogLevel::kInfo, {"continuing from the program's own checkpoint, which is newer than the snapshot"}});
     }
-    if (is_on_probation() && (!is_resumed_ || is_finished_)) {
-        fail_probation();
-    }
     return {.loads = is_resumed_,
             .is_finished = is_finished_,
             .is_checked = is_resumed_ && !is_finished_,
@@ -49,37 +46,8 @@ void Lifecycle::on_step() {
     }
 }
 
-void Lifecycle::on_late_state(std::uint64_t digest) {
-    if (tracker_ && !tracker_->on_late_state(digest) && is_on_probation()) {
-        fail_probation("the program now sets the training up differently");
-    }
-}
-
-void Lifecycle::on_verdict(StepAgreement steps) {
-    if (is_on_probation() && steps == StepAgreement::kNone) {
-        fail_probation("the repeated steps did not give the same results as before");
-    } else if (resume_ && refusal_.empty() && std::exchange(resume_->is_on_probation, false) && tracker_) {
-        if (const std::optional<Probation> probation = tracker_->probation();
-            probation && steps == StepAgreement::kApproximate) {
-            lines_.push_back({LogLevel::kWarning,
-                              {"continuing the training",
-                               probation->change + ", but the repeated steps gave nearly the same results",
-                               "a small effect could go unnoticed", kStartAnewRemedy}});
-        }
-        tracker_->on_probation_passed();
-    }
-}
-
-void Lifecycle::fail_probation(std::string_view reason) {
-    const Probation probation = (tracker_ ? tracker_->probation() : std::nullopt)
-                                    .value_or(Probation{.change = "an environment variable has changed"});
-    refusal_ = probation.refusal(reason).line();
-}
-
 void Lifecycle::on_snapshot_begun() {
-    if (is_on_probation()) {
-        fail_probation();
-    } else if (tracker_) {
+    if (tracker_) {
         tracker_->on_snapshot();
     }
 }
@@ -91,17 +59,13 @@ bool Lifecycle::stops_after_snapshot(bool is_before_stop) {
 
 void Lifecycle::on_finish() {
     is_finished_ = true;
-    if (is_on_probation()) {
-        fail_probation();
-    } else if (tracker_ && resume_) {
+    if (tracker_ && resume_) {
         tracker_->on_finish();
     }
 }
 
 void Lifecycle::on_leave() {
-    if (is_on_probation()) {
-        fail_probation();
-    } else if (tracker_ && resume_ && !is_finished_) {
+    if (tracker_ && resume_ && !is_finished_) {
         tracker_->on_leave();
     }
 }

@@ -8,12 +8,9 @@
 
 #include <cstdint>
 #include <optional>
-#include <string>
-#include <string_view>
 #include <utility>
 #include <vector>
 
-#include "state/check/finding.hpp"
 #include "state/training/tracker.hpp"
 
 namespace ddl::state {
@@ -34,7 +31,6 @@ public:
         bool is_explicit = false;  // the user has passed --resume=latest or a step
         // Whether the program runs under run_elastic, where its objects may survive from one round to the next.
         bool is_in_process = false;
-        bool is_on_probation = false;
     };
     // Facts about the loaded snapshot that the caller passes to start(), since only the caller can read its content.
     struct SnapshotFacts {
@@ -71,22 +67,6 @@ public:
     [[nodiscard]] Start start(const SnapshotFacts& snapshot);
     void on_step();
 
-    // A training whose environment variables have changed is continued on probation (choice.hpp), during which the
-    // caller changes none of its files. The probation fails if the repeated steps differ, if no snapshot is loaded, or
-    // if the program begins a snapshot, finishes or leaves before the verdict. The caller then ends the job.
-    //
-    // On rank 0, reports a digest of the state that a trainer builds only after the training has been chosen. The
-    // probation fails if the digest differs from that of the training's first start.
-    void on_late_state(std::uint64_t digest);
-    void on_verdict(StepAgreement steps);
-    [[nodiscard]] bool is_on_probation() const {
-        return resume_ && resume_->is_on_probation;
-    }
-    // Returns the error message of a failed probation, or "" if no probation has failed.
-    [[nodiscard]] const std::string& refusal() const {
-        return refusal_;
-    }
-
     // Postpones a planned stop of the job, so that the caller can sample the next step first. Normally the job stops
     // right after the snapshot that was taken for the stop.
     void delay_stop() {
@@ -118,12 +98,9 @@ public:
     }
 
 private:
-    void fail_probation(std::string_view reason = "no step could be repeated to test whether that matters");
-
     std::optional<TrainingTracker> tracker_;
     std::optional<Resume> resume_;
     std::vector<UserLine> lines_;
-    std::string refusal_;
     bool is_resumed_ = false;
     bool is_finished_ = false;
     bool delays_stop_ = false;

@@ -80,10 +80,6 @@ void NodeStorage::remove_finished_record(const std::string& directory, wire::Tra
     }
 }
 
-std::optional<std::uint64_t> NodeStorage::comparable_step(const std::string& directory, wire::TrainingKey key) {
-    return state::comparable_step(directory, key);
-}
-
 std::optional<OwnerClaim> NodeStorage::claim(const std::string& directory, wire::TrainingKey key,
                                              wire::LaunchId launch) {
     return claim_training(directory, key, launch);

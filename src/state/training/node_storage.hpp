@@ -27,7 +27,6 @@ public:
     Result<TrainingRecord> read_record(const std::string& path) override;
     bool write_record(const std::string& directory, const TrainingRecord& record) override;
     void remove_finished_record(const std::string& directory, wire::TrainingKey key) override;
-    std::optional<std::uint64_t> comparable_step(const std::string& directory, wire::TrainingKey key) override;
     std::optional<OwnerClaim> claim(const std::string& directory, wire::TrainingKey key,
                                     wire::LaunchId launch) override;
 

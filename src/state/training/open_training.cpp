@@ -1,14 +1,11 @@
 #include "state/training/open_training.hpp"
 
-#include <poll.h>
-
 #include <cstdlib>
 #include <stdexcept>
 #include <utility>
 
 #include "ddlaunch/collectives.hpp"
 #include "ddlaunch/report.hpp"
-#include "state/format/checksum.hpp"
 #include "state/training/read_only_start.hpp"
 #include "worker/planned_stop.hpp"
 
@@ -39,14 +36,6 @@ void OpenTraining::Closer::operator()(OpenTraining* training) const {
     delete training;
 }
 
-void OpenTraining::describe_fresh_state(const std::string& text) {
-    program_.fresh_state = text;
-    if (chosen() != nullptr) {
-        lifecycle_.on_late_state(checksum_of(text));
-        apply_effects();
-    }
-}
-
 TrainingStart* OpenTraining::choose(ddlaunch::Store::Timeout timeout) {
     if (engine_.enabled() && !start_) {
         const WaitLimit limit = engine_.limit_of(timeout);
@@ -74,7 +63,6 @@ std::unique_ptr<LoadedSnapshot> OpenTraining::resume(std::uint64_t at_least, ddl
     if (start_->is_finished()) {
         std::exit(EXIT_SUCCESS);
     }
-    engine_.session().agent.set_probation(start_->is_on_probation());
     ResumeRules rules{engine_.session().agent.directory(), at_least};
     rules.has_own_checkpoint = program_.has_loaded_checkpoint;
     if (const TrainingTracker* const tracker = lifecycle_.tracker()) {
@@ -83,8 +71,7 @@ std::unique_ptr<LoadedSnapshot> OpenTraining::resume(std::uint64_t at_least, ddl
     const WaitLimit limit = engine_.limit_of(timeout);
     Resumed resumed = engine_.fetch(start_->series(), std::move(rules), resume_store_, limit);
     start_->commit(resumed.task, resume_store_);
-    lifecycle_.on_resumed({static_cast<bool>(resumed.task.chosen), start_->is_resume_explicit(), is_in_process_,
-                           start_->is_on_probation()});
+    lifecycle_.on_resumed({static_cast<bool>(resumed.task.chosen), start_->is_resume_explicit(), is_in_process_});
     auto snapshot = engine_.start(std::move(resumed), std::exchange(resume_store_, std::nullopt), limit);
     if (snapshot) {
         check_.on_snapshot_found(*snapshot);
@@ -118,13 +105,11 @@ void OpenTraining::conclude_check() {
         return;
     }
     Verdict verdict = check_.agree_on_verdict();
-    if (verdict.kind == wire::ResumeCheck::kDiffered && !lifecycle_.is_on_probation()) {
+    if (verdict.kind == wire::ResumeCheck::kDiffered) {
         verdict.message.remedy = engine_.preserve_loaded();
     }
     engine_.protect_loaded(false);
     report(verdict);
-    lifecycle_.on_verdict(verdict.steps);
-    apply_effects();
     if (verdict.kind == wire::ResumeCheck::kDiffered && is_launch_strict()) {
         ddlaunch::barrier();  // no rank may end the job before rank 0 has reported
         ddlaunch::do_not_retry("--strict: " + verdict.message.line());
@@ -137,7 +122,7 @@ void OpenTraining::conclude_check() {
 void OpenTraining::abandon_check() try {
     const ddlaunch::World& world = engine_.session().world;
     Verdict verdict = check_.verdict_of_this_rank();
-    const bool can_preserve = world.local_world_size == world.world_size && !lifecycle_.is_on_probation();
+    const bool can_preserve = world.local_world_size == world.world_size;
     if (verdict.kind == wire::ResumeCheck::kDiffered && can_preserve) {
         verdict.message.remedy = engine_.preserve_loaded();
     }
@@ -180,9 +165,7 @@ void OpenTraining::allow_stop() {
 }
 
 void OpenTraining::finish() {
-    if (!lifecycle_.is_on_probation()) {
-        engine_.finish();
-    }
+    engine_.finish();
     lifecycle_.on_finish();
     apply_effects();
     if (TrainingStart* const start = chosen()) {
@@ -200,31 +183,7 @@ void OpenTraining::leave() {
     }
 }
 
-// Ends the job after a failed probation. Only rank 0 knows the full reason, so it writes a record of the attempt and
-// reports the error. The other ranks wait up to 30 s for it to end the job before they throw.
-void OpenTraining::refuse() {
-    constexpr int kLongestWaitMs = 30'000;
-    const std::string error = "snapshots: " + lifecycle_.refusal();
-    if (!std::exchange(has_refused_, true)) {
-        if (TrainingLead* const lead = start_->lead()) {
-            lead->save_failed_probation(*lead->tracker().probation());
-            ddlaunch::do_not_retry(error);
-        } else {
-            ::poll(nullptr, 0, kLongestWaitMs);
-        }
-    }
-    throw ddlaunch::CheckpointError(error);
-}
-
 void OpenTraining::apply_effects() {
-    if (!lifecycle_.refusal().empty()) {
-        refuse();
-    }
-    if (AgentParts& agent = engine_.session().agent; agent.is_on_probation() && !lifecycle_.is_on_probation()) {
-        // The agent was not told that this load began, so mark the load as done while requests are still withheld.
-        engine_.mark_loaded();
-        agent.set_probation(false);
-    }
     if (TrainingLead* const lead = chosen() != nullptr ? chosen()->lead() : nullptr) {
         for (const UserLine& line : lifecycle_.take_lines()) {
             tell_of_snapshots(line.level, line.message);

@@ -44,10 +44,6 @@ public:
         return program_;
     }
 
-    // Sets the text that describes all state that a resume would overwrite. After choose(), the text describes the
-    // state that has been built since, and the call throws if that shows a changed environment variable to have had an
-    // effect.
-    void describe_fresh_state(const std::string& text);
     // Lets all ranks agree on which training they run, unless they have done so already. Returns null if there is no
     // agent that holds snapshots.
     TrainingStart* choose(ddlaunch::Store::Timeout timeout);
@@ -70,13 +66,11 @@ private:
     OpenTraining(const ddlaunch::World& world, const std::optional<ddlaunch::Round>& round,
                  const std::string& directory, const ddlaunch::SnapshotOptions& options);
 
-    [[noreturn]] void refuse();
     void apply_effects();
     void abandon_check();
     void report(const Verdict& verdict);
 
     const bool is_in_process_;  // Whether the program runs under run_elastic, which restarts it within the process.
-    bool has_refused_ = false;
     Lifecycle lifecycle_;
     ProgramFacts program_;
     // This is declared before `engine_` so that it is destroyed later, because the engine's copying thread calls into

@@ -19,7 +19,7 @@
 namespace ddl::state {
 
 DDL_FIELDS(TrainingDecision, key, launch, series, first_directory, is_finished, needs_records, listing, resume_flag,
-           error, is_on_probation, owner_file)
+           error, owner_file)
 
 struct TrainingOffer {
     std::uint64_t nonce = 0;

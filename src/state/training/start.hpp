@@ -36,9 +36,6 @@ public:
     [[nodiscard]] wire::SeriesId series() const {
         return decision_.series;
     }
-    [[nodiscard]] bool is_on_probation() const {
-        return decision_.is_on_probation;
-    }
     [[nodiscard]] bool is_resume_explicit() const {
         return parse_resume_mode(decision_.resume_flag).is_explicit();
     }

@@ -37,8 +37,6 @@ public:
     [[nodiscard]] virtual Result<TrainingRecord> read_record(const std::string& path) = 0;
     virtual bool write_record(const std::string& directory, const TrainingRecord& record) = 0;
     virtual void remove_finished_record(const std::string& directory, wire::TrainingKey key) = 0;
-    [[nodiscard]] virtual std::optional<std::uint64_t> comparable_step(const std::string& directory,
-                                                                       wire::TrainingKey key) = 0;
     [[nodiscard]] virtual std::optional<OwnerClaim> claim(const std::string& directory, wire::TrainingKey key,
                                                           wire::LaunchId launch) = 0;
 

@@ -52,7 +52,7 @@ TrainingTracker::TrainingTracker(ChoiceRequest request, std::uint64_t generation
       record_{.description = recorded_description(request_.description),
               .profile = request_.call.profile,
               .origin = request_.origin} {
-    // Drop the notes of trainings whose round ended during the resume or on probation. Their choice is made again.
+    // Drop the notes of trainings whose round ended during the resume. Their choice is made again.
     std::erase_if(launch_,
                   [generation](const TrainingNote& note) { return !note.has_started && note.generation < generation; });
     request_.is_first_of_launch = launch_.empty();
@@ -185,7 +185,6 @@ void TrainingTracker::accept(const TrainingChoice& choice, const std::vector<Sto
                              wire::TrainingKey key) {
     lines_ = choice.lines;
     goes_back_ = choice.goes_back;
-    probation_ = choice.probation;
     // If the nodes have separate disks, a new training keeps the finished records. They are the only evidence that an
     // unfinished copy on a replaced node is out of date.
     if (!has_separate_disks_ || choice.continued != nullptr) {
@@ -338,7 +337,6 @@ void TrainingTracker::warn_of_passed_sibling() {
 void TrainingTracker::restrict(ResumeRules& rules) const {
     const TrainingHistory& history = record_.history;
     rules.exact_step = goes_back_ ? std::optional(request_.mode.step) : std::nullopt;
-    rules.at_most = probation_ ? probation_->step : rules.at_most;
     rules.abandoned_run = history.abandoned_run;
     rules.went_back_run = history.went_back_run;
     rules.went_back_to = history.went_back_to;
@@ -361,7 +359,7 @@ void TrainingTracker::on_resumed(const ResumeTask& task, std::uint64_t now) {
     if (!note_.was_over || request_.is_byte_interface) {
         history.used_at = now;
     }
-    note_.has_started = !probation_;
+    note_.has_started = true;
     has_resumed_ = has_effects_ = true;
     // A training of release 0.3.0 gets its record at once, without waiting for a snapshot, because the caller is about
     // to remove the description file that 0.3.0 used instead.
@@ -401,26 +399,6 @@ void TrainingTracker::on_variable(const std::string& name) {
         std::ranges::count(variables, name, &Variable::name) == 0) {
         variables.push_back({name, request_.digest_of_variable(name)});
     }
-}
-
-bool TrainingTracker::on_late_state(std::uint64_t digest) {
-    Origin& origin = record_.origin;
-    if (origin != Origin() && origin.late_state == 0 && !probation_) {
-        origin.late_state = digest;
-    }
-    return origin.late_state == digest;
-}
-
-void TrainingTracker::on_probation_passed() {
-    probation_.reset();
-    note_.has_started = has_effects_ = true;
-}
-
-TrainingRecord TrainingTracker::record_after_probation(wire::TrainingKey random, std::uint64_t now) const {
-    return {.description = record_.description,
-            .history = {.key = random, .launch = request_.launch, .used_at = now},
-            .profile = record_.profile,
-            .origin = {record_.origin.variables, request_.origin.fresh_state}};
 }
 
 void TrainingTracker::on_snapshot() {

@@ -94,10 +94,6 @@ public:
     void set_remarks(std::string remarks);
     // Reports an environment variable that the program has read after opening the training, but before its first step.
     void on_variable(const std::string& name);
-    // Reports a digest of the state that a trainer builds after the training was opened. Returns false if the record
-    // has another digest from the training's first start.
-    [[nodiscard]] bool on_late_state(std::uint64_t digest);
-    void on_probation_passed();
     void on_snapshot();
     void on_finish();
     void on_leave();
@@ -116,12 +112,6 @@ public:
     [[nodiscard]] const TrainingNote& note() const {
         return note_;
     }
-    [[nodiscard]] const std::optional<Probation>& probation() const {
-        return probation_;
-    }
-    // Returns the record to write after a failed probation. It describes a new training without snapshots that has this
-    // launch's environment variables, so that repeating the command starts that training instead of failing again.
-    [[nodiscard]] TrainingRecord record_after_probation(wire::TrainingKey random, std::uint64_t now) const;
     [[nodiscard]] bool is_new() const {
         return !is_restart_ && !note_.is_inherited;
     }
@@ -157,7 +147,6 @@ private:
     std::set<wire::TrainingKey> keys_in_directory_;
     std::vector<wire::TrainingKey> superseded_;
     std::vector<UserLine> lines_;
-    std::optional<Probation> probation_;
     bool is_restart_ = false;
     bool goes_back_ = false;
     bool is_of_release_0_3_ = false;

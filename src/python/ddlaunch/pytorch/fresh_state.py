@@ -1,8 +1,8 @@
 """Builds texts that describe a training's initial state, as the program has built it before any snapshot is loaded.
 
 The library compares these texts between launches, to learn whether a changed environment variable affects the training.
-Repeating steps after a resume cannot show that, because the resume overwrites the initial state. Unlike the texts of
-traits.py, these include values that may vary between runs. Only unseeded global generators are left out.
+Unlike the texts of traits.py, these include values that may vary between runs. Only unseeded global generators are left
+out.
 """
 from __future__ import annotations
 
@@ -33,13 +33,6 @@ def of_named_state(state: NamedState, loaders: list[Any]) -> str:
     tensors = [leaf.local for one in state.first_states for leaf in one.leaves.values()]
     pickles = [data for one in state.first_states for data in one.pickles.values()]
     return of_each_tensor(tensors) + _digest(pickles) + _of_loaders(loaders) + of_global_generators()
-
-
-def of_trainer(model: torch.nn.Module, optimizers: list[Any], schedulers: list[Any], loaders: list[Any]) -> str:
-    groups = [group for one in optimizers for group in getattr(one, "param_groups", ())]
-    settings = of_settings(*groups, *(getattr(one, "__dict__", None) for one in schedulers))
-    seed = min(torch.initial_seed(), _MAX_USUAL_SEED)
-    return f"{of_each_tensor([*model.parameters(), *model.buffers()])} {settings} {seed} {_of_loaders(loaders)}"
 
 
 def of_global_generators() -> str:

@@ -31,7 +31,6 @@ from ..._snapshots import Snapshot
 from .. import check
 from ..data import random_state
 from ..data.loader import Generators, Loader
-from ..fresh_state import of_trainer
 from ..state import NamedState
 from ..state.flattening import FlatState
 from ..state.holder import Section, Unsupported
@@ -142,11 +141,6 @@ class TrainerSession:
     def saved_weight(self, key: str) -> torch.Tensor | None:
         """Returns a CPU copy of the model's saved tensor `key`, or None if the snapshot has only its checksum."""
         return self._reader.read_tensor(self._snapshot, "model", key) if self._snapshot else None
-
-    def on_state_built(self, model: torch.nn.Module, optimizers: list[Any], schedulers: list[Any],
-                       loaders: list[Any]) -> None:
-        """Reports the freshly built state. Call this after the trainer has made its optimizers, and before any load."""
-        self._lifecycle.on_state_built(lambda: of_trainer(model, optimizers, schedulers, loaders))
 
     def attach(self, objects: dict[str, Any], owners: list[Any], unsupported: str | None = None) -> bool:
         """Registers the state that snapshots save, and returns whether snapshots are still active.

@@ -77,8 +77,6 @@ class Run:
     def _on_train_begin(self, plain: Method, args: Any, state: Any, control: Any, **named: Any) -> Any:
         trainer, training, told_step = self._trainer, self._training, state.global_step
         self._until_begun.close()
-        loader = trainer.callback_handler.train_dataloader
-        training.on_state_built(trainer.model, [trainer.optimizer], [trainer.lr_scheduler], [loader])
         # Load before the callbacks run, so that they see the right weights. If one of them replaces the optimizer,
         # load after them instead, since the saved state may fit only the new one.
         loads_first = not self._kept.get("has_other_optimizer")

@@ -66,10 +66,6 @@ class Hooks:
             for callback in callbacks_without_folder(trainer):
                 callback.dirpath = notes.get("folders", {}).get(callback.state_key, callback.dirpath)
 
-    def on_fit_start(self, trainer: Any, module: Any) -> None:
-        schedulers = [one.scheduler for one in trainer.lr_scheduler_configs]
-        self._training.on_state_built(module, trainer.optimizers, schedulers, [trainer.fit_loop._data_source.instance])
-
     def _run_stage(self, plain: Callable[[], Any]) -> Any:
         """Wraps trainer._run_stage(), which runs the training loop, to load the state before it and save it after.
 

@@ -85,7 +85,6 @@ class Run:
         call = checkpoints.describe(chunks)
         training = self._until_end.enter_context(contextlib.closing(TrainerSession(call, None)))
         self._holder = ShardedState(chunks, optimizer)
-        training.on_state_built(call.model, self._holder.inner_optimizers, [scheduler], [])
         if not training.attach({self._holder.name: self._holder}, [None]):
             return load()
         self._training, self._manager, self._device = training, Manager(training, self._holder), call.device
