@@ -216,6 +216,9 @@ void plan_resume_flags(Asked& asked, LaunchPlan& plan) {
         plan.fixed_environment.push_back({"DDLAUNCH_RESUME", resume, asked.origin(Flag::kResume)});
         plan.chooses_snapshot = true;
     }
+    if (asked.on(Flag::kAllowInexact)) {
+        plan.fixed_environment.push_back({"DDLAUNCH_ALLOW_INEXACT", "1", asked.origin(Flag::kAllowInexact)});
+    }
     if (asked.on(Flag::kStrict)) {
         plan.fixed_environment.push_back({"DDLAUNCH_STRICT", "1", asked.origin(Flag::kStrict)});
     }

@@ -269,8 +269,9 @@ SnapshotService::Callbacks Driver::snapshot_callbacks() {
                 perform(core::Say{level, message});
             },
             [this](const core::SnapshotKeeper::Warning& warning) { warn_of_state(warning); },
-            [this](const core::SnapshotNeeds& needs) {
-                happened(needs);
+            [this](const core::SnapshotNeeds& needs) { happened(needs); },
+            [this](const wire::JobNote& note) {
+                happened(core::RestartRequested{printable(note.text), note.generation});
             }};
 }
 

@@ -84,7 +84,7 @@ DDL_FIELDS(FollowLeader, term, leader)
 DDL_FIELDS(MayLeadUntil, until)
 DDL_FIELDS(LeadLost, why, lapsed)
 DDL_FIELDS(Resized, nodes)
-DDL_FIELDS(RestartRequested, why)
+DDL_FIELDS(RestartRequested, why, by_worker_of)
 DDL_FIELDS(SnapshotNeeds, takes_snapshots, world_size, nodes, cause, has_own_checkpoint)
 DDL_FIELDS(HangVerdict, state, idle_for, ranks, have_exited, summary, outlook, places, digest, silent_for,
            section_limit, lacks_answers)

@@ -61,7 +61,11 @@ std::vector<CoordinatorEffect> Coordinator::step(const CoordinatorEvent& event, 
         on_resized(resized->nodes);
     } else if (const auto* restart = std::get_if<RestartRequested>(&event)) {
         if (auto* round = in<Running>()) {
-            round->restart.request(job_, round->checkpoint, restart->why, round->standstill.status(now));
+            if (!restart->by_worker_of) {
+                round->restart.request(job_, round->checkpoint, restart->why, round->standstill.status(now));
+            } else if (*restart->by_worker_of == job_.generation.number()) {
+                round->restart.request_at_once(now, restart->why);
+            }
             advance();
         }
     } else if (const auto* needs = std::get_if<SnapshotNeeds>(&event)) {

@@ -66,9 +66,11 @@ struct PeerGone {
 struct Resized {
     int nodes = 0;
 };
-// The user has run `ddlaunch restart`.
+// The user has run `ddlaunch restart`, or a worker has asked for a restart (wire/free_restart.hpp).
 struct RestartRequested {
     std::string why;
+    // If a worker has asked, this is the generation of its round, which ends without a snapshot.
+    std::optional<std::uint64_t> by_worker_of{};
 };
 // The result of examining the job for a hang. An examination follows either an ExamineJob effect, or a report from the
 // node that watches for hangs (the witness) that its workers have stopped working.

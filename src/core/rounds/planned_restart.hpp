@@ -8,6 +8,7 @@
 
 #include <optional>
 #include <string>
+#include <utility>
 
 #include "core/rounds/checkpoint.hpp"
 #include "wire/job_status.hpp"
@@ -17,6 +18,11 @@ namespace ddl::core {
 class PlannedRestart {
 public:
     void request(Job& job, Checkpoint& checkpoint, std::string why, const std::optional<wire::Standstill>& standstill);
+    // Ends the round without a snapshot, as a worker may ask.
+    void request_at_once(Instant now, std::string why) {
+        limit_ = now;
+        why_ = std::move(why);
+    }
     void on_report(Job& job, Checkpoint& checkpoint, const wire::StepReport& report);
 
     // Returns the reason if the round is to end now.

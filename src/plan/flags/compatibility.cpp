@@ -14,7 +14,7 @@ namespace ddl::plan {
 
 namespace {
 
-constexpr std::array<VariableNote, 31> kGiven = {{
+constexpr std::array<VariableNote, 32> kGiven = {{
     {"RANK, WORLD_SIZE", "the worker's rank and the number of workers in the job"},
     {"LOCAL_RANK, LOCAL_WORLD_SIZE",
      "the worker's rank within its node (0 with --virtual-local-rank), and that node's number of workers"},
@@ -48,6 +48,7 @@ constexpr std::array<VariableNote, 31> kGiven = {{
     {"DDLAUNCH_LONE_WORKER", "with --snapshots, 1 for the only process of Accelerate's line, which gets no RANK"},
     {"PYTHONPATH, LD_PRELOAD", "extended by --snapshots, so that each Python loads the import hook"},
     {"DDLAUNCH_RESUME", "the value of --resume, for the library, unless it is auto"},
+    {"DDLAUNCH_ALLOW_INEXACT", "1 with --allow-inexact, for the library"},
     {"DDLAUNCH_STRICT", "1 with --strict, for the library"},
     {"DDLAUNCH_LOCAL_ADDR", "the value of --local-addr, so that the library copies states over that network"},
     {"DDLAUNCH_AGENT_SOCKET", "the socket through which ddlaunch's C++ and Python library reaches the launcher"},

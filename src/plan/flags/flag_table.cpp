@@ -128,6 +128,8 @@ constexpr FlagInfo kRows[] = {
      "Take snapshots of an unchanged Hugging Face Trainer, Lightning or Megatron-LM"},
     {Flag::kResume, "resume", '\0', "auto|never|latest|STEP", kEnd, kUsed, kOurs,
      "Which snapshot to start from; auto: the newest, if nothing has changed [auto]"},
+    {Flag::kAllowInexact, "allow-inexact", '\0', "", kEnd, kUsed, kOurs,
+     "Only warn if a training cannot resume, or has resumed wrongly"},
     {Flag::kCrashStacks, "crash-stacks", '\0', "auto|trace|off", kEnd, kUsed, kOurs,
      "Report where native code crashed; trace: in any process, by ptrace [auto]"},
     {Flag::kByName, "hang-timeout", '\0', "DURATION|auto", kEnd, kUsed, kOurs,
@@ -289,7 +291,7 @@ constexpr auto kInFullOnly =
                                      "shrink-on-sick-node", "same-error-limit", "node-check",
                                      "on-node-excluded",    "on-job-end",       "hook-timeout",
                                      "crash-stacks",        "teardown-timeout", "resume",
-                                     "snapshots",           "gpus-per-worker"});
+                                     "snapshots",           "gpus-per-worker",  "allow-inexact"});
 
 constexpr auto kTable = [] {
     auto table = std::to_array(kRows);

@@ -67,6 +67,7 @@ enum class Flag : std::uint8_t {
     kSignalRanksOnly,
     kKeepChildren,
     kResume,
+    kAllowInexact,
     kCrashStacks,
     kExitCode,
     kLogDir,

@@ -10,6 +10,7 @@
 #include "wire/agent_facts.hpp"
 #include "wire/checkpoint_mark.hpp"
 #include "wire/fault_history.hpp"
+#include "wire/free_restart.hpp"
 #include "wire/release.hpp"
 #include "wire/size_note.hpp"
 #include "wire/spare_notes.hpp"
@@ -35,14 +36,14 @@ std::int64_t note_time_ms() {
 }  // namespace
 
 NoteRelay::NoteRelay(net::Loop& loop, std::string host, core::JobMemory& memory, Send send,
-                     std::function<bool()> follows, Say say, NeedsChanged needs_changed, SparesCalled spares_called)
+                     std::function<bool()> follows, Say say, NeedsChanged needs_changed, WorkerAsked worker_asked)
     : history_(std::move(host)),
       memory_(memory),
       send_(std::move(send)),
       follows_(std::move(follows)),
       say_(std::move(say)),
       needs_changed_(std::move(needs_changed)),
-      spares_called_(std::move(spares_called)),
+      worker_asked_(std::move(worker_asked)),
       mark_pause_(loop) {
 }
 
@@ -193,9 +194,9 @@ std::vector<UserMessage> NoteRelay::unseen_differences() const {
 void NoteRelay::act_on(const std::vector<wire::JobNote>& news) {
     for (const wire::JobNote& note : news) {
         history_.on_note(note, note_time_ms());
-    }
-    if (const auto call = std::ranges::find(news, wire::kSpareCallKey, &wire::JobNote::key); call != news.end()) {
-        spares_called_(*call);
+        if (note.key == wire::kSpareCallKey || note.key.starts_with(wire::kFreeRestartPrefix)) {
+            worker_asked_(note);
+        }
     }
     if (std::ranges::any_of(news, [](const auto& note) { return note.key.starts_with(wire::kSizeNotePrefix); })) {
         update_needs();

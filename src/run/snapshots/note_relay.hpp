@@ -28,11 +28,12 @@ public:
     using Send = std::function<void(core::Party, control::Message)>;
     using Say = std::function<void(LogLevel, const UserMessage&)>;
     using NeedsChanged = std::function<void(const core::SnapshotNeeds&)>;
-    using SparesCalled = std::function<void(const wire::JobNote&)>;
+    // Receives each new note by which a worker asks the agents to act: a call for spares, or a request for a restart.
+    using WorkerAsked = std::function<void(const wire::JobNote&)>;
 
     // `follows` returns whether another node is the coordinator.
     NoteRelay(net::Loop& loop, std::string host, core::JobMemory& memory, Send send, std::function<bool()> follows,
-              Say say, NeedsChanged needs_changed, SparesCalled spares_called);
+              Say say, NeedsChanged needs_changed, WorkerAsked worker_asked);
 
     // Handles a worker's request, given without its leading magic bytes. Returns the encoded answer, or an empty string
     // if the request is malformed.
@@ -82,7 +83,7 @@ private:
     std::function<bool()> follows_;
     Say say_;
     NeedsChanged needs_changed_;
-    SparesCalled spares_called_;
+    WorkerAsked worker_asked_;
     core::SnapshotNeeds needs_;
     bool has_warned_ = false;
     wire::JobNote fault_history_;

@@ -57,7 +57,10 @@ SnapshotService::SnapshotService(Children& children, const plan::LaunchPlan& pla
       memory_timer_(children.loop()),
       wait_timer_(children.loop()),
       notes_(children.loop(), plan.node_name, job_memory_, callbacks_.send, callbacks_.follows, callbacks_.say,
-             callbacks_.needs_changed, [this](const wire::JobNote& call) { on_spares_called(call); }),
+             callbacks_.needs_changed,
+             [this](const wire::JobNote& note) {
+                 note.key == wire::kSpareCallKey ? on_spares_called(note) : callbacks_.restart(note);
+             }),
       spare_(children, plan, [this](const wire::JobNote& note) { notes_.put(note); }) {
 }
 

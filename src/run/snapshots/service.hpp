@@ -35,6 +35,8 @@ public:
         NoteRelay::Say say;
         std::function<void(const core::SnapshotKeeper::Warning&)> warn;
         NoteRelay::NeedsChanged needs_changed;
+        // Passes on a worker's request to end its round (wire/free_restart.hpp).
+        std::function<void(const wire::JobNote&)> restart;
     };
 
     SnapshotService(Children& children, const plan::LaunchPlan& plan, core::SeriesTable::Settings settings,

@@ -10,6 +10,7 @@
 #include "state/api/native_program.hpp"
 #include "state/api/state_loader.hpp"
 #include "state/api/state_writer.hpp"
+#include "state/engine/refusal.hpp"
 #include "state/format/checksum.hpp"
 #include "worker/rounds.hpp"
 
@@ -176,6 +177,7 @@ void Training::step_done() {
     }
     state.training->on_step();
     ++state.step;
+    state::count_first_step();
     state.observed_in_last_step = std::exchange(state.observed_in_step, 0);
     state.reach(state::SamplePoint::kStep);
     state.training->allow_stop();

@@ -47,6 +47,17 @@ TEST_F(RestartCommand, RehearsesAndUsesUpNoRestart) {
     EXPECT_EQ(job_.sent<wire::Assignment>(1).restart_count, 0);
 }
 
+TEST_F(RestartCommand, AWorkerEndsOnlyItsOwnRoundAndUsesUpNoRestart) {
+    job_.step(RestartRequested{"late", Generation{0, 7}.number()});
+    EXPECT_FALSE(stops());
+    job_.step(RestartRequested{"asked", Generation{0, 1}.number()});
+    ASSERT_TRUE(stops());
+    job_.say(1, CoordinatorHarness::failed(1, 1));
+    job_.say(0, CoordinatorHarness::ready(0, 1));
+    job_.say(1, CoordinatorHarness::ready(1, 1));
+    EXPECT_EQ(job_.sent<wire::Assignment>(1).restart_count, 0);
+}
+
 TEST_F(RestartCommand, WaitsForSlowStepsButNotForEver) {
     const Instant began = job_.now();
     request();

@@ -77,6 +77,7 @@ class ResumeCheck:
         self._dtypes: list[Any] = []  # The dtypes of the tensors in _listed, in the same order.
         self._next_point: Point | None = None  # The point that the next between_steps() reports to the library.
         self._is_concluded = self._has_observed = False
+        self._is_in_first_steps = True  # Whether the library still counts the launch's first steps.
         # The number of further steps that the library may want to sample. Steps are not reported while it is 0.
         self._steps_left = 0
         self._updates = 0  # The number of optimizer updates so far in the current step.
@@ -102,6 +103,10 @@ class ResumeCheck:
         """Records `clause` as a reason why the resume cannot be reported as exact."""
         library.ddl_check_doubt(self._snapshots._handle, _encoded(clause))
 
+    def lose(self, clause: str) -> None:
+        """Records that the resume has certainly lost state that the training changes, such as a module or a loader."""
+        self.doubt(clause)
+
     def suggest_cause(self, clause: str) -> None:
         """Records `clause` as a likely cause, to be printed if the repeated steps differ from the original run.
 
@@ -118,6 +123,7 @@ class ResumeCheck:
             self._steps_left = CHECKED_STEPS
             self._reach(point)
         elif point is Point.STEP:
+            self._is_in_first_steps = self._is_in_first_steps and bool(library.ddl_count_first_step())
             self._last_update = min(updates, self._last_update or updates)
             if self._steps_left:
                 self._observe_step()
