@@ -17,7 +17,6 @@ JobMemory::Verdict JobMemory::admit(std::uint64_t launch, Sender sender) {
         return Verdict::kSameLaunch;
     }
     if (sender == Sender::kNode && (is_settled_ || launch < launch_)) {
-        has_met_other_launch_ = true;
         return Verdict::kOtherLaunch;
     }
     replace_launch(launch);
@@ -45,7 +44,6 @@ bool JobMemory::on_round_opened(std::uint64_t generation, std::uint64_t fresh_la
 void JobMemory::replace_launch(std::uint64_t launch) {
     notes_ = {};
     launch_ = launch;
-    has_met_other_launch_ = true;
 }
 
 }  // namespace ddl::core

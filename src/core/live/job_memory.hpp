@@ -33,11 +33,6 @@ public:
     [[nodiscard]] std::uint64_t launch() const {
         return launch_;
     }
-    // Whether this agent has met a second launch id. If so, some node may still remember the other launch, and must be
-    // sent the current id even if there is no note to send.
-    [[nodiscard]] bool has_met_other_launch() const {
-        return has_met_other_launch_;
-    }
     [[nodiscard]] JobNotes& notes() {
         return notes_;
     }
@@ -51,7 +46,6 @@ private:
     // Whether the launch id is final, because a round has opened here or a coordinator has named the id. Messages from
     // ordinary nodes can then no longer change it.
     bool is_settled_ = false;
-    bool has_met_other_launch_ = false;
 };
 
 }  // namespace ddl::core

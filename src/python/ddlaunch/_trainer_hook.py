@@ -16,6 +16,10 @@ from importlib.machinery import ModuleSpec
 from importlib.util import find_spec, spec_from_file_location
 from typing import Any
 
+from ._after_import import after_import
+from ._notes import PUT, WARN, ask_agent
+from ._seed import note_draws
+
 # Maps each module that defines a class Trainer to the name of the method that runs the training.
 _METHODS = {"transformers.trainer": "train", "lightning.pytorch.trainer.trainer": "fit",
             "pytorch_lightning.trainer.trainer": "fit"}
@@ -26,55 +30,21 @@ _MONITOR = f"{_RESILIENCY}.fault_tolerance.rank_monitor_client"
 # to "only", so that the trainers are left alone.
 _PATCHED = {_MONITOR} if os.environ.get("DDLAUNCH_FT_CLIENT") == "only" else {_MONITOR, _MEGATRON, *_METHODS}
 _HOOK_VARIABLE = "DDLAUNCH_HOOK"
-_WARN, _PUT = 1, 2  # These values must match NoteRequest::Action in wire/job_note.hpp.
 _TRAINER_NOTE = "trainer"  # This key must equal kTrainerNote in core/agent/flag_wait.hpp.
-_AGENT_TIMEOUT_SECONDS = 5
 
 
-class _Finder:
-    """An import finder that arranges for the modules in _PATCHED to be patched right after they are loaded.
-
-    It wraps a method of the module's usual loader, since a new loader would confuse the preloader and other hooks.
-    """
-
-    def __init__(self) -> None:
-        # The modules that are being searched for. find_spec() asks all finders, including itself, and must not recurse.
-        self._searched: set[str] = set()
+class _PackageFinder:
+    """Loads ddlaunch from this file's folder, since this Python may lack the package or have another release of it."""
 
     def find_spec(self, name: str, path: Any = None, target: Any = None) -> ModuleSpec | None:
-        # Load ddlaunch from this file's folder, since this Python may lack the package or have another release of it.
-        if name == __package__:
-            return spec_from_file_location(name, os.path.join(os.path.dirname(__file__), "__init__.py"))
-        if name not in _PATCHED or name in self._searched:
+        if name != __package__:
             return None
-        self._searched.add(name)
-        try:
-            specs = (finder.find_spec(name, path, target) for finder in sys.meta_path if hasattr(finder, "find_spec"))
-            spec = next(filter(None, specs), None)
-        finally:
-            self._searched.remove(name)
-        if spec:
-            # If the loader cannot be wrapped, the import goes on, and the agent later reports that no trainer was seen.
-            with contextlib.suppress(AttributeError):
-                _wrap_after_loading(spec.loader)
-        return spec
+        return spec_from_file_location(name, os.path.join(os.path.dirname(__file__), "__init__.py"))
 
 
 def install() -> None:
-    sys.meta_path.insert(0, _Finder())
-    for name in _PATCHED & sys.modules.keys():  # a .pth file may have imported a trainer before this hook
-        _patch(sys.modules[name])
-
-
-def _wrap_after_loading(loader: Any) -> None:
-    plain = loader.exec_module
-
-    def exec_module(module: Any) -> None:
-        plain(module)
-        if module.__name__ in _PATCHED:  # One loader may serve many modules, as that of a zip archive does.
-            _patch(module)
-
-    loader.exec_module = exec_module
+    sys.meta_path.insert(0, _PackageFinder())
+    after_import(_PATCHED, lambda name: _patch(sys.modules[name]))
 
 
 def _patch(module: Any) -> None:
@@ -99,6 +69,18 @@ def _wrap_trainer(module: Any) -> None:
             return entry.run(framework, plain, self, args, kwargs) if entry else plain(self, *args, **kwargs)
 
     setattr(module.Trainer, method, with_snapshots)
+    # Hugging Face's Trainer calls one of these when it is created, which hides what the script has drawn until then.
+    for name in {"set_seed", "enable_full_determinism"} & vars(module).keys():
+        setattr(module, name, _noting_draws(getattr(module, name)))
+
+
+def _noting_draws(set_seed: Any) -> Any:
+    @functools.wraps(set_seed)
+    def noting(*args: Any, **kwargs: Any) -> Any:
+        note_draws()
+        return set_seed(*args, **kwargs)
+
+    return noting
 
 
 def _wrap_megatron(module: Any) -> None:
@@ -172,11 +154,11 @@ def _load_entry() -> Any:
 
     If this Python cannot import that module, it warns and returns None.
     """
-    _tell_agent(_PUT, key=_TRAINER_NOTE)
+    _tell_agent(PUT, key=_TRAINER_NOTE)
     try:
         from .pytorch.trainers import entry
     except Exception as error:
-        _tell_agent(_WARN, text=f"snapshots: none are taken, because {sys.executable} cannot load ddlaunch: {error}")
+        _tell_agent(WARN, text=f"snapshots: none are taken, because {sys.executable} cannot load ddlaunch: {error}")
         return None
     return entry
 
@@ -196,25 +178,5 @@ def _no_hook_in_children() -> Iterator[None]:
 
 
 def _tell_agent(action: int, key: str = "", text: str = "") -> None:
-    """Sends a NoteRequest message to the agent. Does nothing on ranks other than 0.
-
-    The message is encoded here, because it may have to report that the C library cannot be loaded.
-    """
-    import socket
-    import struct
-
-    if os.environ.get("RANK", "0") != "0":
-        return
-    request = b"DDLNOTE1" + struct.pack("<Q", action)
-    for field in (key.encode(), text.encode(errors="replace")[:1000]):
-        request += struct.pack("<Q", len(field)) + field
-    # These are the note's generation and sequence number, and the length of its remedy, which are all left at 0.
-    request += struct.pack("<QQQ", 0, 0, 0)
-    path = os.environ.get("DDLAUNCH_AGENT_SOCKET", "")
-    for address in (path, "\0" + path) if path else ():
-        with contextlib.suppress(OSError), socket.socket(socket.AF_UNIX) as agent:
-            agent.settimeout(_AGENT_TIMEOUT_SECONDS)
-            agent.connect(address)
-            agent.sendall(request)
-            agent.recv(64)
-            return
+    if os.environ.get("RANK", "0") == "0":
+        ask_agent(action, key, text)

@@ -6,6 +6,7 @@ value, such as a random seed. docs/reference/preloading.md lists the effects tha
 from __future__ import annotations
 
 import os
+import sys
 import time
 
 from . import TYPE_CHECKING, namespace
@@ -15,6 +16,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from typing import Any
 
+# This module gives the generators of a training their seeds. In a fork it must follow all other renewals.
+SEED_MODULE = "ddlaunch._seed"
 WITH_SESSION = ("transformers.utils.hub", "diffusers.utils.hub_utils")
 WITH_AUTHENTICATION = ("multiprocessing.process", "multiprocess.process")
 
@@ -54,8 +57,8 @@ def ignores_variable(module: str, name: bytes) -> bool:
 
 def renew_numpy(module: Any) -> None:
     was_seeded = module._rand._bit_generator._seed_seq is None
-    if not was_seeded:
-        module.seed()
+    if not was_seeded:  # Unlike seed(), this leaves the generator marked as unseeded.
+        module.set_state(module.RandomState().get_state())
 
 
 def renew_torch(module: Any) -> None:
@@ -75,6 +78,7 @@ RENEWALS: dict[str, Callable[[Any], None]] = {
     "numpy.random.mtrand": renew_numpy,
     "torch": renew_torch,
     "logging": renew_logging,
+    SEED_MODULE: lambda module: module.start(),
     "threading": lambda module: setattr(module.main_thread(), "_native_id", os.getpid()),
     **dict.fromkeys(WITH_SESSION, lambda module: setattr(module, "SESSION_ID", os.urandom(16).hex())),
     **dict.fromkeys(WITH_AUTHENTICATION, lambda module: setattr(module.current_process(), "authkey", os.urandom(32))),
@@ -87,6 +91,9 @@ def renew(name: str, module: Any) -> None:
     Errors are ignored, since another release of the package may lack the attribute that is renewed.
     """
     try:
-        RENEWALS[name](module)
+        if name in RENEWALS:
+            RENEWALS[name](module)
+        if SEED_MODULE in sys.modules:
+            sys.modules[SEED_MODULE].on_import(name)
     except (AttributeError, ValueError):
         return

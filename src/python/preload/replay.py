@@ -73,8 +73,7 @@ class Replay:
                 self.handlers[event[0]](*event[1:])
             elif sys.modules.get(event, MISSING) is not self.objects.get(event, MISSING):
                 self.need(event)
-        if name in packages.RENEWALS:
-            packages.renew(name, self.objects[name])
+        packages.renew(name, self.objects[name])
         # Move the module to the end, since Python orders sys.modules by the time at which each import finishes.
         sys.modules[name] = sys.modules.pop(name)
 

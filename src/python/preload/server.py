@@ -43,6 +43,7 @@ from . import (
     inputs,
     leave,
     namespace,
+    packages,
     read,
     reason,
     record,
@@ -61,6 +62,7 @@ FORK, ROUND = b"fork", b"round"
 # At most this many workers are forked in one batch. None answers until the batch is complete, and the agent does not
 # wait long for an answer.
 FORKS_AT_ONCE = 16
+PRELOADING = "ddlaunch_is_preloading"  # This attribute of `sys` tells ddlaunch/_seed.py that it is not in a worker.
 SLOW_STAT_SECONDS = 0.0001
 STAT_THREADS = 32
 
@@ -321,6 +323,9 @@ class Server:
                     file.write(text)
             except OSError:
                 continue
+        del vars(sys)[PRELOADING]
+        if packages.SEED_MODULE in sys.modules:
+            packages.renew(packages.SEED_MODULE, sys.modules[packages.SEED_MODULE])
         if self.replay:
             self.replay.install()
             if rank < self.settings.observers:
@@ -333,6 +338,7 @@ def main(folder: str, role: str) -> None:
     try:
         os.set_inheritable(int(control), False)
         del os.environ[PADDING]
+        vars(sys)[PRELOADING] = True
         settings = Settings(folder)
         for name in settings.varying:
             if name != inputs.ARGUMENTS:

@@ -164,7 +164,7 @@ class Origin:
         for generator in self.library.watch.unseeded:
             generator.seed()
         # Renew the modules that are visible now. replay.py renews the others when the program imports them.
-        for name in packages.RENEWALS.keys() & sys.modules.keys():
+        for name in packages.RENEWALS.keys() & sys.modules.keys() - {packages.SEED_MODULE}:
             packages.renew(name, sys.modules[name])
         for folder in [folder for folder, finder in sys.path_importer_cache.items() if finder is None]:
             del sys.path_importer_cache[folder]  # Forget that this folder was missing, since it may exist by now.

@@ -12,6 +12,7 @@
 #include "wire/fault_history.hpp"
 #include "wire/free_restart.hpp"
 #include "wire/release.hpp"
+#include "wire/seed_notes.hpp"
 #include "wire/size_note.hpp"
 #include "wire/spare_notes.hpp"
 #include "wire/worker_key.hpp"
@@ -78,7 +79,10 @@ std::string NoteRelay::on_request(std::string_view request) {
 }
 
 // Some notes are this agent's own, and are not among those that the agents share.
-std::vector<wire::JobNote> NoteRelay::list(std::string_view prefix) const {
+std::vector<wire::JobNote> NoteRelay::list(std::string_view prefix) {
+    if (prefix.starts_with(wire::kSeedRequestPrefix)) {
+        return {{std::string(prefix), seeds_.deal(prefix, memory_)}};
+    }
     if (prefix == wire::kFaultHistoryKey) {
         return {fault_history_};
     }
@@ -129,6 +133,7 @@ void NoteRelay::on_notes(core::Party from, std::string_view encoded) {
 
 void NoteRelay::on_round(const wire::Assignment& round) {
     history_.begin_round(round.generation.number(), round.round());
+    seeds_.begin_round(round.generation.number());
     const wire::JobAccount account =
         round.record ? round.record->account : wire::JobAccount{.failures = round.restart_count};
     const wire::FaultHistory history{static_cast<std::uint64_t>(account.total / std::chrono::seconds(1)),
@@ -147,7 +152,7 @@ void NoteRelay::on_node_ready(PeerId node) {
     if (!nodes_.insert(node).second) {
         return;
     }
-    if (memory_.has_met_other_launch()) {
+    if (memory_.launch() != 0) {
         tell_launch({core::Party::Way::kPort, node});
     }
     tell({core::Party::Way::kPort, node}, memory_.notes().with_prefix(""));
@@ -159,10 +164,14 @@ void NoteRelay::on_node_gone(PeerId node) {
 
 void NoteRelay::on_launch_replaced() {
     history_.forget_events();
+    tell_launch_to_nodes();
+    update_needs();
+}
+
+void NoteRelay::tell_launch_to_nodes() {
     for (const PeerId node : nodes_) {
         tell_launch({core::Party::Way::kPort, node});
     }
-    update_needs();
 }
 
 std::vector<wire::ResumeNote> NoteRelay::resumes(std::uint64_t first_generation) const {

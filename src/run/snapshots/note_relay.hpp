@@ -16,6 +16,7 @@
 #include "base/message.hpp"
 #include "core/live/envelope.hpp"
 #include "core/live/job_memory.hpp"
+#include "core/live/seeds.hpp"
 #include "core/live/state_history.hpp"
 #include "net/loop.hpp"
 #include "net/timer.hpp"
@@ -52,6 +53,8 @@ public:
     void on_node_gone(PeerId node);
     // Call this after the JobMemory has been cleared because this agent now belongs to a different launch of the job.
     void on_launch_replaced();
+    // The coordinator calls this when it has chosen the launch's id, which each agent needs before its workers start.
+    void tell_launch_to_nodes();
 
     // Returns the job's resumes from `first_generation` on, earliest first.
     [[nodiscard]] std::vector<wire::ResumeNote> resumes(std::uint64_t first_generation = 0) const;
@@ -68,7 +71,7 @@ public:
     }
 
 private:
-    [[nodiscard]] std::vector<wire::JobNote> list(std::string_view prefix) const;
+    [[nodiscard]] std::vector<wire::JobNote> list(std::string_view prefix);
     void act_on(const std::vector<wire::JobNote>& news);
     void update_needs();
     void tell_launch(core::Party to);
@@ -78,6 +81,7 @@ private:
     void tell(core::Party to, const std::vector<wire::JobNote>& notes);
 
     core::StateHistory history_;
+    core::Seeds seeds_;
     core::JobMemory& memory_;
     Send send_;
     std::function<bool()> follows_;

@@ -154,9 +154,13 @@ void SnapshotService::on_notes(core::Party from, const control::Notes& notes) {
 }
 
 void SnapshotService::on_round_opened(Generation round) {
-    const auto microseconds = os::wall_now().time_since_epoch() / std::chrono::microseconds(1);
-    if (job_memory_.on_round_opened(round.number(), static_cast<std::uint64_t>(microseconds))) {
+    // The id also makes the launch's seeds, so it must differ between the tasks of an array that start together.
+    const auto nanoseconds = os::wall_now().time_since_epoch() / std::chrono::nanoseconds(1);
+    const bool had_id = job_memory_.launch() != 0;
+    if (job_memory_.on_round_opened(round.number(), static_cast<std::uint64_t>(nanoseconds))) {
         on_launch_replaced();
+    } else if (!had_id) {
+        notes_.tell_launch_to_nodes();
     }
 }
 

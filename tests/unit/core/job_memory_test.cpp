@@ -44,7 +44,6 @@ TEST(JobMemory, ASpareThatJoinsAnotherLaunchForgetsItsOwn) {
         join(spare, coordinator);
         EXPECT_EQ(contents_of(coordinator), "20/20");
         EXPECT_EQ(contents_of(spare), "20/20");
-        EXPECT_TRUE(coordinator.has_met_other_launch());
     }
 }
 
@@ -101,7 +100,6 @@ TEST(JobMemory, RestartsAndAgentsWithoutAnIdKeepTheLaunch) {
     EXPECT_EQ(coordinator.admit(0, JobMemory::Sender::kNode), JobMemory::Verdict::kSameLaunch);
     EXPECT_EQ(coordinator.admit(0, JobMemory::Sender::kCoordinator), JobMemory::Verdict::kSameLaunch);
     EXPECT_EQ(contents_of(coordinator), "10/10");
-    EXPECT_FALSE(coordinator.has_met_other_launch());
 }
 
 }  // namespace

@@ -19,7 +19,7 @@ try:
         from importlib.util import module_from_spec, spec_from_file_location
 
         # The package loads only when a trainer is called, but has to know which settings were read until then.
-        for name in ("_program_files", "_program_variables", "_trainer_hook"):
+        for name in ("_program_files", "_program_variables", "_after_import", "_notes", "_seed", "_trainer_hook"):
             spec = spec_from_file_location("ddlaunch." + name, os.path.join(os.path.dirname(FOLDER), name + ".py"))
             if spec and spec.loader and spec.name not in sys.modules:
                 sys.modules[spec.name] = module_from_spec(spec)

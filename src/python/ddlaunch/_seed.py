@@ -1,0 +1,178 @@
+"""Starts the global generators that a script has not seeded from a number that its training keeps.
+
+So a script that shuffles or splits its data without a seed gets the same data when it resumes. The agent gives each
+process a new random number, until on_training() has asked it to repeat this round's numbers (core/live/seeds.hpp). A
+program without a training therefore draws other values after each restart, as it does without this module.
+
+_hook/sitecustomize.py loads this module without the rest of the package. Otherwise it loads with the package, when the
+script may have seeded or used a generator already. Such a generator is left alone.
+"""
+from __future__ import annotations
+
+import os
+import sys
+from collections.abc import Callable
+from typing import Any
+
+from ._after_import import after_import
+from ._notes import LIST, PUT, ask_agent
+
+_BASE_NOTE, _REQUEST_PREFIX = "seed-base", "seed-of/"  # These keys must equal those in wire/seed_notes.hpp.
+_MASK_32, _MASK_64 = (1 << 32) - 1, (1 << 64) - 1
+_TWISTER_WORDS = 624  # All three generators are Mersenne Twisters.
+_TWISTER_FIRST_WORD = 1 << 31  # A twister that was seeded from an array begins with this word.
+
+
+class _ProcessSeed:
+    """The seed of this process, and what the script has done with the generators that began from it."""
+
+    def __init__(self, base: int, offset: int, rank: int) -> None:
+        self.base, self.offset, self.rank = base, offset, rank
+        self.value = (base + offset) & _MASK_64
+        self.pid = os.getpid()
+        self.has_drawn = False
+        self.has_training = False
+        # For each module whose generator has been started, this function says whether the script has drawn from it. It
+        # returns False once the script has seeded that generator itself.
+        self.draw_tests: dict[str, Callable[[], bool]] = {}
+        self.entropy_requests = 0
+
+    def of_rank(self) -> int:
+        """PyTorch uses only the low 32 bits of a seed. The factors are odd, so these bits differ between all ranks."""
+        return (self.value * 0x9E3779B97F4A7C15 + self.rank * 0xD1B54A32D192ED03) & _MASK_64
+
+
+_seed: _ProcessSeed | None = None
+
+
+def start() -> None:
+    """Asks the agent for this process's seed. The preloader does not ask, and has each fork call this instead."""
+    global _seed
+    if _seed or hasattr(sys, "ddlaunch_is_preloading"):
+        return
+    rank = os.environ.get("RANK", "0")
+    program = os.path.basename(sys.argv[0]) if getattr(sys, "argv", None) else ""
+    if rank.isdigit() and (answer := ask_agent(LIST, f"{_REQUEST_PREFIX}{rank}/{program}")):
+        base, offset = map(int, answer.split())
+        _seed = _ProcessSeed(base, offset, int(rank))
+        after_import(_STARTERS, on_import)
+
+
+def on_import(name: str) -> None:
+    """Starts the generator of the module `name`, if it has one. A forked child of the script gets no seed."""
+    if _seed and name in _STARTERS and name not in _seed.draw_tests and _seed.pid == os.getpid():
+        try:
+            _seed.draw_tests[name] = _STARTERS[name](sys.modules[name], _seed) or bool
+        except (AttributeError, TypeError):  # The program has a module of its own with this name.
+            return
+
+
+def note_draws() -> None:
+    """Looks whether the script has drawn unseeded numbers. Call this before a framework seeds the generators."""
+    if _seed:
+        _seed.has_drawn = _seed.has_drawn or any(test() for test in _seed.draw_tests.values())
+
+
+def on_training() -> str:
+    """Has later rounds repeat this round's seeds, and returns the text for parse_process_seed() in the library."""
+    if not _seed:
+        return ""
+    note_draws()
+    _seed.has_training = True
+    if os.environ.get("RANK", "0") == "0":
+        ask_agent(PUT, _BASE_NOTE, str(_seed.base))
+    return f"{_seed.value} {_seed.offset} {int(_seed.has_drawn)}"
+
+
+def _start_random(random: Any, seed: _ProcessSeed) -> Callable[[], bool] | None:
+    if not _is_seeded_by_system(random.getstate()[1]):
+        return None
+    random.seed(seed.of_rank())
+    # gauss() keeps a second value for its next call. That value serves as a mark, since seed() removes it.
+    random.gauss(0, 1)
+    first = random.getstate()
+    return lambda: random.getstate()[2] == first[2] and random.getstate() != first
+
+
+def _is_seeded_by_system(state: tuple[int, ...]) -> bool:
+    """Returns whether Python's generator is unused, and has been seeded with random bytes from the system.
+
+    Python keeps no note of that, but the twister's seeding can be undone. It mixes an array into the state, and repeats
+    the array until it has 624 words. Only the system's array is so long that its words do not recur.
+    """
+    def mixed(word: int, factor: int) -> int:
+        return (word ^ (word >> 30)) * factor & _MASK_32
+
+    if state[0] != _TWISTER_FIRST_WORD or state[-1] != _TWISTER_WORDS:
+        return False
+    unseeded, before, array = 19650218, 0, set()
+    for index in range(1, _TWISTER_WORDS):
+        unseeded = (mixed(unseeded, 1812433253) + index) & _MASK_32
+        after_first_pass = ((state[index] + index) & _MASK_32) ^ mixed(state[index - 1], 1566083941)
+        array.add((after_first_pass - (unseeded ^ mixed(before, 1664525))) & _MASK_32)
+        before = after_first_pass
+    return len(array) > _TWISTER_WORDS - 10
+
+
+def _start_numpy(random: Any, seed: _ProcessSeed) -> Callable[[], bool] | None:
+    def state() -> tuple[int, int]:
+        own = random.get_state(legacy=False)["state"]
+        return int(own.get("key", [0])[0]), own.get("pos", 0)
+
+    def entropy() -> int:
+        """Returns the 128 bits from which NumPy has seeded itself, or 0 if the script has called seed()."""
+        return int(getattr(random.mtrand._rand._bit_generator._seed_seq, "entropy", 0))
+
+    _replace_entropy(random.bit_generator, seed)
+    unused = _TWISTER_FIRST_WORD, _TWISTER_WORDS - 1
+    if state() != unused or not entropy() >> 64:
+        return None
+    # This gives a state like an unseeded one. After seed(array), `datasets` would take the same first word as the seed
+    # of its first shuffle in every training.
+    random.set_state(random.RandomState(random.MT19937(seed.of_rank())).get_state())
+    return lambda: bool(entropy()) and state() != unused
+
+
+def _replace_entropy(bit_generator: Any, seed: _ProcessSeed) -> None:
+    """Makes default_rng() and seed(None) repeatable until the first training opens.
+
+    Later calls get real entropy, since a resumed training would otherwise repeat the noise of its first steps.
+    """
+    system_bits = bit_generator.randbits
+
+    def randbits(count: int) -> int:
+        if seed.has_training or seed.pid != os.getpid() or _is_importing_package():
+            return int(system_bits(count))
+        seed.has_drawn = True
+        seed.entropy_requests += 1
+        return seed.entropy_requests << 64 | seed.of_rank()
+
+    bit_generator.randbits = randbits
+
+
+def _is_importing_package() -> bool:
+    """A package's import must not use up a seed, because a fork of the preloader skips that import."""
+    frame: Any = sys._getframe()
+    while frame and frame.f_code.co_name != "<module>":
+        frame = frame.f_back
+    return bool(frame) and "-packages/" in frame.f_code.co_filename and frame.f_globals.get("__name__") != "__main__"
+
+
+def _start_torch(torch: Any, seed: _ProcessSeed) -> Callable[[], bool] | None:
+    def state(generator: Any) -> list[int]:
+        return list(generator.get_state()[:64].tolist())  # These bytes have the seed, the position and some words.
+
+    own = torch.default_generator
+    # PyTorch's own seeds have 64 bits. torch.manual_seed() also leaves its seed for CUDA, even if there is no GPU.
+    tracker = getattr(torch.cuda, "_lazy_seed_tracker", None)
+    is_seeded = not own.initial_seed() >> 32 or torch.cuda.is_initialized() or (tracker and any(tracker.get_calls()))
+    if is_seeded or state(own) != state(torch.Generator().manual_seed(own.initial_seed())):
+        return None
+    torch.manual_seed(seed.of_rank())
+    first = state(own)
+    return lambda: own.initial_seed() == seed.of_rank() and state(own) != first
+
+
+_STARTERS = {"random": _start_random, "numpy.random": _start_numpy, "torch": _start_torch}
+
+start()
