@@ -116,7 +116,7 @@ def test_a_job_with_restarts_builds_its_preloader_beside_the_first_round(project
                               "import torch._dynamo as torch\n" + RUNS.partition("\n")[2] + WAITS)
     launcher = project.launch(*RESTARTS)
     launcher.wait_for_text("preloaded torch: ", 60)
-    assert "mostly because lightning uses $RANK" in launcher.err
+    assert "mostly because lightning is not a known framework" in launcher.err
     project.write("compile")
     assert ran(project, 4) == "0000"
     assert restart(project, mark, 8) == "00001111"
@@ -124,15 +124,15 @@ def test_a_job_with_restarts_builds_its_preloader_beside_the_first_round(project
 
 
 def hold_the_preloader(project, imports, rest=RUNS + WAITS):
-    """It stops in the module `held` until the file "free" exists."""
-    project.install("held", "if PRELOADED:\n  os.system('touch holds; until [ -e free ]; do sleep 0.05; done')")
+    """It stops in the module `scipy` until the file "free" exists."""
+    project.install("scipy", "if PRELOADED:\n  os.system('touch holds; until [ -e free ]; do sleep 0.05; done')")
     project.write("train.py", f"import {imports}\n" + rest)
     launcher = project.launch(*RESTARTS, "--verbose")
     wait_until((project.folder / "holds").exists, launcher.describe, 60)
     return launcher
 
 
-@pytest.mark.parametrize("imports, waits", [("held, torch", False), ("torch, held", True)], ids=["behind", "stuck"])
+@pytest.mark.parametrize("imports, waits", [("scipy, torch", False), ("torch, scipy", True)], ids=["behind", "stuck"])
 def test_a_late_preloader_misses_a_round_and_serves_the_next(project, mark, imports, waits):
     launcher = hold_the_preloader(project, imports)
     assert restart(project, mark, 4) == "0000"
@@ -144,7 +144,7 @@ def test_a_late_preloader_misses_a_round_and_serves_the_next(project, mark, impo
 
 def test_a_late_preloader_continues_beside_workers_that_live_on(project, mark):
     project.variables["PYTHONPATH"] += f":{python_package()}"
-    launcher = hold_the_preloader(project, "held, torch, ddlaunch, os, time", """
+    launcher = hold_the_preloader(project, "scipy, torch, ddlaunch, os, time", """
 def train(round):
     open('ran', 'ab', 0).write(b'%d' % torch.PRELOADED)
     while not os.path.exists('go'): round.check(); time.sleep(0.02)
@@ -161,7 +161,7 @@ ddlaunch.run_elastic(train)
 
 def test_a_round_waits_for_a_preloader_that_is_ahead_of_fresh_workers(project, mark):
     project.install("torch/__init__", "time.sleep(0 if PRELOADED else 4)")
-    launcher = hold_the_preloader(project, "torch, held")
+    launcher = hold_the_preloader(project, "torch, scipy")
     os.kill(wait_for_workers(mark, 2)[1], signal.SIGKILL)
     launcher.wait_for_text("the workers wait", 30)
     project.write("free")
@@ -272,11 +272,11 @@ def test_spares_keep_their_imports_when_a_node_with_another_record_takes_over(pr
 
 
 def test_a_long_import_is_no_pause(project):
-    project.install("slower", "time.sleep(2.5)")
-    project.write("train.py", "import torch, slower\n" + WAITS)
+    project.install("scipy", "time.sleep(2.5)")
+    project.write("train.py", "import torch, scipy\n" + WAITS)
     launcher = project.launch(*RESTARTS)
     launcher.wait_for_text("% of the import time", 60)
-    assert "preloaded slower, torch: " in finish(project, launcher).err
+    assert "preloaded scipy, torch: " in finish(project, launcher).err
 
 
 def test_forks_add_to_the_record(project, mark):
@@ -338,10 +338,11 @@ def test_a_forked_round_that_fails_early_costs_no_restart(project, name):
     assert launcher.err.count("preloading is the cause") == 1
 
 
-def test_a_program_that_fails_by_itself_still_uses_up_its_restarts(project):
-    project.write("train.py", f"import torch{FAILS_ONCE}raise SystemExit(3)")
-    project.restarted().expect(3)
-    assert project.forks() == [0, 0, 1, 1, 0, 0]
+def test_after_one_failed_round_of_forks_nothing_is_preloaded(project):
+    """Each fresh round lasts long enough for a new preloader to get ready."""
+    project.write("train.py", f"import torch{FAILS_ONCE}time.sleep(0 if torch.PRELOADED else 2.5)\nraise SystemExit(3)")
+    project.restarted("--max-restarts=2", "--restart-backoff=0", "--crash-loop-window=0").expect(3, 60)
+    assert project.forks() == [0, 0, 1, 1, 0, 0, 0, 0]
 
 
 def test_all_nodes_start_fresh_after_an_early_failure_on_one(project, cluster):
@@ -378,8 +379,8 @@ def test_removed_temporary_files_are_made_again(project, mark):
 
 
 def test_shared_memory_costs_only_its_module(project):
-    project.install("shares", "import mmap\nkept = mmap.mmap(-1, 1)")
-    project.write("train.py", "import shares\nassert not shares.PRELOADED\n" + RUNS + FAILS_ONCE)
+    project.install("scipy", "import mmap\nkept = mmap.mmap(-1, 1)")
+    project.write("train.py", "import scipy\nassert not scipy.PRELOADED\n" + RUNS + FAILS_ONCE)
     project.restarted().expect(0)
     assert ran(project, 4) == "0011"
 
@@ -422,15 +423,15 @@ def driver(project):
 
 
 def test_a_driver_may_be_loaded_but_not_initialised(project, driver):
-    project.install("probes", "import torch\ntorch.driver.cuInit(0)")
-    project.write("train.py", "import probes\n" + RUNS + "assert not probes.PRELOADED" + FAILS_ONCE +
+    project.install("scipy", "import torch\ntorch.driver.cuInit(0)")
+    project.write("train.py", "import scipy\n" + RUNS + "assert not scipy.PRELOADED" + FAILS_ONCE +
                               "assert torch.driver.device() == int(os.environ['RANK'])")
     project.restarted("--virtual-local-rank").expect(0)
     assert ran(project, 4) == "0011"
-    verdict = project.verdict("--preload=torch,probes")
-    assert verdict == "torch; stopped preloading because import probes initialises CUDA"
-    project.install("probes", "_is_in_bad_fork = lambda: True\nsys.modules['torch.cuda'] = sys.modules['probes']")
-    assert "import probes calls CUDA" in project.verdict("--preload=torch,probes")
+    verdict = project.verdict("--preload=torch,scipy")
+    assert verdict == "torch; stopped preloading because import scipy initialises CUDA"
+    project.install("scipy", "_is_in_bad_fork = lambda: True\nsys.modules['torch.cuda'] = sys.modules['scipy']")
+    assert "import scipy calls CUDA" in project.verdict("--preload=torch,scipy")
 
 
 def test_a_fork_asks_the_driver_again_what_the_preloader_was_told(project, driver):
@@ -438,14 +439,14 @@ def test_a_fork_asks_the_driver_again_what_the_preloader_was_told(project, drive
                                 "  return int(os.pread(os.open('gpus', 0), 1, 0))")
     with open(project.folder / "site-packages/torch/__init__.py", "a") as torch:
         torch.write("\nfrom . import _C")
-    project.install("probes", "import torch\ncount = torch._C._cuda_getDeviceCount()")
-    project.write("train.py", "import probes as torch\nassert torch.count == int(open('gpus').read())\n"
+    project.install("scipy", "import torch\ncount = torch._C._cuda_getDeviceCount()")
+    project.write("train.py", "import scipy as torch\nassert torch.count == int(open('gpus').read())\n"
                               + RUNS.partition("\n")[2] + FAILS_ONCE)
     project.write("gpus", "2")
     project.restarted().expect(0)
     launcher = project.restarted(meanwhile=lambda: project.write("gpus", "4")).expect(0)
     assert ran(project, 8) == "00110000"
-    assert "module probes would see different GPUs than when it was preloaded" in launcher.err
+    assert "module scipy would see different GPUs than when it was preloaded" in launcher.err
 
 
 def test_networkx_may_look_for_its_own_variables(project):

@@ -2,7 +2,6 @@
 import importlib
 import importlib.util
 import sys
-from pathlib import Path
 
 import pytest
 from harness.fixtures import ROOT
@@ -18,12 +17,11 @@ def package():
 
 
 def frame(rank, *modules, changes=None):
-    """A module is its name, or its name and the lines that the program has reached. Those without a dot in front are
-    installed."""
+    """The modules without a dot in front are installed."""
     entries = []
-    for name, callers in (one if isinstance(one, tuple) else (one, {}) for one in modules):
+    for name in modules:
         file = name[1:] if name.startswith(".") else f"/site-packages/{name}.py"
-        entries.append([name, file, (changes or {}, [], [], ""), callers, 1.0, 0])
+        entries.append([name, file, (changes or {}, [], [], ""), 1.0, 0])
     return "loaded", rank, entries, {}, []
 
 
@@ -36,51 +34,32 @@ def names(choice):
     return [entry.name for entry, _ in choice.steps()]
 
 
-@pytest.mark.parametrize("source, line", [
-    ('"""Text."""\nimport a\nfrom b import c\nN = 1\n__all__ = ["c"]\ndef f(x=1): g()\nh()', 7),
-    ("try:\n  import a\nexcept ImportError:\n  a = None\na.b = 1", 5),
-    ("try:\n  import a\n  a.f()\nexcept ImportError:\n  pass", 3),
-    ("import a; a.f()", 1), ("import a\nif a: import b", 2), ("import a\nx = a.lazy", 2), ("import a\ndel a", 2),
-    ("import a\ndef f(x=a.g()): pass", 2), ("import a\nclass B(a): pass", 2), ("import a\na[0] = 1", 2),
-    ("import a\n@a\ndef f(): pass", 3), ("import a\nfor x in a: pass", 2), ("import (", 0), ("\0", 0)])
-def test_the_first_line_that_acts(package, source, line):
-    assert package("record").first_acting_line(source.encode()) == line
+def test_only_frameworks_are_chosen(package):
+    choice = choose(package, frame(0, "timm", ".own", "numpy", "torch.x"))
+    assert names(choice) == ["numpy", "torch.x"]
+    assert choice.outcome(names(choice))[2].startswith("timm is not a known framework")
 
 
-def test_behind_the_opening_imports_only_frameworks_are_chosen(package, tmp_path):
-    script, quiet, acting = (str(tmp_path / name) for name in ("train.py", "quiet.py", "acting.py"))
-    for file, text in ((script, "import a\nimport b\nf()\nimport c"), (quiet, "import b"), (acting, "import b\nf()")):
-        Path(file).write_text(text)
-
-    def chosen(*modules):
-        return names(choose(package, frame(0, ("a", {script: 1}), *modules)))
-
-    assert chosen(("b", {script: 2}), ("c", {script: 4}), ("torch.x", {script: 4})) == ["a", "b", "torch.x"]
-    assert chosen(("." + quiet, {script: 1}), ("c", {script: 2})) == ["a", "c"]
-    assert chosen(("." + acting, {script: 1}), ("b", {script: 1, acting: 1}), ("c", {script: 2})) == ["a", "b"]
-    assert chosen(("b", {"<string>": 1})) == ["a"]
-
-
-def test_an_excluded_module_takes_its_submodules_and_ends_the_opening(package):
-    excluded = "excluded", ["b", "numpy"], "b", "starts a thread", ()
-    choice = choose(package, frame(0, "a", "b", "c", "numpy", "numpy.x", "torch"), excluded)
-    assert names(choice) == ["a", "torch"]
-    summary = "a, torch: each restart saves 33% of the import time"
-    assert choice.outcome(["a", "torch"]) == (2.0, summary, "b starts a thread")
+def test_an_excluded_module_takes_its_submodules(package):
+    excluded = "excluded", ["numpy"], "b", "starts a thread"
+    choice = choose(package, frame(0, "scipy", "numpy", "numpy.x", "torch"), excluded)
+    assert names(choice) == ["scipy", "torch"]
+    summary = "scipy, torch: each restart saves 50% of the import time"
+    assert choice.outcome(["scipy", "torch"]) == (2.0, summary, "b starts a thread")
 
 
 def test_what_differs_between_the_ranks_is_unsteady(package):
     facts = package("inputs")
     same = {b"SAME": b"1", facts.DIRECTORY: True, facts.TERMINALS[1]: True}
     choice = choose(package, frame(0, "torch", "numpy", changes={**same, b"CACHE": b"0", facts.TERMINALS[0]: True}),
-                    frame(1, "torch", changes={**same, b"CACHE": b"1"}), ("excluded", ["x"], "x", "", (b"LEARNT",)))
+                    frame(1, "torch", changes={**same, b"CACHE": b"1"}))
     ((entry, _),) = choice.steps()
-    assert choice.unsteady(entry) == {b"CACHE", b"LEARNT", facts.DIRECTORY, facts.TERMINALS[0]}
+    assert choice.unsteady(entry) == {b"CACHE", facts.DIRECTORY, facts.TERMINALS[0]}
 
 
 def test_a_packed_record_has_only_the_variables_that_matter(package, tmp_path):
     record = package("record")
-    frames = [frame(0, "torch", changes={b"READ": b"\xff\n", b"TOKEN": b"secret"}), ("excluded", ["x"], "x", "why", ())]
+    frames = [frame(0, "torch", changes={b"READ": b"\xff\n", b"TOKEN": b"secret"}), ("excluded", ["x"], "x", "why")]
     (tmp_path / "record").write_text(record.Record(frames).packed(lambda name: name == b"READ"))
     found = record.Record.read(tmp_path)
     assert (found.ranks[0][0].changes, found.excluded) == ({b"READ": b"\xff\n"}, {"x": ("x", "why")})
@@ -125,7 +104,7 @@ def test_a_record_continues_another_only_if_the_loaded_modules_stay_right(packag
     def continues(*frames):
         return record.Record(frames).continues(record.Record([frame(0, "a", "b")]), ["a", "b"])
 
-    assert continues(frame(0, "a", "b", "c"), ("excluded", ["c"], "c", "why", ()))
-    assert not continues(frame(0, "a", "b", "c"), ("excluded", ["b"], "b", "why", ()))
+    assert continues(frame(0, "a", "b", "c"), ("excluded", ["c"], "c", "why"))
+    assert not continues(frame(0, "a", "b", "c"), ("excluded", ["b"], "b", "why"))
     assert not continues(frame(0, "b", "a"))
     assert not continues(frame(0, "a", "b", changes={b"MODE": b"other"}))

@@ -148,54 +148,50 @@ INFLUENCES = {
 }
 
 
-@pytest.mark.parametrize("where", ["script", "module", "function"])
-def test_only_the_opening_imports_are_preloaded(project, where):
-    project.install("first/__init__", SLOW + "from . import inner\nclass config: mode = ''\n_mode = ''")
+def test_another_package_is_not_preloaded(project):
+    project.install("first/__init__", "import torch\nfrom . import inner\nclass config: mode = ''\n_mode = ''")
     project.install("first/inner", "def ask(): return 'own'")
-    project.install("second")
-    project.write("quiet.py", '"""Text."""\nVERSION = "1"\ndef later(): print()\nimport first')
+    project.install("shard", "import ctypes\nseen = ctypes.CDLL(None).getenv\nseen.restype = ctypes.c_char_p\n"
+                             "seen = int(seen(b'RANK'))")
     lines = "\n".join(line for line, _ in INFLUENCES.values())
-    project.write("acts.py", f"import sys, first\n{lines}")
     for name, (_, code) in INFLUENCES.items():
         project.install(f"reads_{name}", f"import first\n{code}")
-    imports = f"import {', '.join(f'reads_{name}' for name in INFLUENCES)}"
-    rest = {"script": f"{lines}\n{imports}", "module": f"import acts\n{imports}",
-            "function": f"def load():\n  {imports}\n{lines}\nload()"}[where]
-    forked = compare(project, f"import quiet, first\ntry: import absent\nexcept ImportError: pass\n"
-                              f"import second\n{rest}\n"
-                              f"seen = [sys.modules['reads_' + name].seen for name in {list(INFLUENCES)}]")
-    assert forked.preloaded == {"first", "first.inner", "second"}
+    forked = compare(project, f"import shard, first\n{lines}\n"
+                              f"seen = [shard.seen] + [__import__('reads_' + name).seen for name in {list(INFLUENCES)}]")
+    assert ([seen[0] for seen in forked.seen], forked.preloaded) == ([0, 1], {"torch"})
 
 
 @pytest.mark.parametrize("look", ["os.path.exists('conf/first.ini')", "bool(os.listdir('conf'))"])
-def test_an_opening_import_sees_the_script_and_a_new_file(project, look):
+def test_an_import_sees_the_script_and_a_new_file(project, look):
     (project.folder / "conf").mkdir()
-    project.install("first", SLOW + f"seen = [sys.modules['__main__'].__file__, {look}]")
-    assert compare(project, "from first import seen").preloaded == {"first"}
+    project.install("scipy", SLOW + f"seen = [sys.modules['__main__'].__file__, {look}]")
+    assert compare(project, "from scipy import seen").preloaded == {"scipy"}
     later = Launch(project, meanwhile=lambda: project.write("conf/first.ini"))
     assert (later.seen_first[0][1], later.seen[0][1], later.forks) == (False, True, [0, 0])
 
 
 def test_the_preloader_removes_nothing(project):
-    project.install("first", SLOW + "import shutil\nshutil.rmtree('scratch', ignore_errors=True)")
-    project.write("train.py", "import first, os\nos.makedirs('scratch/kept')" + FAILS_ONCE)
+    project.install("scipy", SLOW + "import shutil\nshutil.rmtree('scratch', ignore_errors=True)")
+    project.write("train.py", "import scipy, os\nos.makedirs('scratch/kept')" + FAILS_ONCE)
     launcher = project.launch("--max-restarts=1", workers=1)
-    launcher.wait_for_text("preloaded nothing: first writes a file", 60)
+    launcher.wait_for_text("preloaded nothing: scipy writes a file", 60)
     assert (project.folder / "scratch/kept").is_dir()
     project.write("fail")
     launcher.expect(0)
 
 
-def test_an_opening_import_that_draws_from_numpy_is_left_to_the_workers(project):
-    project.install("first", "import numpy.random, torch\nnoise = numpy.random.rand()")
-    project.write("train.py", f"{BEGINS}from first import noise as seen{REPORT}{FAILS_ONCE}")
+def test_an_import_that_draws_from_numpy_is_left_to_the_workers(project):
+    project.install("scipy", "import numpy.random, torch\nnoise = numpy.random.rand()")
+    project.write("train.py", f"{BEGINS}from scipy import noise as seen{REPORT}{FAILS_ONCE}")
     launch = Launch(project)
     assert (launch.seen[0] != launch.seen[1], launch.preloaded) == (True, {"torch"})
 
 
-@pytest.mark.parametrize("line", ["torch.cuda.is_available = lambda: False", "sys.modules['scipy'] = None"])
+@pytest.mark.parametrize("line", ["torch.cuda.is_available = lambda: False", "sys.modules['scipy'] = None",
+                                  "import patcher"])
 def test_a_framework_is_left_out_behind_a_patch(project, line):
     project.install("torch/cuda", "def is_available(): return True")
+    project.install("patcher", "import torch\ntorch.cuda.is_available = lambda: False")
     project.install("accelerate", "import torch\ndef ask(): return torch.cuda.is_available() and 'scipy' not in "
                                   "sys.modules\nseen = ask()")
     forked = compare(project, f"import torch.cuda\n{line}\nfrom accelerate import seen")
@@ -309,10 +305,10 @@ def test_an_import_that_fails_halfway_leaves_the_same(project):
     project.install("scipy/__init__", "from . import part\nos.environ['READY']\nimport rest")
     project.install("scipy/part", "import scipy")
     project.install("rest", "seen = os.environ['READY']")
-    project.install("user", "try: import scipy\nexcept KeyError: pass")
-    forked = compare(project, "import torch, user\nseen = [sorted(sys.modules)]\nos.environ['READY'] = '1'\n"
+    project.install("pandas", "try: import scipy\nexcept KeyError: pass")
+    forked = compare(project, "import torch, pandas\nseen = [sorted(sys.modules)]\nos.environ['READY'] = '1'\n"
                               "import scipy\nseen += sorted(sys.modules), scipy.rest.seen")
-    assert forked.preloaded == {"torch", "user", "scipy", "scipy.part", "rest"}
+    assert forked.preloaded == {"torch", "pandas", "scipy", "scipy.part", "rest"}
 
 
 def test_a_lazy_package_that_an_import_replaces(project):
@@ -320,11 +316,11 @@ def test_a_lazy_package_that_an_import_replaces(project):
                                              "  if name != 'Thing': raise AttributeError(name)\n"
                                              "  from .thing import Thing\n  globals()[name] = Thing\n  return Thing")
     project.install("transformers/thing", "class Thing: pass")
-    project.install("replaces", "import importlib.util as util, transformers as lazy\nsys.modules[lazy.__name__] = "
+    project.install("accelerate", "import importlib.util as util, transformers as lazy\nsys.modules[lazy.__name__] = "
                                 "again = util.module_from_spec(lazy.__spec__)\nlazy.__loader__.exec_module(again)")
     project.install("datasets", "from transformers import Thing")
     forked = compare(project, """
-import torch, transformers, replaces
+import torch, transformers, accelerate
 seen = [transformers is sys.modules['transformers'], 'transformers.thing' in sys.modules]
 from transformers import Thing
 seen.append('transformers.thing' in sys.modules)

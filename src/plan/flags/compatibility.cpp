@@ -14,7 +14,7 @@ namespace ddl::plan {
 
 namespace {
 
-constexpr std::array<VariableNote, 32> kGiven = {{
+constexpr std::array<VariableNote, 33> kGiven = {{
     {"RANK, WORLD_SIZE", "the worker's rank and the number of workers in the job"},
     {"LOCAL_RANK, LOCAL_WORLD_SIZE",
      "the worker's rank within its node (0 with --virtual-local-rank), and that node's number of workers"},
@@ -46,6 +46,7 @@ constexpr std::array<VariableNote, 32> kGiven = {{
     {"DDLAUNCH_STATE_SOURCE", "with run_elastic, the lowest rank among the processes that have survived longest"},
     {"DDLAUNCH_HOOK", "with --snapshots, the folder of the import hook"},
     {"DDLAUNCH_LONE_WORKER", "with --snapshots, 1 for the only process of Accelerate's line, which gets no RANK"},
+    {"PYTHONHASHSEED", "set to 0 with --snapshots or if the script names Training, unless you have set it"},
     {"PYTHONPATH, LD_PRELOAD", "extended by --snapshots, so that each Python loads the import hook"},
     {"DDLAUNCH_RESUME", "the value of --resume, for the library, unless it is auto"},
     {"DDLAUNCH_ALLOW_INEXACT", "1 with --allow-inexact, for the library"},

@@ -4,7 +4,7 @@ In automatic mode, the first workers record their imports, and the preloader cho
 the user can list the modules instead. The main modules of this package are:
 
     observer   runs in a worker, and records which modules it loads under which environment variables
-    record     chooses from the record what to preload: the program's first imports, and known frameworks
+    record     chooses from the record what to preload: the known frameworks, and what they import
     library    imports the chosen modules, logs what each reads and does, and rejects those that forks cannot share
     lead       decides whether a round should wait for the preloader's imports
     server     forks the workers when the agent asks for them
@@ -34,7 +34,7 @@ ROLE = "DDLAUNCH_PRELOAD_ROLE"
 PADDING = "DDLAUNCH_PRELOAD_PADDING"
 STANDARD_LIBRARY = os.path.dirname(os.__file__) + "/"
 FILE_LOADERS = ("SourceFileLoader", "SourcelessFileLoader", "ExtensionFileLoader")
-# These packages and their imports are preloaded even if the program runs other statements before it imports them.
+# Without a list from --preload, only these packages and their imports are preloaded.
 FRAMEWORKS = ("torch", "numpy", "scipy", "pandas", "transformers", "datasets", "accelerate")
 # If a worker's imports take less time than this, no preloader is worth starting.
 WORTHWHILE_SECONDS = 0.5

@@ -11,7 +11,7 @@ from __future__ import annotations
 import os
 import sys
 
-from . import FRAMEWORKS, TYPE_CHECKING, Settings, namespace, version_of
+from . import FRAMEWORKS, TYPE_CHECKING, Settings, is_standard, namespace, version_of
 
 if TYPE_CHECKING:
     from typing import Any, Union
@@ -21,11 +21,13 @@ DIRECTORY = "the working directory"
 ARGUMENTS = "sys.argv"
 DTYPE = "PyTorch's default dtype"
 CPUS = "its cpus"
-PATCH = "a patch"  # This input stands for a function or module that the program has replaced, as patch() finds it.
+PATCH = "a patch"  # This input stands for a function or module that has been replaced, as patch() finds it.
 STREAMS = ("sys.stdout", "sys.stderr")
 TERMINALS = ("whether stdin is a terminal", "whether stdout is a terminal", "whether stderr is a terminal")
 OFTEN_PATCHED = (*FRAMEWORKS, "torch.cuda", "torch.distributed", "torch.jit", "torch.nn", "torch.nn.functional",
                  "torch.optim", "torch.utils.checkpoint", "torch.utils.data")
+# A function in OFTEN_PATCHED that comes from one of these packages is no patch.
+NO_PATCHERS = (*FRAMEWORKS, "ddlaunch", "typing_extensions")
 
 environment: dict[bytes, bytes] = vars(os.environ)["_data"]
 
@@ -76,18 +78,19 @@ def changes(settings: Settings) -> dict[Input, Any]:
     return changed
 
 
-def patch(settings: Settings) -> str:
-    """Returns the name of something that the program has monkey-patched, or "".
+def patch() -> str:
+    """Returns the name of something that the program or one of its packages has monkey-patched, or "".
 
-    That is a module that it has blocked with None in sys.modules, or a framework function replaced by its own code.
+    That is a module that is blocked with None in sys.modules, or a framework's function that other code has replaced.
     """
-    def is_own(file: str) -> bool:
-        return not file.startswith("<") and not settings.is_library(file)
+    def is_foreign(function: Any) -> bool:
+        file, package = function.__code__.co_filename, str(function.__globals__.get("__name__")).partition(".")[0]
+        return not (package in NO_PATCHERS or file.startswith("<") or is_standard(file))
 
     names = [name for name, module in list(sys.modules.items()) if module is None]
     for name in OFTEN_PATCHED:
         names += [f"{name}.{key}" for key, one in list(namespace(sys.modules.get(name)).items())
-                  if type(one) is type(patch) and is_own(one.__code__.co_filename)]
+                  if type(one) is type(patch) and is_foreign(one)]
     return min(names, default="")
 
 

@@ -153,7 +153,7 @@ class Library:
         excluded.update(dict.fromkeys(new, (culprit, why)))
         self.spoilt_by = self.spoilt_by or (culprit, why)
         if new:
-            self.settings.append("excluded", ascii(("excluded", sorted(new), culprit, why, ())))
+            self.settings.append("excluded", ascii(("excluded", sorted(new), culprit, why)))
 
     def refuse(self, culprit: str, why: str, more: Iterable[Module] = ()) -> NoReturn:
         """Excludes the modules that are being imported, and aborts their import by raising Excluded.

@@ -7,6 +7,7 @@ import time
 from _thread import get_ident
 
 from . import (
+    FRAMEWORKS,
     TYPE_CHECKING,
     WORTHWHILE_SECONDS,
     Settings,
@@ -27,8 +28,6 @@ if TYPE_CHECKING:
 # a small part of the start-up time, and a forked worker that fails its checks that late loses more work.
 OBSERVED_SECONDS = 120
 SECONDS_FOR_A_LIBRARY = 0.01  # The mapped shared libraries are recorded only after imports that took longer than this.
-# This line number is recorded for an import inside a function. It sorts after every real line of the file.
-IN_A_FUNCTION = 1 << 30
 
 
 class Observer:
@@ -81,36 +80,28 @@ class Observer:
         place = place_of(spec)
         if not place or is_standard(place) or spec.name in self.known:
             return False
-        is_installed, callers, view = self.settings.is_library(place), None, None
-        if not self.stack or self.entries[self.stack[-1][0]][0].partition(".")[0] != spec.name.partition(".")[0]:
-            callers = self.callers()
+        is_installed, main, view = self.settings.is_library(place), None, None
+        package = spec.name.partition(".")[0]
+        if not self.stack or self.entries[self.stack[-1][0]][0].partition(".")[0] != package:
             main = namespace(sys.modules.get("__main__")).get("__file__")
-            self.patch = self.patch if self.stack else inputs.patch(self.settings)
+            if package in FRAMEWORKS and not self.is_inside_framework():
+                self.patch = inputs.patch()
             changes = inputs.changes(self.settings)
             if self.patch:
                 changes[inputs.PATCH] = self.patch
             now = changes, [*map(str, sys.path)], [*map(str, sys.argv[:1])], str(main or "")
             view, self.view = None if now == self.view else now, now
-        for file in {*(callers or ()), *(() if is_installed else [place])} - self.program.keys():
+        for file in {*([str(main)] if main else ()), *(() if is_installed else [place])} - self.program.keys():
             self.program[file] = digest_of(file)
-        self.entries.append([str(spec.name), place, view, callers, 0.0, 0])
+        self.entries.append([str(spec.name), place, view, 0.0, 0])
         if is_installed:
             if not self.stack:
                 self.settings.append("news", "+")
             self.stack.append([len(self.entries) - 1, time.monotonic(), 0.0])
         return is_installed
 
-    def callers(self) -> dict[str, int]:
-        """Returns the line that each of the program's own files on the call stack has reached, by file name."""
-        lines = {"": IN_A_FUNCTION} if self.known or self.stack else {}
-        frame: Any = None if lines else sys._getframe()
-        while frame:
-            file = frame.f_code.co_filename
-            is_main = frame.f_globals.get("__name__") == "__main__"
-            if is_main or not (file.startswith("<frozen ") or self.settings.is_library(file)):
-                lines.setdefault(file, frame.f_lineno if frame.f_code.co_name == "<module>" else IN_A_FUNCTION)
-            frame = frame.f_back
-        return lines
+    def is_inside_framework(self) -> bool:
+        return any(self.entries[position][0].partition(".")[0] in FRAMEWORKS for position, *_ in self.stack)
 
     def exit(self, loaded: bool) -> None:
         position, began, inner_seconds = self.stack.pop()

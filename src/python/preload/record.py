@@ -4,7 +4,7 @@ The files "record" and "excluded" have a Python tuple on each line. Processes on
 item gives its kind, which decides the other items:
 
     "loaded"    a local rank, its imports (see Entry), the digests of the program's files, its shared libraries
-    "excluded"  modules that cannot be preloaded, the module at fault, the reason, the inputs that differed
+    "excluded"  modules that cannot be preloaded, the module at fault, and the reason
     "packed"    another node's record as compressed lines of the kinds above; it replaces all lines before it
 """
 from __future__ import annotations
@@ -16,22 +16,17 @@ from . import FRAMEWORKS, TYPE_CHECKING, Refusal, inputs, read
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
-    from typing import Any
 
     from .inputs import Input
-
-NO_LINE = 1 << 31
 
 
 class Entry:
     """One import of a module, as an observed worker has recorded it."""
 
-    def __init__(self, name: str, file: str, view: tuple, callers: dict[str, int] | None, seconds: float | None,
-                 span: int) -> None:
+    def __init__(self, name: str, file: str, view: tuple, seconds: float | None, span: int) -> None:
         self.name, self.file, self.package = name, file, name.partition(".")[0]
         # The state at the import: the result of inputs.changes(), sys.path, sys.argv[:1], and __main__.__file__.
         self.changes, self.path, self.argv, self.main = view
-        self.callers = callers or {}
         # `seconds` is the time that this module took, not counting the modules that it imported.
         self.failed, self.seconds = seconds is None, seconds or 0.0
         self.span = span  # This many entries after this one are the modules that it imported, directly or indirectly.
@@ -61,7 +56,6 @@ class Record:
         self.libraries: set[str] = set()
         # For each excluded module, this has the module at fault and the reason.
         self.excluded: dict[str, tuple[str, str]] = {}
-        self.differing: set[Input] = set()
         views: dict[int, tuple] = {}
         for kind, *rest in self.frames:
             if kind == "loaded":
@@ -72,9 +66,8 @@ class Record:
                 self.program = {**program, **self.program}
                 self.libraries.update(libraries)
             else:
-                names, culprit, why, differing = rest
+                names, culprit, why = rest
                 self.excluded = {**dict.fromkeys(names, (culprit, why)), **self.excluded}
-                self.differing.update(differing)
 
     @classmethod
     def read(cls, folder: str) -> Record:
@@ -111,35 +104,11 @@ class Record:
         return ascii(("packed", binascii.b2a_base64(zlib.compress(text.encode()), newline=False))) + "\n"
 
 
-def first_acting_line(source: bytes) -> int:
-    """Returns the line number of the first statement that may have side effects, or NO_LINE if there is none.
-
-    Imports, plain function definitions, and assignments of constants or names count as having none.
-    """
-    import ast
-    harmless = (ast.Module, ast.Import, ast.ImportFrom, ast.alias, ast.Try, ast.ExceptHandler, ast.Pass, ast.Expr,
-                ast.Assign, ast.Name, ast.Constant, ast.Tuple, ast.List, ast.expr_context, ast.arguments, ast.arg)
-
-    def lines(node: Any, line: int) -> Iterator[int]:
-        line = node.lineno if isinstance(node, ast.stmt) else line
-        if isinstance(node, ast.FunctionDef) and not node.decorator_list:
-            node = ast.Tuple([*node.args.defaults, *filter(None, node.args.kw_defaults)], ast.Load())
-        if not isinstance(node, harmless):
-            yield line
-        for child in ast.iter_child_nodes(node) if isinstance(node, harmless) else ():
-            yield from lines(child, line)
-
-    try:
-        return min(lines(ast.parse(source), 0), default=NO_LINE)
-    except (SyntaxError, ValueError):
-        return 0
-
-
-def may_follow_statements(package: str) -> bool:
-    """Returns whether the package is preloaded even if the program runs other statements before it imports it.
+def is_framework(package: str) -> bool:
+    """Returns whether the package is preloaded by default.
 
     Once ddlaunch is imported, it records which files the program reads, and that must not start earlier in a fork than
-    in a normal worker. So ddlaunch qualifies only if --snapshots or an opening import has already started it.
+    in a normal worker. So ddlaunch qualifies only if --snapshots has already started it.
     """
     return package in FRAMEWORKS or (package == "ddlaunch" and "ddlaunch._program_files" in sys.modules)
 
@@ -151,14 +120,6 @@ class Choice:
         self.others = {entry.name: entry for entry in record.ranks.get(observers - 1, [])}
         self.files = {entry.name: entry.file for entry in self.entries
                       if entry.name in self.others and self.others[entry.name].file == entry.file}
-        self.acting_lines: dict[str, int] = {}
-
-    def is_quiet(self, file: str, line: int) -> bool:
-        """Returns whether this file of the program has no statement with side effects up to `line`."""
-        if file not in self.acting_lines:
-            is_file = file.endswith(".py") and os.path.isfile(file)
-            self.acting_lines[file] = first_acting_line(read(file)) if is_file else NO_LINE * os.path.isdir(file)
-        return line < self.acting_lines[file]
 
     def steps(self) -> Iterator[tuple[Entry, list[Entry]]]:
         """Yields each import to preload, together with the nested imports that it made.
@@ -166,21 +127,13 @@ class Choice:
         If the caller excludes a yielded import before it asks for the next, the nested imports are considered one by
         one.
         """
-        is_opening, position = True, 0
-        own: set[str] = set()
+        position = 0
         while position < len(self.entries):
             entry, position = self.entries[position], position + 1
-            is_opening = is_opening and all(self.is_quiet(file, entry.callers.get(file, NO_LINE - 1))
-                                            for file in {*own, *entry.callers})
-            if not self.is_library(entry.file):
-                own.add(entry.file)
-                continue
-            if (is_opening or may_follow_statements(entry.package)) and not self.objection(entry):
+            if self.is_library(entry.file) and is_framework(entry.package) and not self.objection(entry):
                 yield entry, self.entries[position:position + entry.span]
                 if not self.objection(entry):
                     position += entry.span
-                    continue
-            is_opening = False
 
     def objection(self, entry: Entry) -> str:
         name = entry.name
@@ -189,14 +142,14 @@ class Choice:
         if name:
             return " ".join(self.record.excluded[name])
         if changed := entry.changes.get(inputs.PATCH) or (inputs.CPUS in entry.changes and inputs.CPUS):
-            return f"{entry.package} is imported after the program has replaced {changed}"
+            return f"{entry.package} is imported after {changed} has been replaced"
         is_everywhere = entry.name in self.files and not entry.failed
         return "" if is_everywhere else f"{entry.name} was not seen to load in all workers"
 
     def unsteady(self, entry: Entry) -> set[Input]:
         """Returns the inputs for which the preloader cannot give this import the value that every worker has."""
         one, other = entry.changes, self.others[entry.name].changes
-        return self.record.differing | {key for key in {*one, *other} if one.get(key, 0) != other.get(key, 0) or (
+        return {key for key in {*one, *other} if one.get(key, 0) != other.get(key, 0) or (
             isinstance(key, str) and key not in inputs.TERMINALS)}
 
     def outcome(self, loaded: Iterable[str]) -> tuple[float, str, str]:
@@ -206,7 +159,7 @@ class Choice:
         lost: dict[str, float] = {}
         names = set(loaded)
         for entry in self.entries:
-            why = self.objection(entry) or f"{entry.package} is imported after other statements of the program"
+            why = self.objection(entry) or f"{entry.package} is not a known framework, and --preload does not list it"
             costs, key = (saved, entry.package) if entry.name in names else (lost, why)
             costs[key] = costs.get(key, 0) + entry.seconds
         seconds, total = sum(saved.values()), sum(entry.seconds for entry in self.entries) or 1

@@ -91,14 +91,12 @@ class Replay:
         if name in self.objects:
             sys.modules.setdefault(name, self.objects[name])
 
-    def differ(self, why: str, *differing: Input) -> NoReturn:
-        """Excludes the current module from preloading, tells the agent why, and ends the worker.
+    def differ(self, why: str) -> NoReturn:
+        """Tells the agent why the current module is out of date, and ends the worker.
 
         If this process is a child of the worker, it kills the worker too, which might not notice its child's exit.
         """
-        name, settings = self.current.name, self.library.settings
-        settings.append("excluded", ascii(("excluded", [name], name, why, differing)))
-        settings.append("news", f"!{name} {why}"[:1000])
+        self.library.settings.append("news", f"!{self.current.name} {why}"[:1000])
         try:
             if os.getpid() != self.pid and os.getsid(self.pid) == os.getsid(0):
                 os.kill(self.pid, 9)
@@ -107,12 +105,12 @@ class Replay:
 
     def check_input(self, key: Input, value: object) -> None:
         if inputs.value(key) != value:
-            self.differ(f"uses {inputs.text(key)}, which has changed", key)
+            self.differ(f"uses {inputs.text(key)}, which has changed")
 
     def check_native(self, variables: dict[bytes, bytes]) -> None:
         changed = effects.differences(variables, self.effects.native.get()).keys() - self.library.varying
         if key := hazards.variable_of_native_code(changed, self.current.package, self.current.libraries):
-            self.differ(f"may use {inputs.text(key)}, which has changed", key)
+            self.differ(f"may use {inputs.text(key)}, which has changed")
 
     def check_answer(self, function: Callable, arguments: tuple, answer: object) -> None:
         try:

@@ -269,7 +269,7 @@ void Preloader::on_news(char kind, const std::string& text) {
     if (kind == '!') {
         stop();
         release_forks();
-        if (!std::exchange(has_differed_, true)) {
+        if (!std::exchange(is_distrusted_, true)) {
             differs_("a forked worker cannot go on, because module " + printable(text));
         }
         return;
@@ -293,7 +293,7 @@ void Preloader::on_record(const std::string& record) {
 
 void Preloader::on_pause() {
     read_news();  // If the agent was stalled, this timer may fire before pending notifications have been read.
-    if (importing_workers_ > 0 || forked_ || has_differed_ || folder_->record_size() <= record_size_) {
+    if (importing_workers_ > 0 || forked_ || is_distrusted_ || folder_->record_size() <= record_size_) {
         return;
     }
     import_record();
@@ -409,18 +409,21 @@ bool Preloader::begin_round(const wire::Assignment& round, bool keeps_workers) {
     group_rank_ = round.group_rank;
     is_only_node_ = round.group_world_size == 1;
     keeps_workers_ = keeps_workers;
-    has_differed_ = observing_ = false;
+    observing_ = false;
     importing_workers_ = starts_ = 0;
-    if (!folder_->make()) {
+    is_distrusted_ = is_distrusted_ || (round.without_forks && !is_listed_);
+    if (is_distrusted_) {
+        stop();
+    }
+    if (is_distrusted_ || !folder_->make()) {
         return false;
     }
-    const bool may_fork = is_listed_ || !round.without_forks;
     // Workers that are kept from the last round do not record their imports again, so the existing record must serve.
     const bool must_use_old_record = keeps_workers && folder_->record_size() > record_size_;
-    if (may_fork && pid() < 0 && (is_listed_ ? !is_list_refused_ : must_use_old_record)) {
+    if (pid() < 0 && (is_listed_ ? !is_list_refused_ : must_use_old_record)) {
         start();
     }
-    if (may_fork && pid() > 0 && os::send_whole(socket_.get(), "round")) {
+    if (pid() > 0 && os::send_whole(socket_.get(), "round")) {
         yield_to_workers(false);
         return true;
     }

@@ -134,8 +134,8 @@ private:
     // The user's list of modules could not be preloaded, and a new preloader would fail too.
     bool is_list_refused_ = false;
     bool observing_ = false;  // Workers record their imports in this round.
-    // In this round, a forked worker has found that a preloaded module differs from a fresh import.
-    bool has_differed_ = false;
+    // A round may have failed because its workers were forks, so the rest of the job has fresh workers.
+    bool is_distrusted_ = false;
     int starts_ = 0;  // How often the preloader has been started in this round.
     bool has_told_success_ = false;
     bool has_told_failure_ = false;

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "os/own_program.hpp"
+#include "os/procfs.hpp"
 #include "plan/launchers/ft_launcher_line.hpp"
 #include "plan/worker_environment.hpp"
 #include "run/workers/crash_catcher.hpp"
@@ -37,6 +38,31 @@ bool is_ft_launcher_job(const plan::LaunchPlan& plan, const plan::HostFacts& hos
            (host.by_starter && plan::lookup(host.environment, plan::kFtTimeoutsVariable).found);
 }
 
+// Whether the text of the Python script or module names the class Training. The launcher cannot know more before the
+// interpreter starts, and a wrong answer changes only the order of sets.
+bool names_training(const plan::Program& program) {
+    constexpr std::uintmax_t kMaxScriptBytes = 1U << 20U;
+    std::string module = program.target;
+    std::ranges::replace(module, '.', '/');
+    const auto names_it = [](const std::string& path) {
+        std::error_code error;
+        const bool is_script = std::filesystem::file_size(path, error) <= kMaxScriptBytes && !error;
+        const std::string text = is_script ? os::read_whole(path).value_or("") : "";
+        return text.find("ddlaunch") != std::string::npos && text.find("Training") != std::string::npos;
+    };
+    return !program.python_source.empty() && (names_it(program.target) || names_it(module + ".py"));
+}
+
+// Python orders a set of strings differently in each process, unless PYTHONHASHSEED is set. A script that numbers its
+// labels or files through a set would then have other data after a resume.
+void fix_order_of_sets(plan::LaunchPlan& plan, const plan::HostFacts& host) {
+    constexpr char kName[] = "PYTHONHASHSEED";
+    if ((plan.job.snapshots || names_training(plan.program)) &&
+        std::ranges::count(plan::worker_environment(plan, {}, host.environment), kName, &plan::Variable::name) == 0) {
+        plan.fixed_environment.push_back({kName, "0", plan.job.snapshots ? "--snapshots" : "Training"});
+    }
+}
+
 }  // namespace
 
 Result<std::string> find_hook_folder() {
@@ -56,6 +82,7 @@ Result<std::string> find_hook_folder() {
 }
 
 Result<plan::LaunchPlan> with_trainer_hook(plan::LaunchPlan plan, const plan::HostFacts& host) {
+    fix_order_of_sets(plan, host);
     if (!(plan.job.snapshots || is_ft_launcher_job(plan, host)) || plan.test.when == plan::NodeTest::kOnly) {
         return plan;
     }
