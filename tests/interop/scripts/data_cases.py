@@ -5,9 +5,11 @@ Prints {case: "" or its traceback} as JSON. Arguments select the cases whose nam
 import contextlib
 import copy
 import functools
+import inspect
 import itertools
 import json
 import os
+import pickle
 import random
 import sys
 import traceback
@@ -22,9 +24,10 @@ import torch
 from accelerate import skip_first_batches
 from data_loaders import Augmented, draw
 from ddlaunch import _lines
-from ddlaunch.pytorch.data import random_state, replay
+from ddlaunch.pytorch.data import packing, position, random_state, recorder, replay, shuffle_buffer
 from ddlaunch.pytorch.data.batches import Batches
 from ddlaunch.pytorch.data.loader import Loader
+from ddlaunch.pytorch.data.trainer_epoch import Epoch
 from torch.utils.data import DataLoader, DistributedSampler
 
 CASES, lines = {}, []
@@ -273,20 +276,139 @@ def done_batches_are_not_loaded_again():
         Augmented.loads = 0
         Run(make, lambda _, data: iter(data), snapshot)
         assert Augmented.loads <= most, (name, Augmented.loads)
-    with clock(20):  # a replay would print a line
-        resumes_exactly(loaders.rows, epochs, slice(6, 7))
-        resumes_exactly(lambda: loaders.StatefulDataLoader(range(8), num_workers=1), epochs, slice(22, 23))
+
+
+def two_epochs(run, data, snapshots=(100, 103, 150)):
+    for epoch in range(data.epoch, 2):
+        for batch in data:
+            run.train(batch, epoch)
+            if len(run.log) in snapshots:
+                run.step_done()
+            if len(run.log) == 160:
+                return
+
+
+def loads_of_resume(make, snapshot):
+    loaders.loads.value = 0
+    Run(make, lambda _, data: iter(data), snapshot)
+    return loaders.loads.value
+
+
+def with_frequent_marks():
+    return mock.patch.object(recorder, "_TIME_SHARE", float("inf"))
+
+
+def jumps(make, most=60):
+    """The second resume is from a snapshot that the first has taken at once, and the third is in the second epoch."""
+    with with_frequent_marks():
+        new_process()
+        plain = [(batch.tolist(), draw()) for batch in itertools.islice(make(), 100)]
+        whole = latest = Run(make, two_epochs)
+        assert [(batch, drawn) for batch, _, drawn, _ in whole.log[:100]] == plain
+        for left in (3, 2, 1):
+            snapshot = latest.snapshots[-left]
+            latest = Run(make, two_epochs, snapshot)
+            assert (latest.log, latest.mismatch) == (whole.log, ""), (left, latest.mismatch)
+        assert (loads := loads_of_resume(make, whole.snapshots[0])) <= most, loads
     assert not lines, lines
 
 
+def keeps_its_buffer(make):
+    # Older releases of datasets allow a mark only at every 1000th sample, so these short streams are replayed.
+    source = inspect.getsource(shuffle_buffer.shuffles_in(loaders.rows(buffer=2).dataset)[0].__class__)
+    jumps(make, most=1000 if "indices_iterator =" in source else 100)
+
+
 @case
-def a_slow_replay_has_a_line_and_takes_the_shortcut_that_there_is():
-    for name, seconds, words in (("stream", 0.5, "to find"), ("stream", 20, "cannot jump"),
-                                 ("stateful stream", 20, "state_dict() instead"), ("prefetcher", 20, "skips them")):
-        lines.clear()
-        with clock(seconds):
-            resumes_exactly(loaders.AT_ONE_SIZE[name], epochs, slice(6, 8))
-        assert len(lines) == 2 and words in lines[0], lines
+def a_long_stream_keeps_its_buffer():
+    def make():
+        return DataLoader(loaders.generated(2600).shuffle(seed=1, buffer_size=300), 25, collate_fn=loaders.masked)
+
+    jumps(make, most=1000)
+
+
+def is_replayed(make):
+    with with_frequent_marks():
+        whole = Run(make, two_epochs)
+        with clock(1):
+            again = Run(make, two_epochs, whole.snapshots[0])
+    assert (again.log, again.mismatch) == (whole.log, "")
+    assert any(" of 100 are done" in line for line in lines), lines
+
+
+@case
+def a_position_without_marks_is_replayed():
+    """Releases before 0.7.0 stored such positions."""
+    for make in (loaders.JUMPING["persistent workers"], loaders.SHUFFLED["torchdata"]):
+        whole = Run(make, two_epochs)
+        for key in ("marks", "obstacle", "wrapper_counts", "seconds"):
+            del whole.snapshots[0].data["position"][key]
+        assert Run(make, two_epochs, whole.snapshots[0]).log == whole.log
+
+
+@case
+def only_a_long_replay_gives_way_to_an_incomplete_state_and_only_if_that_is_allowed():
+    make = loaders.REPLAYED["samples that cannot be saved"]
+    whole = Run(make, two_epochs)
+    for is_allowed, seconds in ((False, 3600), (True, 1), (True, 3600)):
+        whole.snapshots[0].data["position"]["seconds"] = seconds
+        with mock.patch.object(position, "is_inexact_allowed", lambda: is_allowed):  # noqa: B023
+            is_exact = Run(make, two_epochs, whole.snapshots[0]).log == whole.log
+        assert is_exact == (not lines) == (not is_allowed or seconds == 1), lines
+    assert "--allow-inexact" in lines[0]
+
+
+@case
+def marks_are_rare_if_they_are_costly():
+    """A batch takes 1 s, and a mark 20 ms with its sending, so a share of 0.2 % allows one in ten batches."""
+    read = []
+    times = types.SimpleNamespace(monotonic=read.__len__, thread_time=itertools.count(0, 0.01).__next__)
+    with mock.patch.object(recorder, "time", times), mock.patch.object(recorder, "pack", wraps=packing.pack) as pack:
+        read.extend(Batches(loaders.JUMPING["stateful stream without workers"]()))
+    assert 10 <= pack.call_count <= 12, pack.call_count
+
+
+@case
+def a_trainer_jumps_to_batches_that_it_has_fetched_ahead():
+    def epoch():
+        new_process()
+        return Epoch(loaders.accelerated(loaders.pictures(**loaders.TWO)), depth=8)
+
+    with with_frequent_marks():
+        first = epoch()
+        first.begin()
+        expected = [batch.tolist() for batch in itertools.islice(first, 100)][-8:]
+        saved = first.position_before(8)
+        expected += [batch.tolist() for batch in first]
+        loaders.loads.value = 0
+        second = epoch()
+        second.resume_at(stored(saved), True, lines.append)
+    assert loaders.loads.value <= 60
+    assert [batch.tolist() for batch in second] == expected and not lines
+
+
+@case
+def a_mark_names_no_code():
+    values = [torch.arange(6).view(2, 3).t(), torch.ones(0), torch.tensor(1.5).bfloat16(), np.eye(2), np.int8(3), {1}]
+    assert repr(packing.unpack(packing.pack(values, 1000))) == repr(values)
+    for call in (lambda: packing.unpack(pickle.dumps(os.getpid)), lambda: packing.pack(os.getpid, 1000),
+                 lambda: packing.pack(bytes(2000), 1000)):
+        with contextlib.suppress(pickle.PickleError):
+            call()
+            raise AssertionError("not refused")
+
+
+@case
+def a_jump_without_marks_is_repeated_by_the_next_resume():
+    def loop(run, data):
+        data.load_state_dict({**data.state_dict(), "is_in_pass": True, "position": {
+            "batch": 90, "start": {"epochs": {}}, "layout": {}}})
+        two_epochs(run, data, snapshots=(1,))
+
+    make = loaders.JUMPING["workers"]
+    whole = Run(make, loop)
+    assert Run(make, two_epochs, whole.snapshots[0]).log == whole.log
+    assert loads_of_resume(make, whole.snapshots[0]) <= 60
 
 
 @case
@@ -386,6 +508,7 @@ def new_ranks_get_streams_of_their_own():
 
 
 for check, kinds in ((at_one_size, loaders.AT_ONE_SIZE), (with_workers, loaders.WITH_WORKERS),
+                     (jumps, loaders.JUMPING), (keeps_its_buffer, loaders.SHUFFLED), (is_replayed, loaders.REPLAYED),
                      (at_any_size, loaders.AT_ANY_SIZE)):
     CASES.update({f"{check.__name__}: {name}": functools.partial(check, make) for name, make in kinds.items()})
 CASES["at_any_size: sampler"].keywords["pads"] = False

@@ -1,4 +1,6 @@
 """Loaders of many kinds for data_cases.py."""
+import functools
+import multiprocessing
 import random
 import types
 
@@ -118,6 +120,133 @@ def sharded(shuffle=True, generator=lambda: None, workers=None, **options):
     return make
 
 
+LONG = 240
+loads = multiprocessing.Value("i", 0)  # of all processes
+worker_noise = None
+
+
+def count_load(value):
+    with loads.get_lock():
+        loads.value += 1
+    return value
+
+
+def seed_noise(worker):
+    global worker_noise
+    worker_noise = random.Random(torch.initial_seed() + worker)
+
+
+class Jitter:
+    """Makes its generator when it is first called."""
+
+    rng = None
+
+    def __call__(self):
+        self.rng = self.rng or np.random.RandomState(1)
+        return self.rng.rand()
+
+
+class Pictures:
+    """Draws from generators in all kinds of places. Its arrays leave a worker faster than tensors would."""
+
+    def __init__(self):
+        hidden = torch.Generator().manual_seed(2)
+        self.steps = {"train": [Jitter(), lambda: torch.rand((), generator=hidden).item()]}
+
+    def __len__(self):
+        return LONG
+
+    def __getitem__(self, index):
+        noise = worker_noise.random() if worker_noise else 0
+        return np.array([count_load(index), noise, *(step() for step in self.steps["train"]), *draw()])
+
+
+class Counting(Pictures):
+    """Its counter changes nothing until the epoch's last batches."""
+
+    calls = 0
+
+    def __getitem__(self, index):
+        self.calls += 1
+        return super().__getitem__(index) * (1 + (self.calls > 110))
+
+
+class CountingWithState(Counting):
+    def state_dict(self):
+        return {"calls": self.calls}
+
+    def load_state_dict(self, state):
+        vars(self).update(state)
+
+
+class Remembering(Pictures):
+    """Mixes each sample with all earlier ones of its worker."""
+
+    def __init__(self):
+        super().__init__()
+        self.seen = []
+
+    def __getitem__(self, index):
+        self.seen.append(index)
+        return super().__getitem__(index) + sum(self.seen)
+
+
+class Warming(Prefetcher):
+    step = 0
+
+    def __iter__(self):
+        for batch in self.source:
+            self.step += 1
+            yield batch * (1 + (self.step > 110))
+
+
+class Lines(StatefulStream):
+    def __iter__(self):
+        while self.row < LONG // 2:
+            self.row += 1
+            yield count_load(self.row) + random.random()
+        self.row = 0
+
+
+def mix(samples, rng):
+    return np.stack(samples) + rng.random()
+
+
+def pictures(kind=DataLoader, data=Pictures, **options):
+    collate = functools.partial(mix, rng=np.random.default_rng(4))
+    return kind(data(), 2, shuffle=True, collate_fn=collate, worker_init_fn=seed_noise, **options)
+
+
+def numbers(shards):
+    for shard in shards:
+        yield from ({"x": number} for number in shard)
+
+
+def generated(*sizes):
+    shards = [tuple(range(1000 * shard, 1000 * shard + size)) for shard, size in enumerate(sizes)]
+    return datasets.IterableDataset.from_generator(numbers, gen_kwargs={"shards": shards})
+
+
+def table():
+    return datasets.Dataset.from_dict({"x": list(range(LONG))}).to_iterable_dataset(num_shards=4)
+
+
+def masked(batch):
+    return np.array([count_load(float(row["x"])) + random.random() for row in batch])
+
+
+def documents(stream, kind=DataLoader, before=lambda one: one, after=lambda one: one, collate=masked, **options):
+    return kind(after(before(stream).shuffle(seed=1, buffer_size=10)), 2, collate_fn=collate, **options)
+
+
+def packed(stream):
+    return stream.map(lambda rows: {"x": [*rows["x"], sum(rows["x"])]}, batched=True, batch_size=7)
+
+
+def noisy(stream):
+    return stream.map(lambda rows: {"x": [x + np.random.rand() for x in rows["x"]]}, batched=True, batch_size=LONG)
+
+
 AT_ONE_SIZE = {
     "list": lambda: list(torch.arange(8)),
     "shuffled": shuffled,
@@ -148,6 +277,41 @@ WITH_WORKERS = {
     "persistent workers in a prefetcher": lambda: Prefetcher(shuffled(**PERSISTENT)),
     "persistent workers with a stream": lambda: DataLoader(Stream(), 4, **PERSISTENT),
     "torchdata's workers": lambda: shuffled(StatefulDataLoader, **PERSISTENT),
+}
+TWO = {"num_workers": 2}
+JUMPING = {
+    "no workers": pictures,
+    "workers": lambda: pictures(num_workers=3, prefetch_factor=1),
+    "persistent workers": lambda: pictures(**PERSISTENT),
+    "a data set with a state": lambda: pictures(data=CountingWithState, **TWO),
+    "no batch sampler": lambda: DataLoader(Pictures(), None, sampler=range(LONG // 2), collate_fn=np.array, **TWO),
+    "prefetcher": lambda: Prefetcher(pictures(**TWO), 3),
+    "accelerate": lambda: accelerated(pictures(**PERSISTENT)),
+    "accelerate's state": lambda: accelerated(pictures(**TWO), use_stateful_dataloader=True),
+    "torchdata": lambda: pictures(StatefulDataLoader, snapshot_every_n_steps=3, **PERSISTENT),
+    "stateful stream": lambda: DataLoader(Lines(), 2, collate_fn=np.array, **TWO),
+    "stateful stream without workers": lambda: DataLoader(Lines(), 1),
+}
+SHUFFLED = {
+    "generator": lambda: documents(generated(LONG), after=lambda one: one.map(dict)),
+    "tables": lambda: documents(table(), after=lambda one: one.with_format("torch")),
+    "packed before and after": lambda: documents(table(), before=packed, after=packed),
+    "filtered and cut": lambda: documents(generated(200, 200), after=lambda one: one.filter(
+        lambda row: row["x"] % 5).skip(3).take(LONG)),
+    "interleaved": lambda: documents(datasets.interleave_datasets([generated(150), generated(140)], [0.5, 0.5], 3)),
+    "workers": lambda: documents(table(), after=packed, **PERSISTENT),
+    "a worker that ends early": lambda: documents(generated(30, 100, 110), num_workers=3),
+    "dispatched": lambda: accelerated(documents(table(), collate=lambda rows: torch.tensor(masked(rows)), **TWO),
+                                      device="cpu", put_on_device=True),
+    "torchdata": lambda: documents(generated(60, 60, 60, 60), StatefulDataLoader, **TWO),
+}
+REPLAYED = {
+    "a counter": lambda: pictures(data=Counting, **TWO),
+    "a list": lambda: pictures(data=Remembering, **TWO),
+    "a wrapper's counter": lambda: Warming(pictures()),
+    "noise that was drawn ahead": lambda: documents(generated(LONG), after=noisy, num_workers=1),
+    "samples that cannot be saved": lambda: documents(generated(LONG), before=lambda one: one.map(
+        lambda row: {"object": Jitter()})),
 }
 AT_ANY_SIZE = {
     "distributed": distributed,

@@ -12,7 +12,8 @@ from ddlaunch import Batches, Training
 from ddlaunch.pytorch import check
 from ddlaunch.pytorch.data import outside_position, workers
 from ddlaunch.pytorch.data.loader import Loader
-from loop_harness import Noisy, case, run, train, verdicts
+from ddlaunch.pytorch.training import loaders
+from loop_harness import Noisy, case, lines, run, train, verdicts
 from torch.utils.data import DataLoader
 
 ROWS = torch.arange(48.0).reshape(24, 2) / 48
@@ -156,6 +157,30 @@ def in_a_thread(batches):
             yield pool.submit(next, source).result()
 
 
+def note_refusal(what, remedy):
+    if (line := f"refused: {what}; {remedy}\n") not in lines:
+        lines.append(line)
+
+
+@case
+@mock.patch.object(loaders, "refuse_or_warn", note_refusal)
+def what_certainly_cannot_be_replayed_is_refused_and_is_named_as_the_cause():
+    for loop, words, number in (
+            (epochs(lambda: shuffled(Reusing, num_workers=1)), "Reusing keeps its iterator", 7),
+            (steps(forever, lambda batches: iter(after_a_look(batches))), "generator in Batches was read before", 2),
+            (prefetching(shuffled), "reads Batches ahead of its steps", 0),
+            (prefetching(shuffled, reads_first=True), "reads Batches ahead of its steps", 2)):
+        _, points, said = run(loop)
+        assert said.count("\n") == 1 and said.startswith("refused: ") and words in said, (words, said)
+        run(loop, points[number])
+        assert words in verdicts[0], (words, verdicts)
+
+
+@case
+def a_loader_whose_order_depends_on_its_workers_gets_a_warning():
+    assert "in_order=True" in run(steps(lambda: shuffled(num_workers=2, in_order=False)))[2]
+
+
 @case
 def what_cannot_be_replayed_gets_one_warning_and_is_named_as_the_cause():
     used, ahead = "generator in Batches was read before", "reads Batches ahead of its steps"
@@ -166,10 +191,7 @@ def what_cannot_be_replayed_gets_one_warning_and_is_named_as_the_cause():
             (epochs(lambda: Cycling(itertools.cycle)), "Cycling keeps", None),
             (steps(lambda: after_a_look(forever())), used, None),
             (steps(lambda: after_a_look(iter(DataLoader(ROWS)))), "iterator in Batches was read before", None),
-            (steps(forever, lambda batches: iter(after_a_look(batches))), used, 2),
             (prefetching(forever, reads_first=True, is_named=True), used, 2),
-            (prefetching(shuffled), ahead, 0),
-            (prefetching(shuffled, reads_first=True), ahead, 2),
             (steps(shuffled, in_a_thread), ahead, None),
             (steps(shuffled, lambda batches: after_a_look(batches.endless())), "gave a batch before the loop", 4),
             (epochs(shuffled, lambda batches: enumerate(one_ahead(batches))), ahead, 5)):

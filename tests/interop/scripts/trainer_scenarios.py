@@ -19,7 +19,6 @@ import next_launch
 import step_log
 import trainer_cases
 from ddlaunch import _lines
-from ddlaunch.pytorch.data import replay as _replay
 from ddlaunch.pytorch.trainers.training import replaced
 
 FRAMEWORK = sys.argv[1]
@@ -110,16 +109,6 @@ def a_second_fault_keeps_a_checkpoints_random_state():
     expect(job.notes, reference.notes)
 
 
-def skips_a_long_replay():
-    """Without `noise` the workers draw no random numbers, so the bits stay the same."""
-    job = Folder("workers")
-    job.train("fail=step10")
-    clock = itertools.count(1, 20)
-    with replaced(_replay, "time", type("Clock", (), {"monotonic": clock.__next__})):
-        expect(job.train(), 10)
-    job.expect_an_undisturbed_run()
-
-
 def an_early_stop_is_not_undone():
     job = Folder("early")
     expect([job.train("fail=step6"), job.train("fail=end"), job.train()], [1, 6, "end"])
@@ -197,7 +186,7 @@ def main():
     once = ["tuning"] if IS_TRAINER else ["tuning", "stream limited", "growing", "manual alternating"]
     scenarios.update({words: lambda words=words: resumes_once(words) for words in once})
     scenarios.update({one.__name__: one for one in (
-        skips_a_long_replay, an_early_stop_is_not_undone, another_stop_is_continued, another_training_starts_anew,
+        an_early_stop_is_not_undone, another_stop_is_continued, another_training_starts_anew,
         without_snapshots_only_its_own_checkpoints_count, a_named_checkpoint_wins_until_its_training_has_snapshots,
         the_newest_checkpoint_stands_for_the_newest_state, a_later_checkpoint_wins_over_snapshots)})
     if IS_TRAINER:

@@ -20,10 +20,12 @@ _COMPLETE_IN = {"torch": (2, 16), "torchdata": (0, 11), "datasets": (5, 2), "acc
 _FABRICS = ("lightning.fabric.wrappers", "lightning_fabric.wrappers")
 
 LOADERS = {
-    "torch.utils.data": "_utils.worker._ResumeIteration.seed",
-    "torch.utils.data.DataLoader": "_iterator _get_iterator _index_sampler _index_queues _get_data _dataset_fetcher",
+    "torch.utils.data": """
+        _utils.worker._ResumeIteration.seed _utils.worker._worker_loop dataloader._BaseDataLoaderIter._next_index""",
+    "torch.utils.data.DataLoader": """
+        _iterator _get_iterator _index_sampler _index_queues _get_data _dataset_fetcher _send_idx""",
     "torchdata.stateful_dataloader.StatefulDataLoader": "_initial_iter_for_state_dict _finished _num_yielded",
-    "datasets.IterableDataset": "_ex_iterable",
+    "datasets.IterableDataset": "_ex_iterable _state_dict _prepare_ex_iterable_for_iteration",
     **dict.fromkeys(_FABRICS, "_FabricDataLoader._num_iter_calls"),
 }
 STATE = {

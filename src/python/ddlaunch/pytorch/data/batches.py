@@ -14,7 +14,7 @@ from ..._lines import warn, warn_once
 from .. import needed_names
 from ..refusal import refuse
 from . import own_state, random_state, resize, start
-from .kept_iterators import Flaw, KeptIterators, find_used_iterator
+from .kept_iterators import UNORDERED, Flaw, KeptIterators, find_used_iterator
 from .loader import Loader, is_of_datasets
 from .position import Layout, Pass, Position, describe, index_of, skipping
 from .read_ahead import READS_AHEAD, ReadAhead
@@ -46,10 +46,6 @@ class Batches:
       since a resume does not run the code that follows step_done().
     - Peeking at a batch with next(iter(data)) does not count as an epoch. After a resume it returns the batch at the
       saved position, and not the epoch's first.
-    - A random generator that is an attribute of a data set, sampler or transform is restored. Generators that are
-      nested more deeply are not.
-    - An iterable data set without workers cannot be read again exactly if it shuffles with a global random generator
-      that the model uses too. Give the data set a generator of its own.
     - At another world size, a shuffled loader with Accelerate's use_stateful_dataloader needs use_seedable_sampler too.
     """
 
@@ -161,7 +157,7 @@ class Batches:
         position = self._pass.position() if self._pass else self._pending
         return {"epoch": self._epoch, "is_in_pass": position is not None,
                 "position": position or self._between_passes(), "looks": max(self._looks, self._expected_looks),
-                "reads_ahead": self._flaw is READS_AHEAD}
+                "reads_ahead": self._flaw is not None and self._flaw.cause == READS_AHEAD.cause}
 
     def load_state_dict(self, state: dict[str, Any]) -> None:
         if missing := needed_names.find_missing(needed_names.LOADERS):
@@ -214,9 +210,10 @@ class Batches:
         self._end_pass(is_complete=False)
         self._is_just_loaded = False
         if not torch.is_grad_enabled():
-            warn_once("a pass over Batches without gradients counts as an epoch too; to evaluate, use its `.loader`")
-        self._look_for_used_iterator()
+            self._on_pass_without_gradients()
+        self._look_for_used_iterator(is_after_look=not self._has_trained)
         loader = Loader(self.loader)
+        self._flaw = self._flaw or (UNORDERED if loader.is_unordered else None)
         current, kept = Pass(loader), KeptIterators(loader)
         if not self._pending:
             current.begin()
@@ -228,8 +225,18 @@ class Batches:
         self._pass, self._resumed, self._pending = current, self._pending, None
         return self._batches(loader, current, kept)
 
-    def _look_for_used_iterator(self) -> None:
-        self._flaw = self._flaw or find_used_iterator(self.loader, self._unfinished == id(self.loader))
+    def _on_pass_without_gradients(self) -> None:
+        warn_once("a pass over Batches without gradients counts as an epoch too; to evaluate, use its `.loader`")
+
+    def _takes_up(self, current: Pass) -> bool:
+        """Returns whether `current` goes on, although the program has begun another pass or loaded a state since."""
+        if self._pass or not self._is_just_loaded:
+            raise Error("Batches: a pass has begun during this one; use `.loader` for passes that do not train")
+        return False
+
+    def _look_for_used_iterator(self, is_after_look: bool = False) -> None:
+        has_given_batches = self._unfinished == id(self.loader)
+        self._flaw = self._flaw or find_used_iterator(self.loader, has_given_batches, is_after_look)
 
     def _fetch(self, current: Pass, kept: KeptIterators) -> Any:
         is_first = current.fetches == (self._resumed["batch"] if self._resumed else 0)
@@ -243,7 +250,7 @@ class Batches:
 
     def _batches(self, loader: Loader, current: Pass, kept: KeptIterators) -> Iterator[Any]:
         try:
-            while self._pass is current:
+            while self._pass is current or self._takes_up(current):
                 _move_sampler(loader, current, current.fetches)
                 yield self._fetch(current, kept)
         except StopIteration:
@@ -253,8 +260,6 @@ class Batches:
             if self._pass is current:
                 self._end_pass(is_complete=False)
         else:
-            if self._pass or not self._is_just_loaded:
-                raise Error("Batches: a pass has begun during this one; use `.loader` for passes that do not train")
             with random_state.preserved() if self._pending else contextlib.nullcontext():
                 # The program created this iterator before the state was loaded, so begin again at the loaded position.
                 batches = self._begin_pass()

@@ -24,9 +24,11 @@ class Fingerprint:
 
     def __init__(self, batch: Any) -> None:
         self._samples = [_sample(value) for value in itertools.islice(_values(batch, 0), _MAX_VALUES)]
+        self._digest = ""
 
     def digest(self) -> str:
-        return hashlib.sha256(repr(self._plain_samples()).encode()).hexdigest()[:16]
+        self._digest = self._digest or hashlib.sha256(repr(self._plain_samples()).encode()).hexdigest()[:16]
+        return self._digest
 
     def shares_array_with(self, other: Fingerprint) -> bool:
         theirs = other._plain_samples()

@@ -11,8 +11,10 @@ import weakref
 from dataclasses import dataclass
 from typing import Any
 
+from torch.utils.data import RandomSampler, SubsetRandomSampler, WeightedRandomSampler
+
 from . import own_state
-from .loader import Loader, has_state, is_a, members_of
+from .loader import PARTS_IN_WORKERS, Loader, has_state, is_a, members_of
 
 
 @dataclass(frozen=True)
@@ -21,6 +23,10 @@ class Flaw:
 
     cause: str
     remedy: str
+    is_certain: bool = False
+
+
+UNORDERED = Flaw("the order of the loader's batches depends on the speed of its workers", "set in_order=True")
 
 
 @dataclass
@@ -51,14 +57,23 @@ class KeptIterators:
             if has_moved and (has_epochs or before.progress != 0):
                 owner = type(self._loader.parts[path]).__name__
                 return Flaw(f"{owner} keeps its iterator `{name}` from one epoch to the next",
-                            "make a new one in each __iter__(), or use a plain DataLoader with persistent workers")
+                            "make a new one in each __iter__(), or use a plain DataLoader with persistent workers",
+                            is_certain=has_epochs and self._shuffles_ahead())
         return None
 
+    def _shuffles_ahead(self) -> bool:
+        """Whether the workers' first tasks make the loader draw an epoch's order while the previous epoch runs."""
+        samplers = [part for path, part in self._loader.parts.items() if path.endswith("sampler")]
+        kinds = (RandomSampler, SubsetRandomSampler, WeightedRandomSampler)
+        is_shuffled = any(isinstance(one, kinds) or getattr(one, "shuffle", None) is True for one in samplers)
+        return self._loader.has_workers and is_shuffled
 
-def find_used_iterator(outer: Any, has_given_batches: bool) -> Flaw | None:
+
+def find_used_iterator(outer: Any, has_given_batches: bool, is_after_look: bool) -> Flaw | None:
     """Returns a Flaw if the loader `outer` is itself an iterator, and has been read before this pass.
 
     `has_given_batches` says whether an earlier pass has taken batches from it without reaching its end.
+    `is_after_look` says that this can only have been a look at a batch, which a resume would make at another place.
     """
     if not _cannot_restart(outer) or has_state(outer):
         return None
@@ -66,7 +81,8 @@ def find_used_iterator(outer: Any, has_given_batches: bool) -> Flaw | None:
     mark = None if isinstance(outer, itertools.cycle) else _mark_of(outer)
     if has_given_batches or (mark and mark.progress != 0):
         return Flaw(f"the {'generator' if inspect.isgenerator(outer) else 'iterator'} in Batches was read before the "
-                    "loop began its epoch", "read it only in the loop, or give Batches a loader that starts anew")
+                    "loop began its epoch", "read it only in the loop, or give Batches a loader that starts anew",
+                    is_certain=has_given_batches and is_after_look)
     return None
 
 
@@ -83,7 +99,7 @@ def _marks_in(loader: Loader) -> dict[tuple[str, str], _Mark]:
         return {}
     marks = {}
     for path, part in loader.parts.items():
-        is_in_workers = loader.has_workers and path.startswith(("loader.dataset", "loader.collate_fn"))
+        is_in_workers = loader.has_workers and path.startswith(PARTS_IN_WORKERS)
         for name, value in () if is_in_workers or has_state(part) else members_of(part):
             if mark := _mark_of(value):
                 marks[path, name] = mark

@@ -3,6 +3,7 @@ from __future__ import annotations
 
 import collections
 import contextlib
+import functools
 import inspect
 import itertools
 import sys
@@ -13,10 +14,12 @@ from torch.utils.data import DataLoader, IterableDataset
 
 from ..._sampler import Batches as SamplerBatches
 from .. import needed_names
-from . import random_state
+from . import random_state, reachable
 
 _WRAPPED = ("base_dataloader", "loader", "dataloader", "data_loader", "_dataloader", "_loader")
 _PARTS = ("dataset", "sampler", "batch_sampler", "collate_fn", "transform")
+# The paths of the parts that run in the worker processes, if the loader has any.
+PARTS_IN_WORKERS = ("loader.dataset", "loader.collate_fn", "loader.worker_init_fn")
 _MAX_DEPTH = 4
 _CONTAINERS = (list, tuple, set, dict, collections.OrderedDict, collections.defaultdict, collections.deque)
 _MAX_MEMBERS = 32  # A longer container is assumed to hold samples rather than loaders, and is not searched.
@@ -82,17 +85,26 @@ def members_of(owner: Any) -> Iterator[tuple[str, Any]]:
 
 
 class Generators:
-    """Finds, saves and restores the random generators that are attributes of a loader's parts."""
+    """Finds, saves and restores the random generators that are attributes of a loader's parts.
 
-    def __init__(self, parts: dict[str, Any]) -> None:
+    With `is_deep`, it also has all other generators that the parts can reach.
+    """
+
+    def __init__(self, parts: dict[str, Any], is_deep: bool = False) -> None:
         self.by_path: dict[str, Any] = {}
         for path, part in parts.items():
             for name, value in _attributes(part).items():
                 if random_state.is_generator(value) and value not in self.by_path.values():
                     self.by_path[f"{path}.{name}"] = value
+        if is_deep:
+            for path, value in reachable.generators_among(reachable.objects_below(parts)).items():
+                if value not in self.by_path.values():
+                    self.by_path[path] = value
 
-    def capture(self) -> dict[str, Any]:
-        return {path: random_state.get_state(generator) for path, generator in self.by_path.items()}
+    def capture(self, left_out: tuple[str, ...] = ()) -> dict[str, Any]:
+        """Returns the state of each generator whose path begins with none of `left_out`."""
+        return {path: random_state.get_state(generator) for path, generator in self.by_path.items()
+                if not path.startswith(left_out)}
 
     def restore(self, states: dict[str, Any]) -> None:
         for path in states.keys() & self.by_path.keys():
@@ -131,10 +143,21 @@ class Loader:
         self.batch_sampler: Any = self.parts.get("loader.batch_sampler")
         self.is_stream = isinstance(self.dataset, IterableDataset)
         self.has_workers = bool(getattr(self.base, "num_workers", 0))
+        # Whether the order of the batches depends on which worker is faster.
+        self.is_unordered = self.has_workers and self.base.num_workers > 1 and not getattr(self.base, "in_order", True)
         self.accelerate: Any = next(filter(is_of_accelerate, [*self.wrappers, self.base]), None)
+        self.is_dispatched = is_a(self.accelerate, "accelerate.data_loader", "DataLoaderDispatcher")
         self.is_of_torchdata = is_a(self.base, "torchdata.stateful_dataloader", "StatefulDataLoader")
         # The ddlaunch.Sampler that makes this loader's batches, or None.
         self.sampler: Any = self.batch_sampler._sampler if isinstance(self.batch_sampler, SamplerBatches) else None
+
+    @functools.cached_property
+    def all_generators(self) -> Generators:
+        return Generators(self.parts, is_deep=True)
+
+    def look_for_new_generators(self) -> None:
+        """Updates `all_generators`, since a data set may make its generator when it loads its first sample."""
+        vars(self).pop("all_generators", None)
 
     def length(self) -> int | None:
         return length_of(self.outer)
@@ -165,12 +188,16 @@ class Loader:
 
     def is_indexed(self) -> bool:
         """Whether each batch of the loader is loaded from exactly one list of indices from its batch sampler."""
-        if not self.is_standard() or self.is_stream or self.batch_sampler is None:
+        has_indices = self.is_standard() and not self.is_stream and self.batch_sampler is not None
+        return has_indices and not self.is_dispatched and self.gives_one_batch_for_each()
+
+    def gives_one_batch_for_each(self) -> bool:
+        """Whether `outer` gives one batch for each batch of `base`."""
+        if self.is_dispatched and self.accelerate.state.num_processes > 1:
             return False
-        if is_a(self.accelerate, "accelerate.data_loader", "DataLoaderDispatcher"):
-            return False
-        length = self.length()
-        return not self.has_unknown_wrapper() or (length is not None and length == length_of(self.base))
+        if not self.has_unknown_wrapper():
+            return True
+        return (length := self.length()) is not None and length == length_of(self.base)
 
     def iterate_with(self, batch_sampler: Any) -> Iterator[Any]:
         """Starts a pass that takes its indices from `batch_sampler` instead of the loader's own batch sampler.

@@ -10,8 +10,8 @@ import itertools
 from collections.abc import Iterator
 from typing import Any
 
-from . import workers
 from .loader import Loader, has_state, is_of_datasets, is_of_fabric
+from .shuffle_buffer import shuffles_in
 
 
 def keeper(loader: Loader) -> Any:
@@ -32,18 +32,16 @@ def keeper(loader: Loader) -> Any:
 
 
 def is_complete(loader: Loader) -> bool:
-    """Whether to rely on the loader's own state. If not, reading the epoch again restores more, and is tried first."""
-    if loader.accelerate is not None:
-        # Accelerate's ranks start a pass together, so a single rank cannot abandon a replay and start the pass again.
-        return True
-    if _has_shuffle_buffer(loader):
+    """Whether to rely on the loader's own state, and not on marks or a replay."""
+    if has_shuffle_buffer(loader) or (loader.is_of_torchdata and loader.has_workers):
         return False
     # The state of an unknown stream may lag by one sample, if it counts a sample only when the next is requested.
-    if keeper(loader) is loader.dataset:
-        return is_of_datasets(loader.dataset)
-    if loader.is_of_torchdata and loader.has_workers:
-        return not workers.draw_random_numbers(loader)
-    return True
+    return keeper(loader) is not loader.dataset or is_of_datasets(loader.dataset)
+
+
+def has_shuffle_buffer(loader: Loader) -> bool:
+    """Whether a stream of the `datasets` library has a shuffle buffer, whose samples its state_dict() lacks."""
+    return any(map(shuffles_in, loader.parts.values()))
 
 
 def load(loader: Loader, state: Any, is_prepared: bool = False) -> None:
@@ -76,16 +74,3 @@ def forget(loader: Loader) -> None:
 def has_stream_ended(batches: Iterator[Any]) -> bool:
     """Whether a DataLoader's iterator reached the end of its iterable data set while it filled the last batch."""
     return getattr(getattr(batches, "_dataset_fetcher", None), "ended", False)
-
-
-def _has_shuffle_buffer(loader: Loader) -> bool:
-    """Whether a stream of the `datasets` library has a shuffle buffer, whose samples its state_dict() lacks."""
-    stages = [getattr(part, "_ex_iterable", None) for part in loader.parts.values() if is_of_datasets(part)]
-    while stages:
-        stage: Any = stages.pop()
-        if type(stage).__name__ == "BufferShuffledExamplesIterable":
-            return True
-        stages += getattr(stage, "ex_iterables", [])
-        if hasattr(stage, "ex_iterable"):
-            stages.append(stage.ex_iterable)
-    return False

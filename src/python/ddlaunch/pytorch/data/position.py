@@ -1,24 +1,30 @@
 """Defines Pass, one iteration over a loader that can report its position and resume from a saved position.
 
 A pass resumes through the loader's own state_dict(), or else by a replay: the loader is rewound to the start of the
-pass, and the batches that were already done are read and dropped. The last few fetches of a replay get the random state
-that they had originally, since a prefetching wrapper may have loaded upcoming batches during them.
+pass, and the batches that were already done are read and dropped. The replay jumps over the batches before the saved
+marks. Its last few fetches get the random state that they had originally, since a prefetching wrapper may have loaded
+upcoming batches during them. If their batches differ from the saved ones, the replay is repeated without a jump.
 """
 from __future__ import annotations
 
 import copy
-import functools
+import importlib
 import itertools
 import os
-from collections.abc import Iterable, Iterator
+import time
+from collections.abc import Iterator
 from typing import Any, TypedDict
 
 from ..._library import Error
-from . import own_state, random_state, start
+from ..._lines import warn
+from ..refusal import is_inexact_allowed
+from . import own_state, random_state, reachable, start
 from .division import Division, Order, samples_in
 from .fingerprint import Fingerprint
-from .loader import Loader, iterable
-from .replay import Indices, Shortcut, replay
+from .loader import PARTS_IN_WORKERS, Loader, iterable
+from .marks import LOADED_AGAIN, Marks
+from .recorder import Mark
+from .replay import replay
 from .start import PassStart
 
 # A prefetching wrapper in this process may be at most this many batches ahead for a resume to be exact.
@@ -26,6 +32,8 @@ _MAX_FETCHED_AHEAD = 3
 # Accelerate fetches one batch ahead, and its state lacks that batch. So the state from this many fetches earlier is
 # saved, and a resume repeats those fetches.
 _FETCHES_AFTER_ACCELERATES_STATE = 3
+# With --allow-inexact, a replay counts as long if the pass has run for this long.
+_LONG_PASS_SECONDS = 60
 _USUAL_REASONS = "; usually its data set is unseeded, it keeps an iterator, or its files were edited"
 
 
@@ -54,7 +62,11 @@ class Position(TypedDict, total=False):
     layout: Layout
     # The random state before the first fetch and before each of the last few, by the fetch's number.
     before: dict[int, Any]
-    digests: dict[int, str]  # The digests of the first and the last fetched batch, by the fetch's number.
+    digests: dict[int, str]  # The digests of the first and the last fetched batches, by the fetch's number.
+    marks: list[Mark | None]  # The newest usable mark of each worker. Releases before 0.7.0 stored none.
+    obstacle: str  # The reason why marks are missing, if it is known.
+    wrapper_counts: bool  # Whether the pass has changed a number in a wrapper, which a jump would leave behind.
+    seconds: float  # How long the pass has run.
     generators: dict[str, Any]  # The states of the loader's own random generators at the time of the snapshot.
     loader: Any  # The result of the loader's own state_dict(), or None.
     repeated: int  # How many fetches before `batch` the state in `loader` was taken. A resume repeats these fetches.
@@ -87,15 +99,40 @@ def skipping(batches: int) -> Position:
     return Position(batch=0, start=PassStart(), layout=Layout(first=batches, is_skipping=True))
 
 
-def _indices(loader: Loader, layout: Layout) -> Iterable[Any]:
-    if "done" in layout and (division := Division.of(loader)):
-        return division.batches(samples_in(layout["order"])[layout["done"]:])
-    if "is_skipping" in layout:
-        return itertools.islice(loader.batch_sampler, layout["first"], None)
-    return loader.batch_sampler
+class _Indices:
+    """Replaces the batch sampler of a pass that begins in the middle of an epoch."""
+
+    def __init__(self, loader: Loader, layout: Layout) -> None:
+        self._loader, self._layout = loader, layout
+        self.was_read = False
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(getattr(vars(self).get("_loader"), "batch_sampler", None), name)
+
+    def __len__(self) -> int:
+        return len(self._loader.batch_sampler)
+
+    def __iter__(self) -> Iterator[Any]:
+        self.was_read = True
+        return self._rest()
+
+    def _rest(self) -> Iterator[Any]:
+        layout = self._layout
+        if "done" in layout and (division := Division.of(self._loader)):
+            yield from division.batches(samples_in(layout["order"])[layout["done"]:])
+        else:
+            first = layout["first"] if "is_skipping" in layout else 0
+            yield from itertools.islice(self._loader.batch_sampler, first, None)
 
 
-def _made_of(indices: Indices, batches: Iterator[Any]) -> Iterator[Any]:
+def _holds_on_any_rank(loader: Loader, condition: bool) -> bool:
+    """Lets the ranks decide together if Accelerate starts their passes together. Otherwise it returns `condition`."""
+    if loader.is_dispatched or getattr(loader.accelerate, "rng_types", None) is not None:
+        return any(importlib.import_module("accelerate.utils").gather_object([condition]))
+    return condition
+
+
+def _made_of(indices: _Indices, batches: Iterator[Any]) -> Iterator[Any]:
     for batch in batches:
         if not indices.was_read:
             raise Error("the rest of the epoch cannot be divided anew, since the loader's wrapper keeps an iterator "
@@ -121,6 +158,9 @@ class Pass:
         self._before: dict[int, Any] = {}
         self._states: dict[int, Any] = {}
         self._fingerprints: dict[int, Fingerprint] = {}
+        self._marks = Marks(loader)
+        self._began = time.monotonic()
+        self._wrapper_numbers: dict[str, float] = {}  # The numeric attributes of the wrappers after the first fetch.
         self._saved = Position()  # The position to which resume() has moved the loader.
         self._fetched: list[Any] = []  # The batches of Position.fetched that the caller has not received yet.
         self.start = PassStart()
@@ -173,12 +213,13 @@ class Pass:
     def begin(self, batches: Iterator[Any] | None = None) -> None:
         """Starts the pass at its first batch.
 
-        A caller that passes its own iterator as `batches` must call note_start() before it creates that iterator.
+        A caller may pass its own iterator as `batches`, if that starts the loader only at the first fetch. It must call
+        note_start() before it creates that iterator.
         """
-        if batches is None:
+        if not self.start:
             self.note_start()
-            batches = iter(self._loader.outer)
-        self._batches = batches
+        self._marks.watch()
+        self._batches = iter(self._loader.outer) if batches is None else batches
 
     def __iter__(self) -> Pass:
         return self
@@ -192,6 +233,10 @@ class Pass:
         try:
             batch = next(self._batches)
         finally:
+            if number == 0:
+                self._end_first_fetch()
+            if self._marks.arrived:
+                self._marks.take_reports(self.fetches, self._depth)
             if number == self._saved.get("batch") and self._saved.get("loader") is not None:
                 own_state.forget(self._loader)
         self._fingerprints[number] = Fingerprint(batch)
@@ -203,8 +248,11 @@ class Pass:
             return {**self._saved, "batch": self.fetches, "fetched": list(self._fetched)}
         batch = self.fetches - unused
         position = Position(batch=batch, start=self.start, layout=self.layout.copy(), before=dict(self._before),
-                            digests=self._digests(batch), generators=self._loader.generators.capture(),
-                            loader=self._states.get(batch - self._repeated), repeated=self._repeated)
+                            digests=self._digests(batch), generators=self._loader.all_generators.capture(),
+                            loader=self._states.get(batch - self._repeated), repeated=self._repeated,
+                            marks=self._marks.usable_at(batch), obstacle=self._marks.obstacle,
+                            wrapper_counts=self.fetches > 1 and self._numbers_in_wrappers() != self._wrapper_numbers,
+                            seconds=self._saved.get("seconds", 0) + time.monotonic() - self._began)
         if self._keeper is not None and position["loader"] is None and batch and not (unused or self._repeated):
             position["loader"] = copy.deepcopy(self._keeper.state_dict())
         if self._keeper is not None and self._keeper is self._loader.dataset:
@@ -212,8 +260,11 @@ class Pass:
             position["has_stream_ended"] = has_ended or self._saved.get("has_stream_ended", False)
         return position
 
-    def resume(self, position: Position) -> None:
-        """Moves to `position`, by the loader's own state or by a replay. Changes the global random state."""
+    def resume(self, position: Position, is_repeatable: bool = True) -> None:
+        """Moves to `position`, by the loader's own state or by a replay. Changes the global random state.
+
+        `is_repeatable` is false if no replay could bring back the workers' random numbers, so that none is tried.
+        """
         fetched = list(position.get("fetched", ()))
         self._saved, self.start = {**position, "batch": position["batch"] + len(fetched)}, position["start"]
         self.layout = position.get("layout", Layout()).copy()
@@ -221,20 +272,57 @@ class Pass:
             # The loader's own state is useless here: it counts the batches of its own sampler, which this pass
             # replaces.
             self._keeper = None
-        if position.get("loader") is None or self._keeper is None:
-            self._replay(self._shortcut())
+        has_own_state = position.get("loader") is not None and self._keeper is not None
+        if has_own_state and ("random" not in self.start or own_state.is_complete(self._loader)):
+            self._load_own_state()
         else:
-            tries_replay = "random" in self.start and not own_state.is_complete(self._loader)
-            if not tries_replay or not self._replay(Shortcut.OWN_STATE) or self._difference:
-                self._load_own_state()
+            self._find_position(has_own_state, is_repeatable and "random" in self.start)
         self.fetches, self._fetched = position["batch"], fetched
-        self._loader.generators.restore(position.get("generators", {}))
+        self._loader.all_generators.restore(position.get("generators", {}))
+
+    def _find_position(self, has_own_state: bool, is_repeatable: bool) -> None:
+        loader, saved = self._loader, self._saved
+        may_lose_state = has_own_state and is_inexact_allowed() and _holds_on_any_rank(
+            loader, saved.get("seconds", float("inf")) > _LONG_PASS_SECONDS)
+        needs_replay = may_lose_state and not _holds_on_any_rank(loader, any(saved.get("marks", ())))
+        cause = saved.get("obstacle", "")
+        # A pass that reaches its end advances the epochs of some loaders, so note them for a second attempt.
+        epochs = PassStart(epochs=start.epochs(loader))
+        wrapper_counts = saved.get("wrapper_counts", is_repeatable and loader.has_unknown_wrapper())
+        if not needs_replay:
+            self._replay(cause, may_jump=not wrapper_counts, needs_marks=is_repeatable)
+            has_failed = self._marks.has_jumped and (bool(self._difference) or not self._marks.is_confirmed)
+            needs_replay = saved["batch"] > 0 and _holds_on_any_rank(loader, has_failed)
+            cause = self._marks.obstacle or "the loader gave other batches when it continued from its saved state"
+        if needs_replay:
+            self.start = {**epochs, **self.start}
+            if may_lose_state:
+                warn(f"because of --allow-inexact, the loader's state_dict() is loaded in place of reading "
+                     f"{saved['batch']} batches again; it lacks the workers' random numbers and any shuffle buffer")
+                self._load_own_state()
+                return
+            self._replay(cause, may_jump=False)
+        # If no replay gives the saved batches, they depend on something that only the loader's own state has.
+        if has_own_state and _holds_on_any_rank(loader, bool(self._difference)):
+            difference, self.start = self._difference, {**epochs, **self.start}
+            self._load_own_state()
+            if own_state.has_shuffle_buffer(loader):
+                self._difference = difference
+
+    def _end_first_fetch(self) -> None:
+        self._marks.unwatch()
+        self._wrapper_numbers = self._numbers_in_wrappers()
+        if not self._loader.has_workers:
+            self._loader.look_for_new_generators()
+
+    def _numbers_in_wrappers(self) -> dict[str, float]:
+        return reachable.numbers_of({str(depth): one for depth, one in enumerate(self._loader.wrappers)})
 
     def _prepare_fetch(self, number: int) -> None:
         if number in self._before:
             self._restore_random_state(number)
         else:
-            generators = self._loader.generators.capture()
+            generators = self._loader.all_generators.capture(PARTS_IN_WORKERS if self._loader.has_workers else ())
             self._before[number] = {**random_state.capture(), "generators": generators}
         if number == 0:
             division = Division.of(self._loader)
@@ -249,18 +337,22 @@ class Pass:
 
     def _restore_random_state(self, number: int) -> None:
         random_state.restore(self._before[number])
-        self._loader.generators.restore(self._before[number].get("generators", {}))
+        self._loader.all_generators.restore(self._before[number].get("generators", {}))
 
     def _digests(self, batch: int) -> dict[int, str]:
         known = self._saved.get("digests", {}) if not self._difference else {}
-        digests = {number: known[number] for number in {0, batch - 1} & known.keys()}
-        for number in {0, batch - 1} & self._fingerprints.keys():
+        # A batch that this process has loaded or wrapped depends on the random state of up to three earlier fetches.
+        is_of_workers = self._loader.has_workers and not self._loader.has_unknown_wrapper()
+        wanted = {0, *range(batch - (LOADED_AGAIN if is_of_workers else 1), batch)}
+        digests = {number: known[number] for number in wanted & known.keys()}
+        for number in wanted & self._fingerprints.keys() - digests.keys():
             digests[number] = self._fingerprints[number].digest()
         return digests
 
     def _rewind(self) -> None:
         self._batches, self._fingerprints, self._difference = iter(()), {}, ""
-        self._before = dict(self._saved.get("before", {}))
+        self._before, self._states = dict(self._saved.get("before", {})), {}
+        self._marks = Marks(self._loader)
         start.rewind(self._loader, self.start)
         if "random" not in self.start:
             self.note_start()
@@ -269,39 +361,32 @@ class Pass:
     def _has_other_indices(self) -> bool:
         return self._loader.is_indexed() and ("done" in self.layout or "is_skipping" in self.layout)
 
-    def _shortcut(self) -> Shortcut:
-        loader = self._loader
-        # Batches cannot be skipped by index if the loader has its own state, since that must count every batch.
-        if not loader.is_indexed() or self._keeper is not None:
-            return Shortcut.NONE
-        has_hidden_state = loader.has_workers or loader.has_unknown_wrapper()
-        if has_hidden_state or "loader.dataset" in start.stateful_parts(loader):
-            return Shortcut.JUMP
-        return Shortcut.EXACT_JUMP
-
-    def _replay(self, shortcut: Shortcut) -> bool:
+    def _replay(self, cause: str, may_jump: bool, needs_marks: bool = True) -> None:
         self._rewind()
-        indices = Indices(self._loader.batch_sampler, functools.partial(_indices, self._loader, self.layout))
         if self.layout.get("is_empty"):
-            return True
-        if shortcut in (Shortcut.JUMP, Shortcut.EXACT_JUMP):
-            self._batches = self._loader.iterate_with(indices)
-            if self._has_other_indices():
-                self._batches = _made_of(indices, self._batches)
+            return
+        if may_jump:
+            self._marks.plan_jump(self._saved["batch"], self._saved.get("marks", []), needs_marks)
+        self._marks.watch()
+        if self._has_other_indices():
+            indices = _Indices(self._loader, self.layout)
+            self._batches = _made_of(indices, self._loader.iterate_with(indices))
         else:
             self._batches = iter(self._loader.outer)
             if "is_skipping" in self.layout:
                 self._batches = itertools.islice(iterable(self._batches), self.layout["first"], None)
         try:
-            return replay(self._saved["batch"], self._fetch_again, indices, shortcut)
+            replay(self._saved["batch"], self._fetch_again, self._marks, cause)
         except StopIteration:
             self._note_early_end()
-            return True
 
     def _fetch_again(self, number: int) -> None:
         self.fetches = number
         next(self)
         expected = self._saved.get("digests", {}).get(number)
+        # Marks also bring back state that the start of the pass has not kept, so the first batch may differ.
+        if number == 0 and not self._marks.is_confirmed:
+            return
         if expected and expected != self._fingerprints[number].digest():
             self._difference = self._difference or f"seen at batch {self.index - 1}"
 

@@ -108,7 +108,7 @@ def is_generator(value: Any) -> bool:
     kinds: tuple[type, ...] = (torch.Generator, random.Random)
     if numpy_random := sys.modules.get("numpy.random"):
         kinds += (numpy_random.Generator, numpy_random.RandomState)
-    return isinstance(value, kinds) and not isinstance(value, random.SystemRandom)
+    return issubclass(type(value), kinds) and not isinstance(value, random.SystemRandom)
 
 
 def get_state(generator: Any) -> Any:

@@ -7,7 +7,7 @@ from typing import Any, TypedDict
 from torch.utils.data import DistributedSampler
 
 from . import random_state, workers
-from .loader import Loader, has_state, is_of_accelerate, is_of_datasets, is_of_fabric
+from .loader import PARTS_IN_WORKERS, Loader, has_state, is_of_accelerate, is_of_datasets, is_of_fabric
 
 
 class PassStart(TypedDict, total=False):
@@ -26,13 +26,16 @@ class PassStart(TypedDict, total=False):
     inner_workers: list[Any]
     # Whether torchdata had already created this pass's iterator, which a call of its state_dict() does.
     is_prepared: bool
+    loaded: Any  # The state that the program had loaded into a torchdata loader for this pass, or None.
 
 
 def capture(loader: Loader) -> PassStart:
-    start = PassStart(random=random_state.capture(), generators=loader.generators.capture(), epochs=epochs(loader))
+    start = PassStart(random=random_state.capture(), generators=loader.all_generators.capture(), epochs=epochs(loader))
     start["states"] = {path: copy.deepcopy(part.state_dict()) for path, part in stateful_parts(loader).items()}
     if loader.sampler:
         start["sampler"] = loader.sampler.position
+    if loader.is_of_torchdata:
+        start["loaded"] = copy.deepcopy(loader.base.next_iter_state)
     if _is_prepared(loader):
         start["is_prepared"] = True
     elif workers.are_running(loader):
@@ -43,11 +46,14 @@ def capture(loader: Loader) -> PassStart:
 
 
 def rewind(loader: Loader, start: PassStart) -> None:
+    _make_missing_generators(loader, start)
     for path, epoch in epochs(loader).items():
         if (wanted := start.get("epochs", {}).get(path, epoch)) != epoch:
             _set_epoch(loader.parts[path], wanted)
     if not (start.get("is_prepared") and _is_prepared(loader)):
         _drop_iterator(loader)
+    if loader.is_of_torchdata and "loaded" in start:
+        loader.base.next_iter_state = copy.deepcopy(start["loaded"])
     _start_workers(loader, start.get("workers"))
     for inner, states in zip(_persistent_inner_loaders(loader), start.get("inner_workers", ())):  # noqa: B905
         _drop_iterator(inner)
@@ -57,7 +63,7 @@ def rewind(loader: Loader, start: PassStart) -> None:
             part.load_state_dict(copy.deepcopy(start["states"][path]))
     if loader.sampler and "sampler" in start:
         loader.sampler.seek(start["sampler"])
-    loader.generators.restore(start.get("generators", {}))
+    loader.all_generators.restore(start.get("generators", {}))
     if "random" in start:
         random_state.restore(start["random"])
 
@@ -95,6 +101,14 @@ def _set_epoch(part: Any, epoch: int) -> None:
         part._num_iter_calls = epoch
     else:
         part.set_epoch(epoch)
+
+
+def _make_missing_generators(loader: Loader, start: PassStart) -> None:
+    """Loads one batch if the data set lacks a saved generator, since it may make that for its first sample."""
+    missing = start.get("generators", {}).keys() - loader.all_generators.by_path.keys()
+    if any(path.startswith(PARTS_IN_WORKERS) for path in missing) and loader.is_indexed() and not loader.has_workers:
+        next(iter(loader.base), None)
+        loader.look_for_new_generators()
 
 
 def _is_prepared(loader: Loader) -> bool:

@@ -28,7 +28,7 @@ def moved(position: dict[str, Any] | None, batch: int) -> dict[str, Any]:
 class Epoch(Pass):
     """One epoch of a trainer's loader.
 
-    Construct it just before iter(loader). Then call either begin() with that iterator, or resume_at().
+    Construct it just before iter(loader). Then call either begin() or resume_at().
     """
 
     def __init__(self, loader: Any, depth: int, is_stateful: bool = False) -> None:
@@ -48,19 +48,27 @@ class Epoch(Pass):
     def resume_at(self, position: Any, is_first_epoch: bool, on_mismatch: Callable[[str], None]) -> None:
         begin = position["start"]
         # In a snapshot of an old format, the start is a function that needs the loader to convert itself.
-        begin = begin(self._loader) if callable(begin) else dict(begin)
+        is_of_old_format = callable(begin)
+        begin = begin(self._loader) if is_of_old_format else dict(begin)
         begin.pop("epochs", None)
         position = {**position, "start": begin}
-        # The saved generator states are from after the unused fetches, so they do not match this position.
-        position.pop("generators", None)
         # At another world size the position may have been saved by another rank, so drop what is specific to a rank.
-        if position.pop("layout", {}).get("ranks") != self.layout["ranks"]:
-            position.pop("digests", None)
-            begin.pop("states", None)
-            begin.pop("workers", None)
-            begin.pop("inner_workers", None)
+        ranks = position.pop("layout", {}).get("ranks")
+        if ranks != self.layout["ranks"]:
+            for key in ("generators", "digests", "marks"):
+                position.pop(key, None)
+            for key in ("states", "workers", "inner_workers"):
+                begin.pop(key, None)
+            position["before"] = {number: self._common(one) for number, one in position.get("before", {}).items()}
+            position["start"] = begin = self._common(begin)
         if not is_first_epoch:
             begin.setdefault("workers", [])
-        self.resume(position)
+        self.resume(position, is_repeatable=is_of_old_format or ranks == self.layout["ranks"])
         if self.mismatch:
             on_mismatch(self.mismatch)
+
+    def _common(self, states: dict[str, Any]) -> dict[str, Any]:
+        """Returns `states` without the generators deep inside the loader, whose seeds may differ by rank."""
+        generators = states.get("generators", {})
+        kept = generators.keys() & self._loader.generators.by_path.keys()
+        return {**states, "generators": {path: generators[path] for path in kept}}

@@ -10,13 +10,11 @@ from __future__ import annotations
 
 import inspect
 import pickle
-import random
 import sys
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
-import torch
 from torch.utils.data import IterDataPipe, get_worker_info
 
 from . import random_state
@@ -26,8 +24,6 @@ from .loader import Generators, Loader, parts_of
 worker: Any = sys.modules.get("torch.utils.data._utils.worker")
 # The reference count of an iterator that only its loader holds. The second reference is getrefcount()'s argument.
 _REFERENCES_WHEN_UNUSED = 2
-# A freshly seeded Mersenne Twister has this value as its position, until the first number is drawn.
-_TWISTER_WORDS = 624
 
 
 def are_running(loader: Loader) -> bool:
@@ -44,24 +40,35 @@ def restore(loader: Loader, states: list[Any]) -> None:
         _call_in_workers(loader, _restore, [(state,) for state in states])
 
 
-def draw_random_numbers(loader: Loader) -> bool:
-    """Starts the workers of a torchdata loader, and returns whether their first batches use a global generator."""
-    iter(loader.base)
-    return any(_call_in_workers(loader, _has_drawn, [()] * loader.base.num_workers))
+def fetcher_and_init_fn() -> tuple[Any, Any]:
+    """Returns this worker process's fetcher and worker_init_fn, which only the variables of its main loop hold.
+
+    The fetcher is None if the worker has failed to start.
+    """
+    frame: Any = sys._getframe()
+    while frame and frame.f_code.co_name != "_worker_loop":
+        frame = frame.f_back
+    variables = variables_of(frame) if frame else {}
+    return variables.get("fetcher"), variables.get("init_fn")
+
+
+def variables_of(frame: Any) -> dict[str, Any]:
+    """Returns a copy of a running function's variables, and leaves none behind that would keep their values alive."""
+    variables = dict(kept := frame.f_locals)
+    if type(kept) is dict:  # Before Python 3.13, the frame holds such a copy too.
+        kept.clear()
+    return variables
 
 
 @dataclass
-class _Call:
-    """A function call that runs in the worker process that unpickles this object.
-
-    The arguments and the result travel as pickled bytes, so that PyTorch does not put their tensors in shared memory.
-    """
+class Call:
+    """A function call that runs in the process that unpickles this object. The object turns into the call's result."""
 
     function: Callable[..., Any]
     arguments: tuple[Any, ...]
 
     def __reduce__(self) -> tuple[Any, ...]:
-        return _answer, (self.function, pickle.dumps(self.arguments))
+        return self.function, self.arguments
 
 
 def _answer(function: Callable[..., Any], arguments: bytes) -> Any:
@@ -76,7 +83,8 @@ def _call_in_workers(loader: Loader, function: Callable[..., Any], arguments: li
         return []
     iterator = loader.base._iterator
     for number, queue in enumerate(iterator._index_queues):
-        queue.put(_Call(function, arguments[number]))
+        # The arguments and the result travel as bytes, so that PyTorch does not put their tensors in shared memory.
+        queue.put(Call(_answer, (function, pickle.dumps(arguments[number]))))
     answers: dict[int, Any] = {}
     while len(answers) < len(arguments):
         message: Any = iterator._get_data()[0]
@@ -86,7 +94,7 @@ def _call_in_workers(loader: Loader, function: Callable[..., Any], arguments: li
 
 
 def _can_be_asked(loader: Loader) -> bool:
-    """Whether a _Call can be sent to the workers without disturbing the data.
+    """Whether a Call can be sent to the workers without disturbing the data.
 
     The message makes a worker call __iter__() on an iterable data set. That is sure to be harmless only if __iter__()
     is a generator function, whose body does not run yet.
@@ -106,7 +114,9 @@ def _can_be_asked(loader: Loader) -> bool:
 
 def _generators() -> Generators:
     info: Any = get_worker_info()
-    return Generators(parts_of(info.dataset, "dataset"))
+    fetcher, init_fn = fetcher_and_init_fn()
+    functions = {"collate_fn": getattr(fetcher, "collate_fn", None), "worker_init_fn": init_fn}
+    return Generators({**parts_of(info.dataset, "dataset"), **functions}, is_deep=True)
 
 
 def _capture() -> dict[str, Any]:
@@ -116,11 +126,3 @@ def _capture() -> dict[str, Any]:
 def _restore(state: dict[str, Any]) -> None:
     random_state.restore(state)
     _generators().restore(state["generators"])
-
-
-def _has_drawn() -> bool:
-    unused = torch.Generator().manual_seed(torch.initial_seed())
-    positions = {random.getstate()[1][-1]}
-    if numpy_random := sys.modules.get("numpy.random"):
-        positions.add(numpy_random.get_state(legacy=False)["state"].get("pos"))
-    return positions != {_TWISTER_WORDS} or not torch.equal(torch.get_rng_state(), unused.get_state())

@@ -1,11 +1,13 @@
 """Watches the data loaders that a Training was given, for the ends of their epochs and for their resume."""
 from __future__ import annotations
 
+import dataclasses
 import functools
 import itertools
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
+import torch
 from torch.utils.data import DataLoader
 
 from ..._lines import say, warn_once
@@ -16,10 +18,12 @@ from ..data.loader import length_of
 from ..data.persistent import PersistentWorkers, find_unnamed
 from ..data.read_ahead import READS_AHEAD
 from ..fields import Fields
+from ..refusal import refuse_or_warn
 from ..state import NamedState, is_a
 
 # At most this many values of the Training's state are searched for a batch that the loop has fetched ahead.
 _MAX_NAMED_VALUES = 256
+_WITHOUT_BATCH = (Batches, PersistentWorkers, torch.nn.Module, torch.optim.Optimizer, int, float)
 
 
 class _BareLoader:
@@ -68,8 +72,8 @@ class Loaders:
 
     def __init__(self, objects: dict[str, Any], state: NamedState, check: ResumeCheck) -> None:
         named = {id(one): one for one in _flattened(objects)}.values()
-        self._bare = [_BareLoader(one) for one in named
-                      if is_a(one, "torchdata.stateful_dataloader", "StatefulDataLoader")]
+        bare = [one for one in named if is_a(one, "torchdata.stateful_dataloader", "StatefulDataLoader")]
+        self._bare = list(map(_BareLoader, bare))
         self._batches: list[Any] = [*self._bare, *(one for one in named if isinstance(one, Batches))]
         self._generators, self._device, self._check = state.generators, state.device, check
         # These functions restore the random state that was loaded. The list is cleared after the first step.
@@ -125,8 +129,11 @@ class Loaders:
             batches._on_first_fetch = None
             if batches._read_ahead.end_step() and not self._has_last_batch(batches):
                 self._check.doubt(READS_AHEAD.cause)
-                batches._flaw = batches._flaw or READS_AHEAD
-            if flaw := batches._flaw:
+                is_certain = batches._read_ahead.uses_earlier_batch and not self._may_hold_a_batch()
+                batches._flaw = batches._flaw or dataclasses.replace(READS_AHEAD, is_certain=is_certain)
+            if (flaw := batches._flaw) and flaw.is_certain:
+                refuse_or_warn(f"{flaw.cause}, so a resume gets other batches", flaw.remedy)
+            elif flaw:
                 warn_once(f"{flaw.cause}, so a resume can get other batches; {flaw.remedy}")
 
     def is_at_last_batch(self) -> bool:
@@ -135,6 +142,14 @@ class Loaders:
     def detach(self) -> None:
         for batches in self._batches:
             batches.on_continue = batches._on_first_fetch = None
+
+    def _may_hold_a_batch(self) -> bool:
+        """Returns whether the Training was given a value in which the program could keep a batch in another form."""
+        for value in _flattened(self._objects):
+            is_of_framework = type(value).__module__.startswith(("torch.optim", "torch.amp", "accelerate"))
+            if not (is_of_framework or random_state.is_generator(value) or isinstance(value, _WITHOUT_BATCH)):
+                return True
+        return False
 
     def _has_last_batch(self, batches: Batches) -> bool:
         """Returns whether the last fetched batch is part of the Training's state, which makes reading ahead safe."""

@@ -89,7 +89,7 @@ class Data:
         self._unused = 1 if has_end else 2
         if self._kept.get("position") or (self.is_resuming and self._unused == 1 and not is_stateful):
             return self._resumed()
-        self._epoch.begin(iter(loader))
+        self._epoch.begin()
         return iter(self._epoch)
 
     def _resumed(self) -> Iterator[Any]:

@@ -1,0 +1,202 @@
+"""Saves and restores a stream of the library `datasets` with its shuffle buffer, which its state_dict() lacks.
+
+The library's own code still does the shuffling. When the shuffle stage asks its source for a sample, its whole state is
+its generator and its buffer. A new stage with that generator, which is first fed the buffer, continues in the same way.
+
+Later stages resume by going back to an earlier state of the shuffle stage, which they have copied into their own state.
+To learn which one that is, this module appends a count of the stage's outputs to the unused entry "type" of its state.
+"""
+from __future__ import annotations
+
+import contextlib
+import copy
+import functools
+import itertools
+import logging
+import sys
+import threading
+import time
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass
+from typing import Any
+
+from torch.utils.data import get_worker_info
+
+from .fingerprint import Fingerprint
+from .loader import is_a, is_of_datasets
+from .packing import pack, unpack
+from .workers import variables_of
+
+_SHUFFLE = "BufferShuffledExamplesIterable"
+# Releases whose shuffle has the variable `indices_iterator` draw this many indices at once.
+_INDICES_PER_DRAW = 1000
+_reading = threading.local()  # Its attribute `stream` is the ShuffledStream that this thread is reading.
+_serial_numbers = itertools.count()
+
+
+def shuffles_in(stream: Any) -> list[Any]:
+    """Returns the stages of `stream` that have a shuffle buffer. The list is empty if it is not of `datasets`."""
+    stages, found = [getattr(stream, "_ex_iterable", None)] if is_of_datasets(stream) else [], []
+    while stages:
+        stage = stages.pop()
+        if type(stage).__name__ == _SHUFFLE:
+            found.append(stage)
+        stages += getattr(stage, "ex_iterables", [])
+        if hasattr(stage, "ex_iterable"):
+            stages.append(stage.ex_iterable)
+    return found
+
+
+def observe_shuffles(stream: Any) -> None:
+    """Makes the shuffle stages of this process and its forks observable. Call it before `stream` is read."""
+    for kind in set(map(type, shuffles_in(stream))):
+        for name in ("__iter__", "_iter_arrow"):
+            method = vars(kind).get(name)
+            if method and not isinstance(method, functools.partialmethod):
+                setattr(kind, name, functools.partialmethod(_shuffle, method))
+
+
+@dataclass
+class _Cut:
+    """The shuffle stage's state at a moment at which it has asked its source for a sample."""
+
+    label: str  # The text before the count of outputs in the entry "type".
+    content: bytes  # The packed state of the generator, and the buffer.
+    source_state: Any
+    next_digest: str = ""  # The digest of the sample that the source gave then.
+    outputs: int = 0  # The number of the stage's outputs since then.
+
+
+class ShuffledStream:
+    """Captures and restores a stream with one shuffle buffer. The stream must be read inside `with reading():`."""
+
+    def __init__(self, stream: Any, max_bytes: int) -> None:
+        self._stream, self._max_bytes = stream, max_bytes
+        self._wants_cut = False
+        self._error: Exception | None = None  # The reason why the buffer cannot be saved.
+        self.cut: _Cut | None = None
+        self.seconds = 0.0  # The CPU time that packing the buffer has taken the last time.
+        self.loaded: dict[str, Any] | None = None  # The state with which the next shuffle stage begins.
+
+    @contextlib.contextmanager
+    def reading(self) -> Iterator[None]:
+        _reading.stream = self
+        # The library would warn that the loaded state lacks the buffer.
+        logger = logging.getLogger("datasets.iterable_dataset")
+        was_disabled, logger.disabled = logger.disabled, logger.disabled or self.loaded is not None
+        try:
+            yield
+        finally:
+            _reading.stream, logger.disabled = None, was_disabled
+
+    def capture(self) -> dict[str, Any] | None:
+        """Returns the stream's state, or None if more samples must be read first. Call it between two batches."""
+        if self._error:
+            raise self._error
+        cut, self._wants_cut = self.cut, True
+        if cut is None:
+            return None
+        state = inner = self._stream.state_dict()
+        while inner and cut.label not in inner.get("type", ""):
+            inner = inner.get("previous_state") or inner.get("examples_iterable")
+        if not inner:
+            return None
+        outputs = int(inner["type"].rpartition(cut.label)[2])
+        inner.clear()
+        inner.update(cut.source_state)
+        self.cut, self._wants_cut = None, False
+        return {"stream": state, "content": cut.content, "outputs": outputs, "next_digest": cut.next_digest}
+
+    def restore(self, state: dict[str, Any]) -> None:
+        """Makes the stream's next iterator continue at `state`."""
+        stream, self.loaded = self._stream, state
+        if get_worker_info() is None:
+            stream.load_state_dict(state["stream"])
+            return
+
+        # A worker would first load its state into the stages of the whole stream, where it may not fit, and only then
+        # into those of its own shards. So the stream gets the state between the two.
+        def prepare() -> Any:
+            del stream._prepare_ex_iterable_for_iteration
+            stages = stream._prepare_ex_iterable_for_iteration()
+            stream.load_state_dict(state["stream"])
+            return stages
+
+        stream._prepare_ex_iterable_for_iteration = prepare
+
+    def cut_if_wanted(self, stage: Any, frame: Any, outputs: int) -> _Cut | None:
+        """Saves the state of `stage`, which is running in `frame` and has given `outputs` samples or tables so far."""
+        if self.cut or self._error or not self._wants_cut:
+            return None
+        if "indices_iterator" in frame.f_code.co_varnames and outputs % _INDICES_PER_DRAW:
+            return None
+        began = time.thread_time()
+        try:
+            variables = variables_of(frame)
+            buffer = variables["tables"] if "tables" in variables else [one for _, one in variables["mem_buffer"]]
+            content = pack((variables["rng"].bit_generator.state, buffer), self._max_bytes)
+            self.cut = _Cut(f" after cut {next(_serial_numbers)}: ", content, stage.ex_iterable.state_dict())
+        except Exception as error:  # The stream itself must go on.
+            self._error = error
+        self.seconds = time.thread_time() - began
+        return self.cut
+
+
+class _Source:
+    """Stands in for the source of a shuffle stage. It first gives the `buffer` that was saved, if there is one."""
+
+    def __init__(self, stage: Any, buffer: Iterable[Any], next_digest: str) -> None:
+        self._stage, self._buffer, self._next_digest = stage, buffer, next_digest
+        self.outputs = 0
+
+    def __iter__(self) -> Iterator[Any]:
+        return self._feed(iter(self._stage.ex_iterable))
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._stage.ex_iterable, name)
+
+    @property
+    def iter_arrow(self) -> Any:
+        tables = self._stage.ex_iterable.iter_arrow
+        return tables and (lambda: self._feed(tables()))
+
+    def _feed(self, items: Iterator[Any]) -> Iterator[Any]:
+        yield from enumerate(self._buffer)
+        self._buffer = ()
+        while True:
+            stream = getattr(_reading, "stream", None)
+            cut = stream and stream.cut_if_wanted(self._stage, sys._getframe(1), self.outputs)
+            item = next(items, None)
+            if cut:
+                cut.next_digest = _digest(item)
+            if self._next_digest and self._next_digest != _digest(item):
+                raise ValueError("the stream's source has not come back to its position")
+            if item is None:
+                return
+            self._next_digest = ""
+            yield item
+
+
+def _shuffle(stage: Any, method: Callable[[Any], Iterator[Any]]) -> Iterator[Any]:
+    """Runs the library's `method` on a copy of `stage`, whose source is observed."""
+    twin, source, skipped = copy.copy(stage), _Source(stage, (), ""), 0
+    if stream := getattr(_reading, "stream", None):
+        loaded, stream.loaded, stream.cut = stream.loaded, None, None
+        if loaded:
+            twin.generator = copy.deepcopy(stage.generator)
+            twin.generator.bit_generator.state, buffer = unpack(loaded["content"])
+            source, skipped = _Source(stage, buffer, loaded["next_digest"]), loaded["outputs"]
+            del buffer, loaded
+    twin.ex_iterable = source
+    for item in method(twin):
+        source.outputs += 1
+        if cut := getattr(getattr(_reading, "stream", None), "cut", None):
+            cut.outputs += 1
+            stage._state_dict["type"] = f"{cut.source_state.get('type')}{cut.label}{cut.outputs}"
+        if source.outputs > skipped:
+            yield item
+
+
+def _digest(item: Any) -> str:
+    sample = item and item[1]
+    return Fingerprint(sample.slice(0, 1).to_pylist() if is_a(sample, "pyarrow", "Table") else sample).digest()
