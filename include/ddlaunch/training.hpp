@@ -93,9 +93,9 @@ public:
     // are copied at once, so they may change before this call.
     void wait_copied();
 
-    // Marks the training as finished. Call it right after the last step. If the job then succeeds, its snapshots are
-    // removed; if the job fails, it resumes after the last step. Without this call, the next launch resumes from the
-    // newest snapshot.
+    // Marks the training as finished. Call it right after the last step. If this process then exits with 0 and the job
+    // succeeds, its snapshots are removed; otherwise it resumes after the last step. Without this call, the next launch
+    // resumes from the newest snapshot.
     void finish();
 
 private:

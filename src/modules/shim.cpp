@@ -45,7 +45,8 @@ struct Shim {
     ShimCarrier carrier;
     const char* path = nullptr;
     std::atomic<bool> is_crashing = false;
-    FILE* out = nullptr;  // the stdout stream with which the program started
+    std::atomic<bool> has_succeeded = false;  // the main thread is in exit() with code 0
+    FILE* out = nullptr;                      // the stdout stream with which the program started
     ino_t log_inode = 0;
     pid_t owner = 0;                                // only this pid may change stdout; a vfork child may not
     std::atomic<bool> is_buffering_chosen = false;  // the program has called setvbuf() on stdout
@@ -90,10 +91,11 @@ void record_crash(pid_t thread, const siginfo_t& signal, const ucontext_t& conte
     }
     const int file = ::open(shim.record_path.data(), O_WRONLY | O_TRUNC | O_CLOEXEC);
     if (file >= 0) {
-        write_crash_record(file, {shim.pid, thread, registers_of(context.uc_mcontext), signal.si_signo},
-                           ::open("/proc/thread-self/maps", O_RDONLY | O_CLOEXEC), [file](std::uint64_t page) {
-                               return ::syscall(SYS_write, file, page, kCrashPageBytes) == kCrashPageBytes;
-                           });
+        write_crash_record(
+            file, {shim.pid, thread, registers_of(context.uc_mcontext), signal.si_signo, shim.has_succeeded ? 1 : 0},
+            ::open("/proc/thread-self/maps", O_RDONLY | O_CLOEXEC), [file](std::uint64_t page) {
+                return ::syscall(SYS_write, file, page, kCrashPageBytes) == kCrashPageBytes;
+            });
     }
 }
 
@@ -179,6 +181,19 @@ void add_signal_stack() {
         if (stack.ss_sp != MAP_FAILED && ::mprotect(stack.ss_sp, 1, PROT_NONE) == 0) {
             real_sigaltstack(&stack, nullptr);
         }
+    }
+}
+
+// Arranges to learn the exit code before any exit handler or static destructor of the program can crash. The handler
+// that was registered last runs first. exit() destroys the calling thread's thread-local objects before it runs any
+// handler, so ours is registered from such a destructor.
+void watch_exit_code() {
+    using AtThreadExit = int (*)(void (*)(void*), void*, void*);
+    const auto register_handler = [](void* /*context*/) {
+        ::on_exit([](int code, void* /*context*/) { shim.has_succeeded = code == 0; }, nullptr);
+    };
+    if (const auto at_thread_exit = reinterpret_cast<AtThreadExit>(::dlsym(RTLD_NEXT, "__cxa_thread_atexit_impl"))) {
+        at_thread_exit(register_handler, nullptr, &shim);
     }
 }
 
@@ -360,6 +375,7 @@ __attribute__((constructor)) void start(int /*count*/, char** arguments) {
         std::snprintf(shim.record_path.data(), shim.record_path.size(), "/proc/%ld/fd/%ld", shim.agent, shim.record);
         shim.pid = ::getpid();
         add_signal_stack();
+        watch_exit_code();
         std::ranges::for_each(kCrashSignals, catch_if_default);
     }
     // Let the agent's descendants trace this process. Yama allows only ancestors, and the stack reader is not one.

@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "base/text.hpp"
+#include "os/durable_file.hpp"
 #include "os/procfs.hpp"
 
 namespace ddl::os {
@@ -191,8 +192,16 @@ WorkerCgroup::WorkerCgroup(WorkerCgroup&& other) noexcept
       rounds_(other.rounds_) {
 }
 
+// A process that outlives the job moves to the agent's own group. Otherwise nobody would ever remove this group.
 WorkerCgroup::~WorkerCgroup() {
-    constexpr auto kLeaving = std::chrono::milliseconds(20);  // not longer: children may have been told to stay
+    constexpr auto kLeaving = std::chrono::milliseconds(20);
+    const std::string members =
+        round_.empty() || path_.empty() ? "" : read_whole(round_ + "/cgroup.procs").value_or("");
+    for (const std::string_view pid : split(members, '\n')) {
+        if (!pid.empty()) {
+            static_cast<void>(write_and_close(path_ + "/../cgroup.procs", 0, pid));
+        }
+    }
     remove_cgroup(path_, kLeaving);
 }
 

@@ -89,11 +89,11 @@ std::vector<Member> sweep(const FamilyQuery& query, int signal, std::vector<Memb
     const std::vector<ProcessFacts> family = select_family(seen, query, self);
     // A look is always behind a family that goes on forking; no fork escapes a signal to its process group. Only a look
     // at the whole machine shows that a group has no stranger in it.
-    const std::set<pid_t> groups = signal == SIGKILL && !query.spares_dumps && !is_subreaper()
+    const std::set<pid_t> groups = signal == SIGKILL && !query.spares_dumps && !query.runs_on && !is_subreaper()
                                        ? groups_of_members(seen, family, ::getpgrp())
                                        : std::set<pid_t>();
     for (const ProcessFacts& facts : family) {
-        if (facts.ended) {
+        if (facts.ended || (query.runs_on && query.runs_on(facts.pid))) {
             continue;
         }
         const bool is_spared =

@@ -7,6 +7,7 @@
 
 #include <sys/types.h>
 
+#include <functional>
 #include <string>
 #include <vector>
 
@@ -28,6 +29,8 @@ struct FamilyQuery {
     std::vector<Told> told;              // get none but SIGKILL, unless they ignore the signal that they had
     bool only_marked_strangers = false;  // see mark_descendants()
     bool spares_dumps = false;           // a member that dumps core is found, but not killed
+    // If this is set, the members for which it returns true are neither signalled nor found.
+    std::function<bool(pid_t)> runs_on{};
 };
 
 // Marks all processes that descend from this one from now on, whatever they do to their session and environment. The

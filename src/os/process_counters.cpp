@@ -53,6 +53,10 @@ std::map<int, std::string> descriptor_targets(pid_t pid) {
     return targets;
 }
 
+bool is_gpu_device(const std::string& target) {
+    return starts_with_any(target, {"/dev/nvidia", "/dev/kfd", "/dev/dri/render", "/dev/dxg"});
+}
+
 std::int64_t file_position(pid_t pid, int fd) {
     return number_after(proc_file(pid, "fdinfo/" + std::to_string(fd)), "pos:");
 }

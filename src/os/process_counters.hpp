@@ -31,6 +31,8 @@ struct IoCounters {
 // Returns what a descriptor leads to, such as "/data/shard", "socket:[4711]" or "pipe:[4712]".
 [[nodiscard]] std::string descriptor_target(pid_t pid, int fd);
 [[nodiscard]] std::map<int, std::string> descriptor_targets(pid_t pid);
+// Whether a descriptor's target is a device file through which a process uses a GPU.
+[[nodiscard]] bool is_gpu_device(const std::string& target);
 // Returns the file offset of the process's descriptor `fd`. That is zero for a pipe or a terminal.
 [[nodiscard]] std::int64_t file_position(pid_t pid, int fd);
 

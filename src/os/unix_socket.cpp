@@ -49,6 +49,13 @@ Fd connect_to_own_user(const std::string& name) {
     return fd;
 }
 
+int peer_pid(int connection) {
+    ucred peer{};
+    socklen_t size = sizeof peer;
+    ::getsockopt(connection, SOL_SOCKET, SO_PEERCRED, &peer, &size);
+    return peer.pid;
+}
+
 std::optional<UnixPeer> accept_peer(int listener) {
     UnixPeer peer;
     peer.fd = Fd(::accept4(listener, nullptr, nullptr, SOCK_CLOEXEC | SOCK_NONBLOCK));

@@ -40,6 +40,9 @@ struct UnixPeer {
 // The next connection; nullopt when there is none.
 [[nodiscard]] std::optional<UnixPeer> accept_peer(int listener);
 
+// The pid of the process that made the connection. It is 0 for a process outside this pid namespace.
+[[nodiscard]] int peer_pid(int connection);
+
 // All bytes at once, or false: the peer is gone, or does not read what it was sent. `passed`: a descriptor that the
 // peer gets a copy of; -1: none.
 [[nodiscard]] bool send_whole(int fd, std::string_view bytes, int passed = -1);

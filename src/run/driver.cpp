@@ -63,6 +63,7 @@ Driver::Driver(const plan::LaunchPlan& plan, Children& children, DriverParts par
                    if (const auto* const ended = std::get_if<core::WorkerEnded>(&event)) {
                        snapshots_.on_worker_ended(*ended);
                    }
+                   snapshots_.on_worker_event(event);
                    hardware_.on_worker_event(event);
                    progress_.pass_on(std::move(event));
                }),
@@ -102,8 +103,9 @@ Driver::Driver(const plan::LaunchPlan& plan, Children& children, DriverParts par
     channel_.when_noted([this](std::string_view request) {
         return snapshots_.notes().on_request(note_without_node_secrets(plan_, request));
     });
-    channel_.when_asked_for_parts([this](int connection, const wire::PartRequest& request, os::Fd passed) {
+    channel_.when_asked_for_parts([this](int connection, wire::PartRequest request, os::Fd passed) {
         uses_snapshots_ = true;
+        request.sender = os::peer_pid(connection);
         snapshots_.answer(connection, request, std::move(passed));
     });
 }
@@ -471,7 +473,6 @@ void Driver::lifeline_ready() {
 
 // Named at once; core hears of it when it is known what all workers of this node do.
 void Driver::workers_hang(std::vector<core::Hung> hung) {
-    snapshots_.on_worker_failed();
     const std::vector<TraceTarget> targets = workers_.targets();
     pump_.end_line();
     for (const core::Hung& one : hung) {
@@ -481,7 +482,11 @@ void Driver::workers_hang(std::vector<core::Hung> hung) {
             }
         }
     }
-    tracer_.take(targets, std::move(hung));
+    std::erase_if(hung, [this](const core::Hung& one) { return workers_.kill_if_script_has_ended(one.local_rank); });
+    if (!hung.empty()) {
+        snapshots_.on_worker_failed();
+        tracer_.take(targets, std::move(hung));
+    }
 }
 
 void Driver::open_views() {
@@ -623,7 +628,11 @@ void Driver::perform(const core::LookAtStore& /*effect*/) {
 }
 
 void Driver::perform(const core::SweepFamilies& effect) {
-    workers_.sweep(effect.signal, effect.at_once, effect.ends_dumps);
+    workers_.sweep(effect);
+    // A remote shell ends only when its pipes are closed, so a relay that held them would keep the starter waiting.
+    if (workers_.do_children_run_on()) {
+        pump_.relay_after_close(parts_.lifeline ? Relaying::kToLogs : Relaying::kToLogsAndConsole);
+    }
 }
 
 void Driver::perform(const core::Say& effect) {

@@ -109,7 +109,6 @@ core::AgentSettings agent_settings(const plan::LaunchPlan& plan, const std::stri
     settings.one_console = plan.rendezvous.one_console;
     settings.forward_signals = plan.supervision.forward_signals;
     settings.job_signals = job_signals(plan);
-    settings.keep_children = plan.supervision.keep_children;
     settings.join_timeout = plan.rendezvous.join_timeout;
     settings.restart_grace = plan.supervision.restart_grace;
     settings.shutdown_timeout = plan.supervision.shutdown_timeout;

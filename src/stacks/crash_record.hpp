@@ -26,6 +26,7 @@ struct CrashRecord {
     int thread = 0;
     Registers registers{};
     int signal = 0;
+    int is_after_success = 0;  // 1 if the process had already begun to exit with code 0
     std::uint64_t stack_address = 0;
     std::uint64_t stack_bytes = 0;
 };

@@ -320,6 +320,9 @@ struct RoundProgress {
     bool fork_differs = false;                // one of them ends, because a fresh worker would have imported otherwise
     std::optional<Duration> overdue{};        // by which the next step was late when a worker ended
     std::optional<StepPace> pace{};
+    // If the scripts of all workers that still run on the node have ended, the first of their ranks. Otherwise it is
+    // -1.
+    std::optional<int> rank_in_shutdown{};
 
     friend bool operator==(const RoundProgress&, const RoundProgress&) = default;
 };

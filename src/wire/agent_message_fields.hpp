@@ -24,7 +24,7 @@ DDL_FIELDS(Contact, name, incarnation, address, port)
 DDL_FIELDS(HardwareFault, text, is_new, local_rank)
 DDL_FIELDS(Death, kind, rank, local_rank, node, pid, status, age, message, stderr_tail, error_file, log_file,
            memory_ran_out, told_to_end, ran_on, head_start, hang_limit, stdout_tail, stack, undecided, hardware,
-           stdout_unseen, may_be_old, lingers, core_dump)
+           stdout_unseen, may_be_old, lingers, core_dump, after_script)
 DDL_FIELDS(Trace, ranks, stack, text, behind, dump)
 DDL_FIELDS(NodeFailures, name, failures, in_a_row, excluded)
 DDL_FIELDS(JobAccount, rounds, failures, total, training, detecting, stopping, waiting, starting, repeating,
@@ -72,7 +72,8 @@ DDL_FIELDS(StepReport, generation, number, able, last_step, accepted, passed, lo
 DDL_FIELDS(Unable, job_id, node, exit_code, why)
 DDL_FIELDS(StillRunning, generation, count, first, since_exit)
 DDL_FIELDS(StoreClients, generation, store, lasted, addresses)
-DDL_FIELDS(RoundProgress, generation, start_time, first_step, last_step, forked, fork_differs, overdue, pace)
+DDL_FIELDS(RoundProgress, generation, start_time, first_step, last_step, forked, fork_differs, overdue, pace,
+           rank_in_shutdown)
 DDL_FIELDS(DoNotRetry, generation, rank, why)
 DDL_FIELDS(AdvanceSignal, generation, signal, is_stop)
 

@@ -6,6 +6,7 @@
 
 #include <cstdint>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "base/time.hpp"
@@ -50,9 +51,13 @@ struct Death {
     bool may_be_old = false;     // it may have caught the error in its output long before
     bool lingers = false;        // its main thread has raised, and no exit code has come; `status` is 1
     std::string core_dump{};     // where its core dump is on its node; empty: the kernel has written none
+    bool after_script = false;   // its script had ended without a traceback, so only its shutdown has failed
 
     friend bool operator==(const Death&, const Death&) = default;
 };
+
+// The end of the sentence that describes a death with `after_script`.
+inline constexpr std::string_view kAfterScript = " after its script had ended";
 
 // What ranks were doing when their round hung. A native program has one for each thread of its own.
 struct Trace {

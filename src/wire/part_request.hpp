@@ -49,7 +49,9 @@ enum class PartAction : std::uint8_t {
     kDisk,
     // Tells the agent to move the named snapshot aside, because the program could not load it.
     kReject,
-    // Tells the agent to remove this training's snapshots if the job succeeds.
+    // Tells the agent to remove this training's snapshots if the sender ends well and the job succeeds. `number` is one
+    // more than the free bytes of the directory's disk, or 0 if they are not known. If the disk is short of space, the
+    // agent removes all snapshots but one, and answers kBusy until that is done.
     kFinish,
     // Opens the training whose SeriesId is in `number`. The answer's `text` is the directory that the training first
     // had on this node, and its `value` may be kSeriesIsOwned or kSeriesIsTakenOver.
@@ -70,6 +72,8 @@ enum class PartAction : std::uint8_t {
     // Tells the agent to write the named snapshot, if any, and never to remove it. The answer's `text` names the
     // snapshot that this node preserves.
     kPreserve,
+    // Reports that the sender, which has finished a training, is at the very end of an exit with code 0.
+    kEndedWell,
 };
 
 // As the `number` of a kLoaded request, this says that the snapshot could not be fetched, so the program never saw it.
@@ -91,6 +95,7 @@ struct PartRequest {
     std::uint64_t number = 0;
     std::string directory{};  // The absolute path of the snapshots' directory.
     std::string name{};       // The name of the part or snapshot that the request is about.
+    int sender = 0;           // The sender's pid, which is not sent. The agent gets it from the kernel.
 };
 
 struct PartAnswer {
@@ -110,7 +115,7 @@ struct PartAnswer {
 [[nodiscard]] inline std::optional<PartRequest> decode_part_request(std::string_view bytes) {
     constexpr std::size_t kFixedBytes = 5 * kWordBytes;
     if (bytes.size() < kFixedBytes || !bytes.starts_with(kPartMagic) ||
-        word_at(bytes, 1) > static_cast<std::uint64_t>(PartAction::kPreserve)) {
+        word_at(bytes, 1) > static_cast<std::uint64_t>(PartAction::kEndedWell)) {
         return std::nullopt;
     }
     const std::vector<std::string_view> texts = split(bytes.substr(kFixedBytes), '\0');

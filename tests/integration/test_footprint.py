@@ -11,6 +11,7 @@ from harness.footprint import peak_bytes
 from harness.launching import agent, launch_on
 from harness.procfs import children, marked, stat_fields, status_value, workers
 from harness.waiting import wait_until
+from test_what_workers_leave import DEAF, WITH_A_GPU
 
 SLEEP = ["--no-python", "/bin/sh", "-c", "echo ready; sleep 60"]
 ALLOWED_LIBRARIES = ("linux-vdso.so", "libc.so", "ld-linux", "/lib64/ld-linux", "/lib/ld-linux")
@@ -92,7 +93,7 @@ def test_idle_agent_uses_no_time(run, ddlaunch):
 
 def test_waiting_for_others_to_leave_polls_nothing(cluster, ddlaunch, tmp_path):
     """The coordinator's process has nothing to do while another node still ends what its workers left behind."""
-    script = '[ "$GROUP_RANK" = 0 ] || { trap "" TERM; sleep 60 & }; exit 0'
+    script = f'[ "$GROUP_RANK" = 0 ] || {{ {WITH_A_GPU} {DEAF}; }}; exit 0'
     events = tmp_path / "events"
     agents = launch_on(cluster(2), ddlaunch, ["--no-python", "/bin/sh", "-c", script], "--shutdown-timeout=4",
                        f"--events={events}", workers_per_host=[1, 1])

@@ -186,20 +186,18 @@ def test_a_family_that_forks_while_the_agent_dies(run, ddlaunch, mark):
 HOLDS_THE_PIPE = '(trap "" HUP TERM; echo ready; exec sleep 600) & while [ ! -e end ]; do sleep 0.05; done; echo last'
 
 
-@pytest.mark.parametrize("status", [0, 3])
-def test_a_child_that_holds_its_workers_output(run, ddlaunch, mark, tmp_path, status):
+def test_a_child_that_holds_its_workers_output(run, ddlaunch, mark, tmp_path):
     """The end of a worker is its own end, not that of the pipe that it shares."""
-    script = f"{HOLDS_THE_PIPE}; exit {status}"
+    script = f"{HOLDS_THE_PIPE}; exit 3"
     process = run(agent(ddlaunch, ["--no-python", "/bin/sh", "-c", script], "--shutdown-timeout=1"))
     wait_until(lambda: process.out.count("ready") == 2, "the children hold it", 20)
     (tmp_path / "end").touch()
-    process.expect(status, 10)
-    assert status == 3 or process.out.count("last") == 2, process.describe()
+    process.expect(3, 10)
     assert_nothing_left(mark)
 
 
 def test_a_child_that_is_kept_holds_its_workers_output(run, ddlaunch, mark, tmp_path):
-    process = run(agent(ddlaunch, ["--no-python", "/bin/sh", "-c", HOLDS_THE_PIPE], "--keep-children"))
+    process = run(agent(ddlaunch, ["--no-python", "/bin/sh", "-c", HOLDS_THE_PIPE]))
     wait_until(lambda: process.out.count("ready") == 2, "the children hold it", 20)
     (tmp_path / "end").touch()
     process.expect(0, 10)
@@ -207,13 +205,6 @@ def test_a_child_that_is_kept_holds_its_workers_output(run, ddlaunch, mark, tmp_
     wait_until(lambda: [command(pid) for pid in marked(mark)].count("sleep 600") >= 2, "both have come to their exec")
     names = sorted(read(f"/proc/{pid}/comm").strip() for pid in marked(mark))
     assert names == [b"ddl-relay"] * 2 + [b"sleep"] * 2
-
-
-def test_family_of_a_finished_job(run, ddlaunch, mark):
-    """Helpers of workers that exited 0 get a TERM when the job is over."""
-    process = run(agent(ddlaunch, [*family_program("setsid"), "--finish"]))
-    process.expect(0, 20)
-    assert_nothing_left(mark)
 
 
 def test_no_zombies_while_running(run, ddlaunch, mark):

@@ -54,7 +54,7 @@ GVISOR = ["runsc", "--network=none", "--ignore-cgroups", "do"]
 @pytest.mark.tier("release")
 def test_a_job_restarts_in_gvisor(run, ddlaunch):
     need("runsc")
-    script = "setsid sleep 600 & [ $TORCHELASTIC_RESTART_COUNT = 1 ] || exit 3"
+    script = "[ $TORCHELASTIC_RESTART_COUNT = 1 ] && exit; setsid sleep 600 & exit 3"
     check = '"$@" && ! grep -qs sleep /proc/*/comm'
     run([*GVISOR, "sh", "-c", check, "sh",
          *agent(ddlaunch, ["--no-python", "sh", "-c", script], "--max-restarts=1")]).expect(0, 60)

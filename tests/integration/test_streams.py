@@ -47,7 +47,7 @@ AWAIT = "import os, sys, time\ndef go(name):\n    while not os.path.exists(name)
 
 @pytest.fixture
 def launcher(ddlaunch):
-    return [ddlaunch, "--result-file=result.json", "--keep-children"]
+    return [ddlaunch, "--result-file=result.json"]
 
 
 @pytest.fixture

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from harness import messages
+from harness import messages, namespaces
 from harness.fixtures import PYTHON
 from harness.launching import agent, launch_on, wait_for_workers
 from harness.procfs import assert_nothing_left, children, command, marked, stat_fields
@@ -15,6 +15,10 @@ from harness.waiting import TIME_SCALE, wait_until
 SAVER = Path(__file__).parent / "workers" / "saver.py"
 DEAF = ('''sh -c 'trap "" TERM; echo $$ >deaf.$RANK; exec sleep 600' & '''
         "while [ ! -s deaf.$RANK ]; do sleep 0.01; done")
+
+# The command after this holds a file that is named like a GPU's, in a /dev of its own.
+WITH_A_GPU = """unshare --map-root-user --mount sh -c 'mount -t tmpfs none /dev && exec "$@" 9>/dev/nvidia0' sh"""
+needs_mounts = pytest.mark.skipif(bool(namespaces.why_not()), reason="needs mount namespaces")
 
 
 def shell(script):
@@ -123,8 +127,9 @@ def test_a_second_signal_kills_it(run, ddlaunch, mark):
     assert_nothing_left(mark)
 
 
+@needs_mounts
 def test_who_is_waited_for_after_success(run, ddlaunch, mark):
-    process = run(agent(ddlaunch, shell(f"{DEAF}; exit 0"), workers_here=1))
+    process = run(agent(ddlaunch, shell(f"{WITH_A_GPU} {DEAF}; exit 0"), workers_here=1))
     process.wait_for_text(messages.WAITING_FOR_CHILDREN)
     line = re.search(rf"{messages.WAITING_FOR_CHILDREN}: process (\d+) \(sleep, state S\) of rank 0; "
                      r"SIGKILL in (\d+) s", process.err)
@@ -152,20 +157,52 @@ def test_what_belongs_to_another_user(run, ddlaunch, mark, tmp_path):
     assert len(told) == 1 and f"process {pid} (sleep" in told[0], process.describe()
 
 
+UPLOAD = "echo $$ >pid; until [ -e over ]; do sleep 0.02; done; echo done >&2 && touch uploaded"
+STARTS_UPLOAD = "sh upload --token=hidden & until [ -s pid ]; do sleep 0.01; done"
+
+
+def assert_the_upload_finishes(tmp_path):
+    (tmp_path / "over").touch()
+    wait_until((tmp_path / "uploaded").exists, "the upload finishes", 10)
+
+
 @pytest.mark.parametrize("around, flags", [("", []), ("setsid env -i", []), ("", ["--shutdown-timeout=0"])])
-def test_a_child_that_is_stopped_after_a_success_is_named(run, ddlaunch, mark, tmp_path, around, flags):
-    (tmp_path / "upload").write_text("echo $$ >pid; sleep 600; true")
-    script = f"{around} sh upload --token=hidden & until [ -s pid ]; do sleep 0.01; done"
+def test_a_child_runs_on_after_a_success_and_is_named(run, ddlaunch, mark, tmp_path, around, flags):
+    (tmp_path / "upload").write_text(UPLOAD)
+    script = f"{around} {STARTS_UPLOAD}"
     done = run(agent(ddlaunch, shell(script), "--events=events", "--quiet", *flags, workers_here=1)).expect(0)
     for text in done.err, (tmp_path / "events").read_text():
-        (line,) = [line for line in text.splitlines() if "--keep-children" in line]
-        assert "sh upload --token=***" in line
+        (line,) = [line for line in text.splitlines() if "sh upload --token=***" in line]
         assert re.findall(r"pid (\d+)", line) == (tmp_path / "pid").read_text().split()
+    assert_the_upload_finishes(tmp_path)
+    assert_nothing_left(mark)
+
+
+def test_a_successful_workers_child_outlives_the_failure_of_another(run, ddlaunch, mark, tmp_path):
+    (tmp_path / "upload").write_text(UPLOAD)
+    script = (f"[ $RANK = 1 ] || {{ {STARTS_UPLOAD}; echo $$ >first; exit; }}; setsid sleep 600 & "
+              "until [ -s first ] && [ ! -e /proc/$(cat first) ]; do sleep 0.01; done; exit 3")
+    run(agent(ddlaunch, shell(script))).expect(3)
+    assert_the_upload_finishes(tmp_path)
+    assert_nothing_left(mark)
+
+
+@needs_mounts
+@pytest.mark.parametrize("flags", [[], ["--keep-children"]])
+def test_only_a_child_that_holds_a_gpu_is_stopped(run, ddlaunch, mark, tmp_path, flags):
+    (tmp_path / "upload").write_text(UPLOAD)
+    script = f"{WITH_A_GPU} sh -c 'echo $$ >user; exec sleep 600' & until [ -s user ]; do sleep 0.01; done; "
+    done = run(agent(ddlaunch, shell(script + STARTS_UPLOAD), *flags, workers_here=1)).expect(0)
+    user = int((tmp_path / "user").read_text())
+    assert f"pid {user}" in done.err and is_gone(user) != bool(flags), done.describe()
+    if flags:
+        os.kill(user, signal.SIGKILL)
+    assert_the_upload_finishes(tmp_path)
     assert_nothing_left(mark)
 
 
 def test_helpers_of_multiprocessing_are_not_named(run, ddlaunch, mark):
     """Without a grace they have no time to end by themselves."""
     program = ["--no-python", PYTHON, "-c", "from multiprocessing import forkserver; forkserver.ensure_running()"]
-    assert "--keep-children" not in run(agent(ddlaunch, program, "--shutdown-timeout=0")).expect(0).err
+    assert "pid" not in run(agent(ddlaunch, program, "--shutdown-timeout=0")).expect(0).err
     assert_nothing_left(mark)

@@ -170,15 +170,14 @@ exec ./compared_worker.sh"""
 RESTARTS = [
     one_host("the same failure twice", "launch --standalone --max_restarts 3 "
              + shell("[ $TORCHELASTIC_RESTART_COUNT = 2 ] && exec ./compared_worker.sh"), workers=1, quick=True),
+    one_host("a child outlives its worker",
+             "launch --standalone " + shell("./compared_worker.sh & until [ -s records ]; do sleep 0.1; done"),
+             workers=1, disturbance=comparison.left_alone),
 ]
 
 DIFFERENCES = [
     row("each node fails once", f"PET_MAX_RESTARTS=1 {STATIC} {shell(EACH_NODE_FAILS_ONCE)}",
         difference="Failures on several nodes", undo="--max-restarts 2"),
-    one_host("a child outlives its worker",
-             "launch --standalone " + shell("./compared_worker.sh & until [ -s records ]; do sleep 0.1; done"),
-             workers=1, disturbance=comparison.left_alone,
-             difference="A worker leaves a process behind", undo="--keep-children"),
     one_host("the agent is killed", f"launch --standalone {WORK}", workers=1, disturbance=comparison.agent_killed,
              difference="The agent is killed"),
     row("static: restart limits differ", f"PET_MAX_RESTARTS=$NODE {STATIC} {WORK}",

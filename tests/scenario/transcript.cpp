@@ -252,10 +252,6 @@ std::string Transcript::start(const Words& words) {
          [&](const auto&) {
              options.behind_nat = true;
          }},
-        {"keep_children",
-         [&](const auto&) {
-             agent.keep_children = true;
-         }},
         {"workers",
          [&](const auto& value) {
              agent.node.workers = number(value);

@@ -141,7 +141,6 @@ private:
         options.host = name == "n0";
         options.agent = settings_.agent;
         options.agent.node.workers = 1 + random_.below(3);
-        options.agent.keep_children = random_.one_in(4);
         cluster_.start(options);
     }
 

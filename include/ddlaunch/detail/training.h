@@ -122,6 +122,9 @@ typedef struct ddl_python_signals {
 } ddl_python_signals;
 DDL_API void ddl_use_python_signals(const ddl_python_signals* python);
 
+/* A process that has finished a training calls this just before _exit(code). exit() needs no such call. */
+DDL_API void ddl_report_exit(int code);
+
 /* Asks the agent to print `line` and to write it to the --events file. Any thread may call this function. */
 DDL_API void ddl_tell_user(int is_warning, const char* line);
 

@@ -487,7 +487,7 @@ void Agent::on_progress_seen(const wire::RoundProgress& progress) {
         pace->is_reporting && pace->is_paused ? ledger_.begin_standstill(pace->since_step, context_.now)
                                               : ledger_.end_standstill(context_.now);
     }
-    const bool is_of_this_node = progress.forked || progress.fork_differs || progress.pace;
+    const bool is_of_this_node = progress.forked || progress.fork_differs || progress.pace || progress.rank_in_shutdown;
     if (session_ == Session::kGreeted && (round_.group_rank() < 2 || is_of_this_node)) {
         context_.send(progress);
     }

@@ -24,7 +24,6 @@ struct AgentSettings {
     bool one_console = false;          // of all nodes: what they are all told, the coordinator's node says
     std::vector<int> forward_signals;  // passed on to the workers; they stop nothing
     std::vector<int> job_signals;      // stop signals that a scheduler sends to all nodes, though not at the same time
-    bool keep_children = false;        // leave what workers that exited 0 left behind
     Duration join_timeout{};
     Duration restart_grace{};
     Duration shutdown_timeout{};

@@ -73,6 +73,7 @@ struct WorkerEnded {
     bool may_be_old = false;                 // see wire::Death
     bool lingers = false;                    // only its main thread has ended; a second event follows for the process
     std::string core_dump{};                 // see wire::Death
+    bool after_script = false;               // see wire::Death
 };
 struct WorkerRegistered {  // it has linked the library and called its agent; stays: run_elastic
     int local_rank = 0;
@@ -220,6 +221,8 @@ struct SweepFamilies {         // look for what the workers left, spare those th
     int signal = 0;            // for who has had none with its worker's process group, or KILL; 0: only look
     std::vector<int> at_once;  // local ranks whose families get KILL in any case
     bool ends_dumps = false;   // see SignalWorkers
+    // The local ranks whose families may outlive the job. Only their processes that must end get the signal.
+    std::vector<int> succeeded{};
 };
 struct Report {  // how the job ended
     wire::JobOver over;

@@ -451,6 +451,15 @@ Duration time_spent_waiting(const wire::Death& death) {
     return std::max<Duration>(death.hang_limit, std::chrono::milliseconds(milliseconds));
 }
 
+// Only the dump of the threads and a shell's message may follow, or else the report was that of another process.
+bool aborted_in_shutdown(const std::vector<std::string>& stderr_tail) {
+    constexpr std::array kOfDump = {"hread 0x"sv, "Extension modules"sv, "Aborted"sv, "Stack ("sv, "'s C stack"sv};
+    const auto last = std::find_if_not(stderr_tail.rbegin(), stderr_tail.rend(), [&kOfDump](const std::string& line) {
+        return is_indented(line) || has_one_of(line, kOfDump);
+    });
+    return last != stderr_tail.rend() && last->starts_with("Python runtime state: finalizing");
+}
+
 bool has_lost_a_loader(const std::vector<std::string>& stderr_tail) {
     return std::ranges::any_of(stderr_tail, [](const std::string& line) {
         // A loader that dies while it hands over a batch causes a connection error in that module instead.

@@ -68,6 +68,9 @@ struct ErrorContext {
 // Of the C++ frames that PyTorch puts after an error, often more than a report has lines, the first ones stay.
 [[nodiscard]] std::vector<std::string> without_frames(std::vector<std::string> lines);
 
+// Whether the lines end with Python's report of a fatal error that it met while it tore down its interpreter.
+[[nodiscard]] bool aborted_in_shutdown(const std::vector<std::string>& stderr_tail);
+
 // PyTorch has found a process of a DataLoader dead.
 [[nodiscard]] bool has_lost_a_loader(const std::vector<std::string>& stderr_tail);
 

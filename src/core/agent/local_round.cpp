@@ -101,7 +101,8 @@ void LocalRound::on_worker_ended(AgentContext& context, const WorkerEnded& event
     if (!workers_.runs(event.local_rank)) {
         return;
     }
-    const bool success = !event.signalled && event.status == 0;
+    // A worker that has only failed to shut down has done its part, so the round goes on as after a success.
+    const bool success = (!event.signalled && event.status == 0) || event.after_script;
     const auto told = std::ranges::find_if(deaths_, [&event](const DatedDeath& dated) {
         return dated.death.lingers && dated.death.local_rank == event.local_rank;
     });
@@ -115,7 +116,8 @@ void LocalRound::on_worker_ended(AgentContext& context, const WorkerEnded& event
     } else if (state == WorkerGroup::State::kFailed || had_failed) {
         note_failure(context, event);
     } else if (state == WorkerGroup::State::kSucceeded) {
-        note_success(context, event);
+        event.after_script ? note_failure(context, event) : note_success(context, event);
+        tell_of_finished_worker(context);
     }
 }
 
@@ -145,6 +147,7 @@ void LocalRound::note_failure(AgentContext& context, const WorkerEnded& event) {
     death.may_be_old = event.may_be_old;
     death.head_start = event.head_start;
     death.lingers = event.lingers;
+    death.after_script = event.after_script;
     note_death(context, std::move(death));
 }
 
@@ -156,6 +159,9 @@ void LocalRound::note_success(AgentContext& context, const WorkerEnded& event) {
     exit.error_file = event.error_file;
     exit.may_be_old = event.may_be_old || event.ran_on;
     deaths_.push_back({std::move(exit), context.now - event.error_age.value_or(Duration::zero())});
+}
+
+void LocalRound::tell_of_finished_worker(AgentContext& context) {
     last_success_ = context.now;
     if (workers_.all_succeeded()) {
         send_if_running(context, wire::Finished{generation_});
@@ -205,7 +211,7 @@ void LocalRound::send_if_running(AgentContext& context, wire::Message message) c
 
 bool LocalRound::has_failed() const {
     return std::any_of(deaths_.begin(), deaths_.end(),
-                       [](const DatedDeath& dated) { return !left_early(dated.death); });
+                       [](const DatedDeath& dated) { return !left_early(dated.death) && !dated.death.after_script; });
 }
 
 bool LocalRound::died_of_stop_signal(int local_rank) const {
@@ -217,9 +223,11 @@ bool LocalRound::died_of_stop_signal(int local_rank) const {
 }
 
 void LocalRound::note_death(AgentContext& context, wire::Death death) {
-    // The coordinator acts on the first rank that has lost a peer, and on the first that has failed by itself.
+    // The coordinator acts on the first rank that has lost a peer, on the first that has failed by itself, and on the
+    // first that has died after its script.
     const auto tells_the_same = [&death](const DatedDeath& earlier) {
-        return !left_early(earlier.death) && has_lost_a_peer(earlier.death) == has_lost_a_peer(death);
+        return !left_early(earlier.death) && earlier.death.after_script == death.after_script &&
+               has_lost_a_peer(earlier.death) == has_lost_a_peer(death);
     };
     if (!is_large(context.settings.terms) || std::none_of(deaths_.begin(), deaths_.end(), tells_the_same)) {
         send_if_running(context, wire::Failed{generation_, death});

@@ -62,6 +62,7 @@ private:
     void note_death(AgentContext& context, wire::Death death);
     void note_failure(AgentContext& context, const WorkerEnded& event);
     void note_success(AgentContext& context, const WorkerEnded& event);
+    void tell_of_finished_worker(AgentContext& context);
     [[nodiscard]] wire::Death death_of(const AgentContext& context, int local_rank, wire::DeathKind kind,
                                        int status) const;
 

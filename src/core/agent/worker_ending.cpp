@@ -17,6 +17,8 @@ constexpr auto kUnexplained = std::chrono::seconds(2);
 struct Leftovers {
     std::vector<int> at_once;  // local ranks whose families are killed without a grace
     bool others = false;       // there may be families that have one
+    // The local ranks that have succeeded, if no round follows and nobody has told this node to stop.
+    std::vector<int> succeeded;
 };
 
 bool is_last(WorkerEnding::Next next) {
@@ -33,6 +35,9 @@ Leftovers leftovers(const WorkerEnding::View& view, bool last_round) {
         const bool asked = view.signalled && view.round.died_of_stop_signal(rank);
         if (state == WorkerGroup::State::kStopped || (last_round && state == WorkerGroup::State::kSucceeded) || asked) {
             result.others = true;
+            if (state == WorkerGroup::State::kSucceeded && !view.signalled) {
+                result.succeeded.push_back(rank);
+            }
         } else if (state == WorkerGroup::State::kSucceeded || state == WorkerGroup::State::kFailed) {
             result.at_once.push_back(rank);
         }
@@ -209,9 +214,7 @@ void WorkerEnding::turn_to_families(const View& view) {
     is_dying_ = false;
     sweeps_.empty_in_a_row = 0;
     sweeps_.pause = kFirstSweepPause;
-    const bool kept =
-        view.context.settings.keep_children && next_ == Next::kFinish && view.round.workers().all_succeeded();
-    if (view.round.clean() || kept) {
+    if (view.round.clean()) {
         awaited_ = Awaited::kNobody;
     } else if (killed()) {
         say_at_ = view.context.now + kUnexplained;
@@ -225,8 +228,8 @@ void WorkerEnding::turn_to_families(const View& view) {
 }
 
 void WorkerEnding::sweep(const View& view, int signal) const {
-    view.context.emit(
-        SweepFamilies{signal, killed() ? std::vector<int>{} : leftovers(view, is_last(next_)).at_once, ends_dumps_});
+    const Leftovers left = leftovers(view, is_last(next_));
+    view.context.emit(SweepFamilies{signal, killed() ? std::vector<int>{} : left.at_once, ends_dumps_, left.succeeded});
 }
 
 void WorkerEnding::look_for_saves(const View& view) {
@@ -262,7 +265,7 @@ void WorkerEnding::on_saves_seen(const View& view, const SavesSeen& event) {
     if (awaited_ == Awaited::kWorkers) {
         send_signal(view.context, ranks, SIGKILL);
     } else {
-        view.context.emit(SweepFamilies{0, ranks});
+        view.context.emit(SweepFamilies{0, ranks, false, leftovers(view, is_last(next_)).succeeded});
     }
 }
 

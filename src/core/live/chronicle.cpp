@@ -50,9 +50,9 @@ void Chronicle::on_event(const AgentEvent& event, Instant now) {
     } else if (const auto* ended = std::get_if<WorkerEnded>(&event)) {
         wire::RankStatus& one = rank(ended->local_rank);
         one.exit_code = ended->status + (ended->signalled ? kExitSignalBase : 0);
-        one.state = ended->stopped       ? wire::RankState::kEnded
-                    : one.exit_code == 0 ? wire::RankState::kFinished
-                                         : wire::RankState::kFailed;
+        one.state = ended->stopped                              ? wire::RankState::kEnded
+                    : one.exit_code == 0 || ended->after_script ? wire::RankState::kFinished
+                                                                : wire::RankState::kFailed;
     }
 }
 

@@ -25,7 +25,7 @@ DDL_FIELDS(EffectRecord, effect)
 
 // ---- settings -------------------------------------------------------------------------------------------------------
 DDL_FIELDS(AgentSettings, terms, node, endpoint_text, line_for_seekers, hosts, one_console, forward_signals,
-           job_signals, keep_children, join_timeout, restart_grace, shutdown_timeout, teardown_timeout, waits_for_saves,
+           job_signals, join_timeout, restart_grace, shutdown_timeout, teardown_timeout, waits_for_saves,
            uses_early_warning, ends_at, end_notice, inference, checks_hardware, is_replaceable_pod, is_under_slurm,
            needs_all_nodes)
 DDL_FIELDS(CoordinatorSettings, terms, endpoint_host, endpoint_text, local_name, line_for_others, join_timeout,
@@ -47,7 +47,7 @@ DDL_FIELDS(WorkerStarted, local_rank, pid)
 DDL_FIELDS(StartFailed, local_rank, what, error)
 DDL_FIELDS(WorkerEnded, local_rank, signalled, status, stopped, out_of_memory, message, stderr_tail, error_file,
            log_file, error_age, ran_on, head_start, stdout_tail, stack, dying, stdout_unseen, may_be_old, lingers,
-           core_dump)
+           core_dump, after_script)
 DDL_FIELDS(WorkerRegistered, local_rank, stays)
 DDL_FIELDS(WorkerReleased, local_rank, generation, doubt)
 DDL_FIELDS(WorkerWroteCheckpoint, generation)
@@ -100,7 +100,7 @@ DDL_FIELDS(PauseWorkers, paused)
 DDL_FIELDS(LookAtWorker, local_rank)
 DDL_FIELDS(EndingWorker, local_rank, pid, was_signalled)
 DDL_FIELDS(LookForSaves, workers)
-DDL_FIELDS(SweepFamilies, signal, at_once, ends_dumps)
+DDL_FIELDS(SweepFamilies, signal, at_once, ends_dumps, succeeded)
 DDL_FIELDS(Say, severity, message)
 DDL_FIELDS(Report, over, told_elsewhere)
 DDL_FIELDS(Finish, exit_code)

@@ -472,7 +472,7 @@ void Coordinator::on_failed(PeerId id, const wire::Failed& failed) {
     death.node = job_.name_of(job_.roster.at(id));
     settlement_.note(death, job_.now);
     if (auto* round = in<Running>()) {
-        if (planned_stop_.on_death(job_, death)) {
+        if (planned_stop_.on_death(job_, death) || round->scripts.on_death(job_, death)) {
             round->growth.freeze();
             return;
         }
@@ -493,6 +493,12 @@ void Coordinator::on_progress(PeerId id, const wire::RoundProgress& progress) {
     if (progress.forked || progress.fork_differs) {
         policy_.work().forked_at = job_.now;
         policy_.work().fork_differs |= progress.fork_differs;
+        return;
+    }
+    if (progress.rank_in_shutdown) {
+        if (auto* round = in<Running>()) {
+            round->scripts.on_report(id, *progress.rank_in_shutdown);
+        }
         return;
     }
     if (progress.pace) {
@@ -807,7 +813,9 @@ void Coordinator::advance() {
         end_job(planned_stop_.verdict(settlement_.deaths(job_.now)));
     } else if (have_workers_ended && is<Running>()) {
         job_.stall.reset();
-        end_job({0, wire::ExitOrigin::kSuccess, "all workers have finished", {}});
+        end_job(std::get<Running>(phase_).scripts.has_death()
+                    ? verdict_after_scripts(settlement_.deaths(job_.now))
+                    : wire::JobOver{0, wire::ExitOrigin::kSuccess, "all workers have finished", {}});
     }
     if (const auto* round = in<Running>()) {
         if (const std::optional<std::string> why = round->restart.due(job_.now, round->checkpoint)) {
@@ -982,13 +990,22 @@ void Coordinator::on_examined(const JobExamined& examined) {
     if (round == nullptr || examined.generation != job_.generation.number()) {
         return;
     }
-    if (const std::optional<wire::Death> hang = round->standstill.on_examined(job_, ledger_, examined)) {
+    const bool have_scripts_ended = round->scripts.have_all_ended(job_);
+    if (const auto hang = round->standstill.on_examined(job_, ledger_, examined, have_scripts_ended)) {
         stop_for_hang(*hang);
+        advance();
+    } else if (round->scripts.is_dead_rank_awaited(examined)) {
+        have_scripts_ended ? end_job(verdict_after_scripts(settlement_.deaths(job_.now))) : stop_for_failure(true);
         advance();
     }
 }
 
 void Coordinator::stop_for_hang(const wire::Death& hang) {
+    if (const auto* round = in<Running>(); round != nullptr && round->scripts.have_all_ended(job_)) {
+        settlement_.note(round->scripts.hang_in_shutdown(job_, hang), job_.now);
+        end_job(verdict_after_scripts(settlement_.deaths(job_.now)));
+        return;
+    }
     settlement_.note(hang, job_.now);
     stop_round(StopReason::kFailure, describe(hang), true);
 }

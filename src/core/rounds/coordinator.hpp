@@ -37,6 +37,7 @@
 #include "core/rounds/absences.hpp"
 #include "core/rounds/admission.hpp"
 #include "core/rounds/checkpoint.hpp"
+#include "core/rounds/ended_scripts.hpp"
 #include "core/rounds/farewell.hpp"
 #include "core/rounds/gathering.hpp"
 #include "core/rounds/growth.hpp"
@@ -81,6 +82,7 @@ private:
         Checkpoint checkpoint{};
         Stragglers stragglers{};
         PlannedRestart restart{};
+        EndedScripts scripts{};
     };
     struct Stopping {
         std::optional<Instant> limit;  // a node that has not ended its workers by then is lost

@@ -116,8 +116,8 @@ Suspects suspects_of(std::vector<DatedDeath> deaths) {
         const bool has_own_error = words.kind == Words::kOwnError && !dated.death.may_be_old &&
                                    !may_lack_its_message(dated.death) &&
                                    !words.error.ends_with("Fatal Python error: Aborted");
-        suspects.push_back(
-            {std::move(dated.death), dated.at, evidence_of(words), has_own_error, words.kind == Words::kTimedOut});
+        const Evidence evidence = dated.death.after_script ? Evidence::kLeftEarly : evidence_of(words);
+        suspects.push_back({std::move(dated.death), dated.at, evidence, has_own_error, words.kind == Words::kTimedOut});
     }
     return suspects;
 }

@@ -21,7 +21,7 @@ enum class Evidence : std::uint8_t {
     kFailure,     // it was killed, lost or hung, or failed by itself            | if killed or lost, or without a rival
     kBareExit,    // it only exited with 1 or aborted, and another left an error | never
     kPeerMemory,  // it could not reach the memory of another GPU                | without a rival
-    kLeftEarly,   // it exited with 0                                            | never
+    kLeftEarly,   // it exited with 0, or died after the end of its script       | never
     kOldError,    // it printed an error well before, and still ran              | never
     kBothErrors,  // it printed an error, and also lost a peer                   | never
     kSurvivor     // it lost a peer, or waited for one in vain                   | never

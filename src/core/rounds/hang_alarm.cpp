@@ -16,7 +16,13 @@ constexpr Duration kConfirmDeadlockAfter = std::chrono::seconds(20);
 constexpr Duration kCheckInterval = std::chrono::seconds(30);
 constexpr Duration kLongLimit = std::chrono::minutes(30);
 
-std::string what_to_do(const Job& job, const HangVerdict& verdict, std::optional<Instant> end_at) {
+std::string what_to_do(const Job& job, const HangVerdict& verdict, std::optional<Instant> end_at,
+                       const HangAlarm::History& history) {
+    if (history.have_scripts_ended) {
+        return "all scripts have ended, and only a thread or an exit handler is left; " +
+               (end_at ? "--hang-timeout=auto ends the job in " + whole_seconds(*end_at - job.now)
+                       : "end the job with `ddlaunch stop`");
+    }
     if (end_at) {
         return "--hang-timeout=auto ends the round in " + whole_seconds(*end_at - job.now);
     }
@@ -111,7 +117,7 @@ std::optional<HangAlarm::Ending> HangAlarm::on_verdict(Job& job, const JobExamin
         }
     }
     if (examined.was_inspected) {
-        tell_what_is_due(job, end_at);
+        tell_what_is_due(job, end_at, history);
     }
     plan_next_examination(end_at, job.now);
     return std::nullopt;
@@ -148,7 +154,7 @@ HangAlarm::Ending HangAlarm::ending(bool is_proven, Instant now) const {
     return {why, pause ? pause->lasted : verdict_.idle_for, is_proven};
 }
 
-void HangAlarm::tell_what_is_due(Job& job, std::optional<Instant> end_at) {
+void HangAlarm::tell_what_is_due(Job& job, std::optional<Instant> end_at, const History& history) {
     const bool is_look_due = verdict_.idle_for >= kHungAfter && job.now >= next_look_at_;
     const bool is_pause_due = pause_ && take_if_due(pause_->tell_at, job.now);
     if (is_look_due) {
@@ -164,11 +170,11 @@ void HangAlarm::tell_what_is_due(Job& job, std::optional<Instant> end_at) {
         next_look_at_ = job.now + verdict_.idle_for;
         job.stall = Stall{*hung_since_, job.now, true, verdict_.summary, verdict_.places};
         tell(job, "the job has hung for " + whole_seconds(verdict_.idle_for) + ": " + verdict_.summary,
-             verdict_.outlook + "; " + what_to_do(job, verdict_, end_at));
+             verdict_.outlook + "; " + what_to_do(job, verdict_, end_at, history));
     } else if (const std::optional<wire::Standstill> pause = standstill(job.now); is_pause_due && !hung_since_) {
         pause_->was_told = true;
         job.stall = Stall{pause_->since, job.now, false, verdict_.summary, verdict_.places};
-        tell(job, wire::standstill_text(*pause), pause->are_working ? "" : what_to_do(job, verdict_, end_at));
+        tell(job, wire::standstill_text(*pause), pause->are_working ? "" : what_to_do(job, verdict_, end_at, history));
         if (!pause->are_working) {
             pause_->tell_at = pause_->since + std::max(2 * pause->lasted, kEndDeadlockAfter);
         }

@@ -28,6 +28,8 @@ public:
         bool has_steps = false;
         // The length of the last pause after which --hang-timeout=auto ended a round without proof of a deadlock.
         Duration ended_pause{};
+        // Whether only their shutdown keeps the remaining ranks alive.
+        bool have_scripts_ended = false;
     };
     struct Ending {
         std::string why;
@@ -58,7 +60,7 @@ private:
     [[nodiscard]] std::optional<Instant> end_of_open_wait(const History& history, Instant now) const;
     [[nodiscard]] std::optional<Instant> end_of_deadlock(Instant now) const;
     [[nodiscard]] Ending ending(bool is_proven, Instant now) const;
-    void tell_what_is_due(Job& job, std::optional<Instant> end_at);
+    void tell_what_is_due(Job& job, std::optional<Instant> end_at, const History& history);
     void tell(Job& job, const std::string& finding, const std::string& advice) const;
     void plan_next_examination(std::optional<Instant> end_at, Instant now);
     [[nodiscard]] bool is_hung() const;

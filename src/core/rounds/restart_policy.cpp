@@ -198,7 +198,7 @@ UserMessage failure_and_error(const wire::Death& death) {
 
 std::string describe(const wire::Death& death) {
     if (death.hardware.empty() || death.kind == wire::DeathKind::kNodeLost) {
-        return describe_end(death);
+        return describe_end(death) + (death.after_script ? std::string(wire::kAfterScript) : "");
     }
     const std::string stopped = "rank " + std::to_string(death.rank) + " on " + death.node + " was stopped";
     return (is_only_stopped(death) ? stopped : describe_end(death)) + " after a hardware fault [" + death.hardware +

@@ -110,10 +110,11 @@ void RoundStandstill::on_pace(Job& job, Ledger& ledger, PeerId id, const wire::S
     }
 }
 
-std::optional<wire::Death> RoundStandstill::on_examined(Job& job, Ledger& ledger, const JobExamined& examined) {
+std::optional<wire::Death> RoundStandstill::on_examined(Job& job, Ledger& ledger, const JobExamined& examined,
+                                                        bool have_scripts_ended) {
     const bool has_steps = !stepping_.empty() || !paused_.empty();
     const std::optional<HangAlarm::Ending> ending =
-        alarm_.on_verdict(job, examined, {has_steps, ledger.record(job.now).ended_pause});
+        alarm_.on_verdict(job, examined, {has_steps, ledger.record(job.now).ended_pause, have_scripts_ended});
     // A standstill of the steps is booked already. A program that reports no steps loses time only by a hang.
     if (!status(job.now) && job.stall) {
         ledger.begin_standstill(job.now - job.stall->since, job.now);

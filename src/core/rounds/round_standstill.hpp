@@ -25,7 +25,8 @@ public:
     // if all nodes have now been silent together for --hang-timeout.
     [[nodiscard]] std::optional<wire::Death> on_silent(const Job& job, PeerId id, Duration lasted);
     void on_pace(Job& job, Ledger& ledger, PeerId id, const wire::StepPace& pace);
-    [[nodiscard]] std::optional<wire::Death> on_examined(Job& job, Ledger& ledger, const JobExamined& examined);
+    [[nodiscard]] std::optional<wire::Death> on_examined(Job& job, Ledger& ledger, const JobExamined& examined,
+                                                         bool have_scripts_ended = false);
     void on_time(Job& job) {
         alarm_.on_time(job);
     }

@@ -14,6 +14,10 @@
 
 namespace ddl::core {
 
+// A disk is short of space if less than this many times the size of a write is free. That leaves room for the write
+// itself and for the program's own checkpoints.
+inline constexpr std::uint64_t kRoomInWrites = 3;
+
 struct DiskJob {
     enum class Kind : std::uint8_t {
         kFlush,   // Removes snapshots older than `subject`, except `keep` and `older`, and then writes `parts`.
@@ -59,6 +63,10 @@ struct DiskJob {
     std::uint64_t first_rank = UINT64_MAX;
     // A random number by which an agent recognises its own claims on files. SnapshotKeeper leaves it unset.
     std::uint64_t agent = 0;
+    // For kRemoveUnkept, the size of this node's next write. The job also removes from `older` until there is room.
+    std::uint64_t next_write_bytes = 0;
+    // For kRemoveUnkept, a snapshot that is removed although it is newer than `keep`.
+    wire::SnapshotId given_up{};
 
     [[nodiscard]] bool is_cleanup() const {
         return kind == Kind::kRemoveUnkept || kind == Kind::kRemoveCancelled || kind == Kind::kRemoveFragments;
@@ -76,7 +84,8 @@ struct DiskJob {
     const bool has_room = !job.older.empty();
     const bool may_be_furthest = file.run < own.run && file.step > job.complete_step && has_room;
     const bool is_kept = file == job.keep || may_be_furthest || std::ranges::count(job.older, file) > 0;
-    return job.kind == DiskJob::Kind::kRemove || (job.keep && !is_kept && file < own && file.step <= own.step);
+    return job.kind == DiskJob::Kind::kRemove || (job.given_up && file == job.given_up) ||
+           (job.keep && !is_kept && file < own && file.step <= own.step);
 }
 
 // Returns the snapshots that are incomplete in this directory, and that a later complete snapshot there replaces.

@@ -83,6 +83,7 @@ void SnapshotKeeper::commit(const SnapshotId& id, const wire::CommitTerms& terms
     if (id == before) {
         return;
     }
+    has_made_room_ = false;
     for (auto& [older, held] : held_) {
         // A write that this node queued at a notice continues only under kWriteNext. Otherwise the ranks chose to
         // abandon it, or voted before the notice came; in both cases the other nodes write `id` first.
@@ -151,6 +152,42 @@ void SnapshotKeeper::keep_on_disk(const SnapshotId& newest, std::vector<Snapshot
     is_prune_due_ = !older.empty() && (is_prune_due_ || newest != keep_);
     keep_ = newest;
     older_ = std::move(older);
+}
+
+// A periodic write that is not known to be complete is given up too. The ranks take no further snapshot, so they would
+// never agree that it replaces the older one. If no snapshot is complete on disk yet, that write is the one that stays.
+void SnapshotKeeper::make_room_for_final_save(std::uint64_t free_bytes) {
+    const SnapshotId complete = saved_work().complete;
+    if (free_bytes >= kRoomInWrites * snapshot_bytes() || !complete || loads_.is_in_doubt(complete) ||
+        has_stopped_writing_ || std::exchange(has_made_room_, true)) {
+        return;
+    }
+    DiskJob job{.kind = DiskJob::Kind::kRemoveUnkept, .directory = directory_, .subject = complete, .keep = complete};
+    job.first_rank = round_.first_rank;
+    if (last_periodic_ > complete && last_periodic_ != preserved_ && !rescued_.contains(last_periodic_) && !notice_) {
+        job.given_up = last_periodic_;
+        give_up_write(last_periodic_);
+    }
+    older_.clear();
+    is_prune_due_ = false;
+    chores_.push_back(std::move(job));
+}
+
+bool SnapshotKeeper::is_making_room() const {
+    return has_made_room_ && running_ && (running_->job.is_cleanup() || !chores_.empty());
+}
+
+// Cancels the write of the snapshot, and forgets which of its parts are on disk.
+void SnapshotKeeper::give_up_write(const SnapshotId& id) {
+    unqueue(id);
+    if (const auto held = held_.find(id); held != held_.end()) {
+        for (auto& [index, part] : held->second.parts) {
+            part.is_written = false;
+        }
+    }
+    for (SnapshotId* const known : {&share_written_, &written_, &note_due_}) {
+        *known = *known == id ? SnapshotId() : *known;
+    }
 }
 
 // The ranks send their observations of the steps after a snapshot when its write has already begun. So a separate,
@@ -309,6 +346,21 @@ std::uint64_t SnapshotKeeper::share_bytes() const {
     return largest;
 }
 
+// Estimates the size of a whole snapshot, assuming that the ranks of other nodes have parts like those of this node.
+std::uint64_t SnapshotKeeper::snapshot_bytes() const {
+    const auto held = held_.find(newest_that_counts());
+    if (held == held_.end()) {
+        return 0;
+    }
+    const SnapshotId& id = held->first;
+    std::uint64_t replicated = 0;
+    std::uint64_t own = 0;
+    for (const auto& [index, part] : held->second.parts) {
+        (index == id.replicated_index() ? replicated : own) += is_in_share({id, index}, held->second) ? part.bytes : 0;
+    }
+    return replicated + own * id.world_size / std::max<std::uint64_t>(held->second.round.ranks, 1);
+}
+
 void SnapshotKeeper::queue(const SnapshotId& id, Reason reason) {
     if (has_stopped_writing_ || !held_.contains(id) || rejected_.contains(id) || unwritten(id, false).empty()) {
         return;
@@ -461,6 +513,7 @@ std::optional<SnapshotKeeper::Running> SnapshotKeeper::next_cleanup() {
                     .keep = keep_,
                     .older = older_};
         job.first_rank = round_.first_rank;
+        job.next_write_bytes = share_bytes();
         return Running{std::move(job)};
     }
     if (std::exchange(is_tidy_due_, false) && share_written_) {

@@ -14,6 +14,7 @@
 //   drop while the disk hangs  removes that snapshot, and cancels its write
 //   reject                     removes that snapshot; a job moves it out of the way
 //   preserve                   adds that snapshot; a job marks it first
+//   finish on a full disk      removes a periodic write; a job removes all but the newest complete snapshot
 //   retire, end                adds the snapshots in memory; retiring then frees that memory
 //   end of a finished training removes all but the preserved snapshot; a job removes the files
 //   stop writing               empties the queue for good
@@ -72,6 +73,10 @@ public:
     void keep_on_disk(const wire::SnapshotId& newest, std::vector<wire::SnapshotId> older);
     // Records that a rank has sent an observation of a step after the snapshot with the run and step of `id`.
     void on_observed(const wire::SnapshotId& id);
+    // Call it when the training has finished. If `free_bytes` is short for the program's final save, the next jobs
+    // remove all snapshots but the newest complete one. is_making_room() holds until they have ended.
+    void make_room_for_final_save(std::uint64_t free_bytes);
+    [[nodiscard]] bool is_making_room() const;
     [[nodiscard]] LoadFailures& loads() {
         return loads_;
     }
@@ -187,6 +192,7 @@ private:
     [[nodiscard]] std::vector<DiskJob::Part> unwritten(const wire::SnapshotId& id, bool only_share) const;
     [[nodiscard]] std::uint64_t bytes_of(const std::vector<DiskJob::Part>& parts) const;
     [[nodiscard]] std::uint64_t share_bytes() const;
+    [[nodiscard]] std::uint64_t snapshot_bytes() const;
     [[nodiscard]] bool can_wait(const wire::SnapshotId& id) const;
     [[nodiscard]] bool has_whole_share(const wire::SnapshotId& id) const;
     [[nodiscard]] static bool is_in_share(const wire::PartName& name, const Held& held);
@@ -194,6 +200,7 @@ private:
     void queue(const wire::SnapshotId& id, Reason reason);
     void queue_all();
     void unqueue(const wire::SnapshotId& id);
+    void give_up_write(const wire::SnapshotId& id);
     void rescue_what_is_not_replaced(const wire::SnapshotId& before, bool is_less_safe);
     void skip_what_misses_the_time_limit(Instant now);
 
@@ -224,6 +231,8 @@ private:
     std::vector<wire::PartName> cancelled_;
     bool is_prune_due_ = false;
     bool is_tidy_due_ = false;
+    // Whether room has been made for the final save since the last commit.
+    bool has_made_room_ = false;
     wire::SnapshotId last_periodic_;
     wire::SnapshotId periodic_before_last_;
     // The value that `share_written_` had when the last periodic write was ordered.

@@ -75,7 +75,9 @@ SeriesRequest::Action decode_action(const wire::PartRequest& sent, std::optional
         case PartAction::kPreserve:
             return request::Preserve{id};
         case PartAction::kFinish:
-            return request::Finish{id};
+            return request::Finish{id, sent.number == 0 ? std::nullopt : std::optional(sent.number - 1)};
+        case PartAction::kEndedWell:
+            return request::EndedWell{};
         case PartAction::kObserve:
             if (!named) {
                 return request::Damaged{wire::PartAnswer::Code::kDone};
@@ -90,7 +92,7 @@ SeriesRequest::Action decode_action(const wire::PartRequest& sent, std::optional
 }  // namespace
 
 SeriesRequest decode_series_request(const wire::PartRequest& sent, std::optional<std::uint64_t> file_bytes) {
-    return {{sent.directory, sent.key}, decode_action(sent, file_bytes)};
+    return {{sent.directory, sent.key}, decode_action(sent, file_bytes), sent.sender};
 }
 
 }  // namespace ddl::core

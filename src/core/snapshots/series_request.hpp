@@ -77,7 +77,9 @@ struct Preserve {
 };
 struct Finish {
     wire::SnapshotId snapshot;
+    std::optional<std::uint64_t> free_bytes{};
 };
+struct EndedWell {};
 // Observe stores a rank's note on the steps after a snapshot, and Observed fetches such notes. In both, `part.index` is
 // the rank. An empty note is ignored.
 struct Observe {
@@ -97,10 +99,11 @@ struct SeriesRequest {
     using Action = std::variant<request::Poll, request::Open, request::Own, request::List, request::Hold, request::Get,
                                 request::Drop, request::Loading, request::Loaded, request::KeepOnDisk, request::Outlook,
                                 request::Commit, request::Reject, request::Preserve, request::Finish, request::Observe,
-                                request::Observed, request::Damaged>;
+                                request::Observed, request::EndedWell, request::Damaged>;
 
     SeriesKey series;
     Action action;
+    int sender = 0;  // The pid of the process that has sent the request.
 };
 
 // Converts a request from its wire form. `file_bytes` is the size of the file that came with the request, if any. The

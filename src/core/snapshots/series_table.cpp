@@ -32,6 +32,10 @@ SeriesTable::SeriesTable(Settings settings) : settings_(std::move(settings)) {
 
 SeriesTable::Reply SeriesTable::on_request(const SeriesRequest& request, Instant now) {
     const SeriesRequest::Action& action = request.action;
+    finishers_.on_request(request);
+    if (std::holds_alternative<request::EndedWell>(action)) {
+        return {};
+    }
     if (std::holds_alternative<request::Poll>(action)) {
         on_poll(request.series, now);
         return {{}, take_effects()};
@@ -51,6 +55,9 @@ SeriesTable::Reply SeriesTable::on_request(const SeriesRequest& request, Instant
     series.keeper.set_retiring(false);
     wire::PartAnswer answer = act(series, action, now);
     advance(series, now);
+    if (std::holds_alternative<request::Finish>(action) && series.keeper.is_making_room()) {
+        answer.code = PartCode::kBusy;
+    }
     return {std::move(answer), take_effects()};
 }
 
@@ -92,6 +99,7 @@ wire::PartAnswer SeriesTable::act(Series& series, const SeriesRequest::Action& a
     const Cases cases{
         [](const request::Poll& /*poll*/) {},
         [](const request::Open& /*open*/) {},
+        [](const request::EndedWell& /*end*/) {},
         [&](const request::Own& asked) { own(series, asked); },
         [&](const request::List& /*list*/) { answer = resume(series, now); },
         [&](const request::Hold& asked) { answer = hold(series, asked); },
@@ -110,7 +118,7 @@ wire::PartAnswer SeriesTable::act(Series& series, const SeriesRequest::Action& a
         [&](const request::Commit& asked) { commit(series, asked); },
         [&](const request::Reject& asked) { keeper.reject(asked.snapshot); },
         [&](const request::Preserve& asked) { answer = preserve(series, asked.snapshot); },
-        [&](const request::Finish& asked) { finish(series, asked.snapshot); },
+        [&](const request::Finish& asked) { finish(series, asked); },
         [&](const request::Observe& asked) { observe(series, asked); },
         [&](const request::Observed& asked) { answer.text = series.observations.of(asked.part); },
         [&](const request::Damaged& asked) { answer.code = asked.answer; },
@@ -188,9 +196,12 @@ void SeriesTable::commit(Series& series, const request::Commit& commit) {
     }
 }
 
-void SeriesTable::finish(Series& series, const wire::SnapshotId& last) {
-    if (std::exchange(series.finished, last) != last) {
+void SeriesTable::finish(Series& series, const request::Finish& finish) {
+    if (std::exchange(series.finished, finish.snapshot) != finish.snapshot) {
         tell_job_of(series);
+    }
+    if (finish.free_bytes) {
+        series.keeper.make_room_for_final_save(*finish.free_bytes);
     }
 }
 
@@ -262,6 +273,21 @@ void SeriesTable::on_worker_ended(const WorkerEnded& ended) {
         last_words(ended.message, ended.stderr_tail).kind != Words::kPeerLost) {
         on_worker_failed();
     }
+}
+
+SeriesEffects SeriesTable::on_worker_event(const AgentEvent& event) {
+    if (const auto* const started = std::get_if<WorkerStarted>(&event)) {
+        finishers_.on_worker_started(*started);
+    } else if (const auto* const ended = std::get_if<WorkerEnded>(&event)) {
+        const std::set<SeriesKey> unsafe = finishers_.on_worker_ended(*ended);
+        for (const auto& [id, key] : first_series_) {
+            if (unsafe.contains(key) && !is_temporary(key.directory)) {
+                effects_.emplace_back(series_effect::TellJob{
+                    {concat({kUnsafeEndNotePrefix, std::to_string(id)}), key.directory, round_.generation}});
+            }
+        }
+    }
+    return take_effects();
 }
 
 void SeriesTable::on_worker_failed() {
@@ -356,6 +382,7 @@ SeriesEffects SeriesTable::on_taken_over(const SeriesKey& key, Instant now) {
 // A note overrides what this node knows of a training only if it is from a later round than the last one in which this
 // node's own workers used that training.
 void SeriesTable::on_job_succeeded(std::vector<wire::JobNote> notes, Instant now) {
+    note_unsafe_ends(notes);
     std::ranges::sort(notes, {}, &wire::JobNote::time);
     for (const wire::JobNote& note : notes) {
         std::string_view key = note.key;
@@ -377,13 +404,31 @@ void SeriesTable::on_job_succeeded(std::vector<wire::JobNote> notes, Instant now
     }
 }
 
-// Deletes the snapshots of finished trainings only if the job has succeeded and its last training has finished. If that
-// training is unfinished, the next launch needs the earlier trainings' snapshots to get past them. If the job has
-// succeeded without this node, the node's parts are from the middle of the training, so they are not written.
+// An unsafe end no longer counts if a later round has opened that training again.
+void SeriesTable::note_unsafe_ends(const std::vector<wire::JobNote>& notes) {
+    for (const wire::JobNote& note : notes) {
+        if (!note.key.starts_with(kUnsafeEndNotePrefix)) {
+            continue;
+        }
+        const std::string series_key = concat({kSeriesNotePrefix, note.key.substr(kUnsafeEndNotePrefix.size())});
+        const auto latest = std::ranges::find(notes, series_key, &wire::JobNote::key);
+        if ((latest == notes.end() || latest->generation <= note.generation) && !std::exchange(has_unsafe_end_, true)) {
+            effects_.emplace_back(SnapshotKeeper::Warning{
+                concat({"the job has succeeded, but a process that had finished the training was not seen to exit with "
+                        "0, so the snapshots stay in ",
+                        printable(note.text), "; the same command gets the final state from them"}),
+                true, wire::EventKind::kSaid});
+        }
+    }
+}
+
+// Deletes the snapshots of finished trainings only if the job has succeeded, its last training has finished, and no end
+// was unsafe. Otherwise the next launch needs the other trainings' snapshots to get past them. If the job has succeeded
+// without this node, the node's parts are from the middle of the training, so they are not written.
 SeriesEffects SeriesTable::end(bool has_job_succeeded, Instant now) {
     announce_end();
     const bool is_last_finished = last_series() == nullptr || last_series()->finished;
-    has_program_finished_ = has_job_succeeded && has_job_finished_last_.value_or(is_last_finished);
+    has_program_finished_ = has_job_succeeded && !has_unsafe_end_ && has_job_finished_last_.value_or(is_last_finished);
     // This series' disk job also removes the files of all other finished trainings that have no job running.
     Series* remover = nullptr;
     DiskJob removal;
@@ -457,7 +502,8 @@ std::optional<Duration> SeriesTable::time_since_resume(Instant now) const {
 
 SavedWork SeriesTable::saved_work(bool has_job_succeeded) const {
     const Series* const last = last_series();
-    if (last == nullptr || (has_job_succeeded && last->finished) || is_temporary(last->key.directory)) {
+    if (last == nullptr || (has_job_succeeded && last->finished && !has_unsafe_end_) ||
+        is_temporary(last->key.directory)) {
         return {};
     }
     return last->keeper.saved_work();

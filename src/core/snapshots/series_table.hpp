@@ -10,7 +10,8 @@
 //   only other trainings poll   a series whose training has long stopped polling retires
 //   memory is short             series that the round has not used yet retire, one after the other
 //   another launch is joined    all series keep their parts, but none stays owned or finished
-//   the job ends                finished series are deleted if the job has succeeded; the others are written
+//   the job ends                finished series are deleted if the job has succeeded, and the processes that finished
+//                               them have ended well; the others are written
 #pragma once
 
 #include <cstdint>
@@ -23,6 +24,7 @@
 #include <vector>
 
 #include "core/agent/agent_events.hpp"
+#include "core/snapshots/finishers.hpp"
 #include "core/snapshots/keeper.hpp"
 #include "core/snapshots/observations.hpp"
 #include "core/snapshots/series_request.hpp"
@@ -34,6 +36,9 @@ namespace ddl::core {
 // note's text is empty while the training runs. After the program has called finish(), the text has two lines: the name
 // of the last snapshot, and the directory.
 inline constexpr std::string_view kSeriesNotePrefix = "series/";
+// Any agent publishes a note under this prefix plus the SeriesId if a process has finished that training in the note's
+// round, and has not ended well.
+inline constexpr std::string_view kUnsafeEndNotePrefix = "series/unsafe/";
 
 namespace series_effect {
 
@@ -119,6 +124,9 @@ public:
     // itself counts. A worker that is killed from outside, or a round that ends for another reason, does not.
     void on_worker_ended(const WorkerEnded& ended);
     void on_worker_failed();
+    // Follows the starts and ends of the workers. The effects must be performed before the agent reports an end to its
+    // coordinator, so that all nodes have the notes before the job's verdict.
+    [[nodiscard]] SeriesEffects on_worker_event(const AgentEvent& event);
     // Call it when the job asks its workers to take a last snapshot within the time `left`.
     [[nodiscard]] SeriesEffects on_notice(Duration left, Instant now);
     // Call it when this node is about to leave the job.
@@ -195,7 +203,8 @@ private:
     [[nodiscard]] static wire::PartAnswer keep_on_disk(Series& series, const request::KeepOnDisk& keep, Instant now);
     [[nodiscard]] wire::PartAnswer preserve(Series& series, const wire::SnapshotId& id) const;
     void own(Series& series, const request::Own& own);
-    void finish(Series& series, const wire::SnapshotId& last);
+    void finish(Series& series, const request::Finish& finish);
+    void note_unsafe_ends(const std::vector<wire::JobNote>& notes);
     void tell_job_of(const Series& series);
     void commit(Series& series, const request::Commit& commit);
     static void observe(Series& series, const request::Observe& observe);
@@ -222,6 +231,9 @@ private:
     std::optional<bool> has_job_finished_last_;
     // Whether the job has succeeded and its program has finished its last training.
     bool has_program_finished_ = false;
+    Finishers finishers_;
+    // Whether some process of the job has finished a training, and has not ended well.
+    bool has_unsafe_end_ = false;
     SeriesEffects effects_;
 };
 

@@ -123,7 +123,7 @@ constexpr FlagInfo kRows[] = {
     {Flag::kSignalRanksOnly, "signal-ranks-only", '\0', "", kEnd, kUsed, kOurs,
      "Send signals only to the workers, not to their child processes"},
     {Flag::kKeepChildren, "keep-children", '\0', "", kEnd, kUsed, kOurs,
-     "Do not kill the processes that a successful worker leaves running"},
+     "Let what a successful worker leaves behind run on even if it holds a GPU"},
     {Flag::kByName, "snapshots", '\0', "", kEnd, kUsed, kOurs,
      "Take snapshots of an unchanged Hugging Face Trainer, Lightning or Megatron-LM"},
     {Flag::kResume, "resume", '\0', "auto|never|latest|STEP", kEnd, kUsed, kOurs,

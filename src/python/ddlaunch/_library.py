@@ -143,6 +143,7 @@ _SIGNATURES = {
     "ddl_refuse_as_inexact": (c_int, [c_char_p, c_char_p]),
     "ddl_restart_once": (c_int, [c_char_p, c_char_p]),
     "ddl_use_python_signals": (None, [c_void_p]),
+    "ddl_report_exit": (None, [c_int]),
     "ddl_tell_user": (None, [c_int, c_char_p]),
     "ddl_snapshot_step": (c_uint64, [c_void_p]),
     "ddl_snapshot_world_size": (c_int, [c_void_p]),

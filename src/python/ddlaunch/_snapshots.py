@@ -17,7 +17,7 @@ import weakref
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
-from . import _uploads
+from . import _sudden_exit, _uploads
 from ._buffers import MemoryFile, Sink, borrowed, raw_buffers
 from ._elastic import Round
 from ._library import (
@@ -318,9 +318,10 @@ class Snapshots:
         return bool(counts.value)
 
     def finish(self) -> None:
-        """Marks the training as finished. If the job then succeeds, the training's snapshots are removed."""
+        """Marks the training as finished. Its snapshots are removed if this process and the job then end well."""
         _uploads.exclude_snapshots()  # The program may have imported huggingface_hub during the training.
         _check(library.ddl_snapshots_finish(self._handle))
+        _sudden_exit.watch()
 
     def close(self) -> None:
         """Waits for the last snapshot, and stops the library's threads. This also happens when the program exits."""

@@ -156,6 +156,10 @@ Child* Children::reap(pid_t pid) {
 }
 
 void Children::on_ended(pid_t pid) {
+    const auto entry = running_.find(pid);
+    if (entry != running_.end() && entry->second.handle != nullptr && entry->second.handle->before_reaping_) {
+        entry->second.handle->before_reaping_();
+    }
     if (Child* const child = reap(pid); child != nullptr && child->on_exit_) {
         std::exchange(child->on_exit_, nullptr)(child->status_.value_or(os::ExitStatus()));
     }

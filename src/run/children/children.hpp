@@ -42,6 +42,10 @@ public:
     // Waits like wait(), and returns whether the process ended in time. On timeout the process is abandoned: it is
     // neither killed nor waited for again.
     bool wait_or_abandon(Duration limit);
+    // Has `look` called just before OnExit, while /proc still shows the process as a zombie.
+    void before_reaping(std::function<void()> look) {
+        before_reaping_ = std::move(look);
+    }
 
 private:
     friend class Children;
@@ -49,6 +53,7 @@ private:
     Children& owner_;
     pid_t pid_;
     OnExit on_exit_;
+    std::function<void()> before_reaping_;
     std::optional<os::ExitStatus> status_;
 };
 

@@ -123,8 +123,7 @@ core::RankCounters WorkMeter::read_counters(const TraceTarget& worker, bool with
 bool WorkMeter::read_descriptors(pid_t pid, bool with_connections, core::RankCounters& counters) {
     bool has_gpu_open = false;
     for (const auto& [fd, target] : os::descriptor_targets(pid)) {
-        has_gpu_open =
-            has_gpu_open || starts_with_any(target, {"/dev/nvidia", "/dev/kfd", "/dev/dri/render", "/dev/dxg"});
+        has_gpu_open = has_gpu_open || os::is_gpu_device(target);
         if (!with_connections || !target.starts_with("socket:")) {
             continue;
         }

@@ -21,7 +21,7 @@ constexpr Duration kInspectionIsFresh = std::chrono::seconds(5);
 
 }  // namespace
 
-WorkWatch::WorkWatch(net::Loop& loop, WorkSources sources, StackReader& reader, const Workers& workers)
+WorkWatch::WorkWatch(net::Loop& loop, WorkSources sources, StackReader& reader, Workers& workers)
     : loop_(loop),
       sources_(sources),
       reader_(reader),
@@ -124,6 +124,7 @@ void WorkWatch::inspect(std::function<void()> done) {
 }
 
 void WorkWatch::start_inspection(Observation& observation, bool reads_native_stacks) {
+    workers_.look_at_scripts();
     for (const TraceTarget& worker : workers_.targets()) {
         const int rank = worker.local_rank;
         const WorkerInspection::Order order{worker.pid, observation.meter.work().busy_threads(rank),

@@ -22,7 +22,7 @@ class Workers;
 
 class WorkWatch {
 public:
-    WorkWatch(net::Loop& loop, WorkSources sources, StackReader& reader, const Workers& workers);
+    WorkWatch(net::Loop& loop, WorkSources sources, StackReader& reader, Workers& workers);
 
     // Starts monitoring a round. The node of rank 0 is the round's first witness.
     void begin_round(const wire::Assignment& round);
@@ -71,7 +71,7 @@ private:
     net::Loop& loop_;
     WorkSources sources_;
     StackReader& reader_;
-    const Workers& workers_;
+    Workers& workers_;
     std::function<void(std::uint64_t)> work_stopped_;
     wire::Assignment round_;
     bool is_paused_ = false;

@@ -12,7 +12,6 @@
 #include "os/clock.hpp"
 #include "os/system_facts.hpp"
 #include "os/terminal.hpp"
-#include "run/output/relay.hpp"
 #include "run/output/turns.hpp"
 
 namespace ddl::run {
@@ -108,9 +107,10 @@ os::Fd Channels::share(Channel& channel, const os::Fd& its_stderr) {
     return channel.spool ? channel.spool->writer(false) : os::Fd(::fcntl(its_stderr.get(), F_DUPFD_CLOEXEC, 0));
 }
 
-void Channels::remove(Channel& channel, bool is_kept) {
-    if (is_kept) {
-        const int console = channel.console == nullptr ? -1 : channel.console->inherited_fd();
+void Channels::remove(Channel& channel, Relaying relaying) {
+    if (relaying != Relaying::kOff) {
+        const bool is_shown = channel.console != nullptr && relaying == Relaying::kToLogsAndConsole;
+        const int console = is_shown ? channel.console->inherited_fd() : -1;
         start_relay({channel.pipe.get(), channel.spool ? &*channel.spool : nullptr, channel.log, console});
     }
     if (channel.id >= 0) {

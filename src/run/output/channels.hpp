@@ -18,6 +18,7 @@
 #include "net/timer.hpp"
 #include "os/spool.hpp"
 #include "os/write_notifier.hpp"
+#include "run/output/relay.hpp"
 #include "run/output/stdout_reader.hpp"
 #include "run/output/worker_stream.hpp"
 
@@ -62,9 +63,9 @@ public:
     // Returns a descriptor with which a worker's stdout goes into the same channel as its stderr. `its_stderr` is the
     // worker's end of that channel.
     [[nodiscard]] static os::Fd share(Channel& channel, const os::Fd& its_stderr);
-    // Removes the channel. If `is_kept` is set and a process still writes to the channel, a relay process (relay.hpp)
-    // takes over the reading.
-    void remove(Channel& channel, bool is_kept);
+    // Removes the channel. If a process still writes to it and `relaying` is not off, a relay process (relay.hpp) takes
+    // over the reading.
+    void remove(Channel& channel, Relaying relaying);
 
     // Reads the pending output of a running worker, unless the console cannot take more.
     void catch_up(Channel& channel);

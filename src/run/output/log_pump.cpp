@@ -258,7 +258,7 @@ struct LogPump::Impl {
     void remove_channels(WorkerLogs& logs) {
         for (Channel* const channel : std::exchange(logs.channels, {})) {
             if (channel != nullptr) {
-                channels.remove(*channel, plan.supervision.keep_children);
+                channels.remove(*channel, relaying);
             }
         }
     }
@@ -271,6 +271,7 @@ struct LogPump::Impl {
     LogFiles files;
     std::string subject;
     bool wants_terminal = false;
+    Relaying relaying = Relaying::kOff;
     std::optional<bool> has_log_pipe;  // looked up when it is first needed
     bool shared_stdout = false;
     bool console_only = false;
@@ -429,6 +430,22 @@ Instant LogPump::last_output() const {
     return impl_->channels.last_output();
 }
 
+std::optional<Instant> LogPump::last_traceback_at(int local_rank) const {
+    const Instant now = os::now();
+    std::optional<Instant> last;
+    for (const Channel* const channel : impl_->workers[local_rank].channels) {
+        if (channel == nullptr) {
+            continue;
+        }
+        for (const StderrTail* const tail : {&channel->stream.tail(), &channel->stream.stdout_tail()}) {
+            if (const std::optional<Duration> age = tail->traceback_age(now)) {
+                last = std::max(last, std::optional<Instant>(now - *age));
+            }
+        }
+    }
+    return last;
+}
+
 SeenOutput LogPump::seen_output(int local_rank) const {
     const WorkerLogs& logs = impl_->workers[local_rank];
     SeenOutput seen = logs.seen;
@@ -466,6 +483,10 @@ void LogPump::end_line() {
     for (ConsoleLines& console : impl_->consoles) {
         console.end_line();
     }
+}
+
+void LogPump::relay_after_close(Relaying relaying) {
+    impl_->relaying = relaying;
 }
 
 void LogPump::close_round(const std::vector<int>& staying) {

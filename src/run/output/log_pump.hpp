@@ -26,6 +26,7 @@
 #include "plan/launch_plan.hpp"
 #include "run/output/console_output.hpp"
 #include "run/output/file_process.hpp"
+#include "run/output/relay.hpp"
 #include "run/output/stdout_reader.hpp"
 #include "run/workers/worker_files.hpp"
 
@@ -88,6 +89,8 @@ public:
     // When any worker wrote last, as far as it went through a pipe; now, while the console keeps one waiting.
     [[nodiscard]] Instant last_output() const;
     [[nodiscard]] SeenOutput seen_output(int local_rank) const;  // of a worker that was opened
+    // When the worker last began a traceback, as far as its output has passed through the agent.
+    [[nodiscard]] std::optional<Instant> last_traceback_at(int local_rank) const;
 
     // When unfinished lines that have been quiet for 100 ms are to be put out by tick(). The caller re-arms its alarm
     // when `earlier` runs, which is when such a time has come up between two of its own turns.
@@ -104,8 +107,9 @@ public:
     void end_line();
 
     // Ends the round: drains, flushes partial lines, closes all pipes and files but those of local ranks that stay.
-    // With --keep-children, what is still written to goes to a relay (run/output/relay.hpp).
     void close_round(const std::vector<int>& staying = {});
+    // From now on, a stream that is closed while a process still writes to it goes to a relay (run/output/relay.hpp).
+    void relay_after_close(Relaying relaying);
 
     // Removes the temporary directory of the workers' error files, with all that the workers have put into it.
     // Call this after the job's last round.

@@ -5,7 +5,6 @@
 #include <sys/prctl.h>
 
 #include <array>
-#include <cerrno>
 
 #include "os/kernel.hpp"
 #include "os/terminal.hpp"
@@ -37,16 +36,16 @@ void keep_only(int source, int console) {
     os::close_from(source + 1);
 }
 
-// Copies from `pipe` to `target` until EOF. It also stops when the reader of `target` has gone, so that the processes
-// which write to `pipe` get a broken pipe too.
+// Copies from `pipe` to `target` until EOF.
 void copy_pipe(int pipe, int target) {
     ::fcntl(pipe, F_SETFL, 0);
     Buffer buffer{};
     for (;;) {
         const ssize_t count = os::read_copied_terminal(pipe, -1, buffer);
-        if (count <= 0 || os::write_all(target, {buffer.data(), static_cast<std::size_t>(count)}) == EPIPE) {
+        if (count <= 0) {
             return;
         }
+        static_cast<void>(os::write_all(target, {buffer.data(), static_cast<std::size_t>(count)}));
     }
 }
 

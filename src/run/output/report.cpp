@@ -43,7 +43,7 @@ std::string who(const Death& death) {
     return rank_on_node(death) + (death.pid > 0 ? " (pid " + std::to_string(death.pid) + ")" : "");
 }
 
-std::string what_happened(const Death& death) {
+std::string how_it_ended(const Death& death) {
     if (core::is_only_stopped(death)) {
         return "was stopped after a hardware fault";
     }
@@ -68,6 +68,10 @@ std::string what_happened(const Death& death) {
             return death.told_to_end ? std::string(core::what_the_absent_rank_did(death)) : "hung and was stopped";
     }
     return "ended";
+}
+
+std::string what_happened(const Death& death) {
+    return concat({how_it_ended(death), death.after_script ? wire::kAfterScript : ""});
 }
 
 void add_detail(ReportLines& report, std::string text) {

@@ -23,12 +23,8 @@
 namespace ddl::run {
 namespace {
 
-// Older snapshots are removed until the free space is this many times the size of the node's write. That leaves room
-// for the write itself and for the program's own checkpoints.
-constexpr std::uint64_t kRoomInWrites = 3;
-
 bool is_room_short(const DiskJob& job) {
-    std::uint64_t bytes = 0;
+    std::uint64_t bytes = job.next_write_bytes;
     for (const DiskJob::Part& part : job.parts) {
         struct stat facts {};
         bytes += ::fstat(part.fd, &facts) == 0 ? static_cast<std::uint64_t>(facts.st_size) : 0;
@@ -36,7 +32,15 @@ bool is_room_short(const DiskJob& job) {
     struct statvfs disk {};
     // Some mounts report no size.
     const bool has_size = ::statvfs(job.directory.c_str(), &disk) == 0 && disk.f_blocks > 0;
-    return has_size && disk.f_bavail * disk.f_frsize < kRoomInWrites * bytes;
+    return has_size && disk.f_bavail * disk.f_frsize < core::kRoomInWrites * bytes;
+}
+
+// Removes the older snapshots, from the oldest on, as long as the disk is short of space.
+void remove_older_until_room(DiskJob& job, const std::filesystem::path& target, DiskWork& work) {
+    while (!job.older.empty() && is_room_short(job)) {
+        job.older.pop_back();
+        clear_directory(job, target, work, true);
+    }
 }
 
 // Removes old snapshots as needed, then writes the job's parts. The free space does not reveal a quota or the
@@ -44,10 +48,7 @@ bool is_room_short(const DiskJob& job) {
 Result<void> make_room_and_write(DiskJob& job, const std::filesystem::path& target, DiskWork& work,
                                  const std::function<void(std::uint64_t)>& on_progress) {
     clear_directory(job, target, work);
-    while (!job.older.empty() && is_room_short(job)) {
-        job.older.pop_back();
-        clear_directory(job, target, work, true);
-    }
+    remove_older_until_room(job, target, work);
     std::uint64_t reported = 0;
     const auto report_change = [&reported, &on_progress](std::uint64_t bytes) {
         if (std::exchange(reported, bytes) != bytes) {
@@ -139,6 +140,9 @@ Result<void> run_disk_job(DiskJob job, const std::function<void(std::uint64_t)>&
             on_progress(0);
         };
         run_cleanup(job, work);
+        if (job.kind == DiskJob::Kind::kRemoveUnkept) {
+            remove_older_until_room(job, target, work);
+        }
         return {};
     }
     if (job.kind == DiskJob::Kind::kRemove) {

@@ -1,6 +1,5 @@
 #include "run/snapshots/memory_advisor.hpp"
 
-#include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -8,14 +7,12 @@
 #include <utility>
 
 #include "os/clock.hpp"
+#include "os/unix_socket.hpp"
 
 namespace ddl::run {
 
 wire::PartAnswer MemoryAdvisor::answer(int connection) {
-    ucred peer{};
-    socklen_t size = sizeof peer;
-    ::getsockopt(connection, SOL_SOCKET, SO_PEERCRED, &peer, &size);
-    holders_.insert(peer.pid);
+    holders_.insert(os::peer_pid(connection));
     const std::vector<MemoryLimit> limits = read_limits();
     return {.value = core::present_memory_room(limits), .text = wire::encode_memory_advice(advice_for(limits))};
 }

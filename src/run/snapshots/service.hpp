@@ -51,6 +51,9 @@ public:
     void await_round();
     void on_worker_ended(const core::WorkerEnded& ended);
     void on_worker_failed();
+    void on_worker_event(const core::AgentEvent& event) {
+        perform(table_.on_worker_event(event));
+    }
     void on_notice(Duration left);
     void on_stopping();
 

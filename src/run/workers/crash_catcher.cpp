@@ -106,6 +106,12 @@ bool CrashCatcher::has_recent_record() const {
            os::wall_now().time_since_epoch() - std::chrono::seconds(info.st_mtim.tv_sec) < kRecent;
 }
 
+bool CrashCatcher::has_crashed_after_success() const {
+    stacks::CrashRecord record;
+    return has_recent_record() && ::pread(record_.get(), &record, sizeof record, 0) == sizeof record &&
+           record.is_after_success != 0;
+}
+
 void CrashCatcher::add_stack(core::WorkerEnded ended, const std::function<void(core::AgentEvent)>& sink) {
     constexpr auto kLimit = std::chrono::seconds(3);
     constexpr int kShellsOffset = 128;

@@ -49,6 +49,8 @@ public:
 
     // Whether one of the worker's processes has crashed in the last seconds.
     [[nodiscard]] bool has_recent_record() const;
+    // Whether that process had already begun to exit with code 0, so that an exit handler or a destructor has crashed.
+    [[nodiscard]] bool has_crashed_after_success() const;
 
     // Adds the crash stack to a failed worker's `ended` event, and passes the event to `sink`. That happens at once, or
     // within 3 s if a crash record must be read. `sink` may destroy this object.

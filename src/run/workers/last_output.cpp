@@ -6,6 +6,7 @@
 #include <span>
 #include <utility>
 
+#include "base/text.hpp"
 #include "core/agent/error_texts.hpp"
 #include "core/agent/last_words.hpp"
 #include "core/rounds/first_cause.hpp"
@@ -129,6 +130,18 @@ LastOutput last_output_of(LeftInFiles left, Fate fate, Instant now) {
         last.stdout_tail = out.tail;
     }
     return last;
+}
+
+bool shows_a_failed_script(const LeftInFiles& left, std::optional<Duration> since_caught_error) {
+    const auto shows_failure = [&](const std::vector<std::string>& lines, std::optional<Duration> traceback_age) {
+        if (core::last_words("", lines).kind == core::Words::kTimedOut) {
+            return true;
+        }
+        return traceback_age ? *traceback_age < since_caught_error.value_or(Duration::max())
+                             : core::find_last_traceback(join(lines, "\n")) != std::string::npos;
+    };
+    return !left.message.empty() || shows_failure(left.stderr_tail, left.stderr_traceback_age) ||
+           shows_failure(left.stdout_tail, left.stdout_traceback_age);
 }
 
 void LastOutput::move_to(core::WorkerEnded& ended, Instant now) {

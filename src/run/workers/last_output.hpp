@@ -30,4 +30,8 @@ struct LastOutput {
 
 [[nodiscard]] LastOutput last_output_of(LeftInFiles left, Fate fate, Instant now);
 
+// Whether the worker has left an error file, a timeout of a collective, or a traceback that may have ended its script.
+// Tracebacks that are older than `since_caught_error` are known to have been caught.
+[[nodiscard]] bool shows_a_failed_script(const LeftInFiles& left, std::optional<Duration> since_caught_error);
+
 }  // namespace ddl::run

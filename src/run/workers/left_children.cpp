@@ -1,10 +1,15 @@
 #include "run/workers/left_children.hpp"
 
+#include <unistd.h>
+
 #include <algorithm>
 #include <array>
+#include <csignal>
 
 #include "base/secrets.hpp"
 #include "os/bounded_read.hpp"
+#include "os/clock.hpp"
+#include "os/process_counters.hpp"
 #include "os/procfs.hpp"
 #include "plan/quoted.hpp"
 
@@ -22,8 +27,8 @@ std::string shown_command_of(pid_t pid) {
     return std::string(trim(join(without_secrets({arguments.begin(), arguments.end()}), " ")));
 }
 
-}  // namespace
-
+// Returns a list such as `"rsync -a out store:" (pid 7)`, or "". It leaves out processes whose parent is also in
+// `members`, processes that are exiting, and the helpers of Python and PyTorch.
 std::string name_left_children(const std::vector<os::Member>& members) {
     constexpr std::size_t kMaxNamed = 8;
     std::vector<std::string> names;
@@ -43,6 +48,58 @@ std::string name_left_children(const std::vector<os::Member>& members) {
         names.push_back(plan::quoted(command) + " (pid " + std::to_string(member.pid) + ")");
     }
     return join(names, ", ");
+}
+
+bool holds_a_gpu(pid_t pid) {
+    return std::ranges::any_of(os::descriptor_targets(pid),
+                               [](const auto& descriptor) { return os::is_gpu_device(descriptor.second); });
+}
+
+// When the first process of a container exits, the kernel kills all others without warning.
+bool ends_its_container() {
+    return ::getpid() == 1;
+}
+
+}  // namespace
+
+bool LeftChildren::may_run_on(pid_t pid) const {
+    return !ends_its_container() && (keeps_gpu_users_ || !holds_a_gpu(pid));
+}
+
+// The decision is put off for a moment, since a process such as `tee` is just ending by itself.
+std::vector<os::Member> LeftChildren::sweep(os::FamilyQuery query, int signal, std::vector<os::Member>* out_of_reach) {
+    constexpr auto kTimeToEnd = std::chrono::milliseconds(100);
+    if (!has_announced_) {
+        announce_at_ = announce_at_.value_or(os::now() + kTimeToEnd);
+        std::vector<os::Member> members = os::sweep(query, 0);
+        if (signal != SIGKILL && os::now() < *announce_at_ && !name_left_children(members).empty()) {
+            return members;
+        }
+        announce(members);
+        signal = signal == 0 ? SIGTERM : signal;
+    }
+    if (do_any_run_on_) {
+        query.runs_on = std::bind_front(&LeftChildren::may_run_on, this);
+    }
+    return os::sweep(query, signal, out_of_reach);
+}
+
+void LeftChildren::announce(const std::vector<os::Member>& members) {
+    has_announced_ = true;
+    std::vector<os::Member> staying;
+    std::vector<os::Member> ending;
+    for (const os::Member& member : members) {
+        (may_run_on(member.pid) ? staying : ending).push_back(member);
+    }
+    if (const std::string names = name_left_children(staying); !names.empty()) {
+        do_any_run_on_ = true;
+        warn_("the workers have left processes that keep running: " + names);
+    }
+    if (const std::string names = name_left_children(ending); !names.empty()) {
+        warn_("stopping what the workers left running: " + names +
+              (ends_its_container() ? "; the container ends with ddlaunch, so the program must wait for it"
+                                    : "; it holds a GPU, so pass --keep-children to let it outlive the job"));
+    }
 }
 
 }  // namespace ddl::run

@@ -147,6 +147,7 @@ void ProgressWatch::tell(core::ProgressNews news) {
     }
     const Duration limit_while_dying = plan_.job.hang_timeout + plan_.supervision.teardown_timeout;
     if (news.silent && (news.silent->lasted > limit_while_dying || !workers_.all_are_dying())) {
+        workers_.look_at_scripts();
         sink_(*news.silent);
     }
 }

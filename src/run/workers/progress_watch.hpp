@@ -51,7 +51,7 @@ private:
     const plan::LaunchPlan& plan_;
     const WorkerChannel& channel_;
     const LogPump& pump_;
-    const Workers& workers_;
+    Workers& workers_;
     Sink sink_;
     HungSink on_hung_;
     net::Timer timer_;

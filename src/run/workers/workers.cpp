@@ -7,6 +7,7 @@
 #include <chrono>
 #include <csignal>
 #include <filesystem>
+#include <iterator>
 #include <utility>
 
 #include "core/agent/last_words.hpp"
@@ -30,8 +31,8 @@
 #include "run/output/log_files.hpp"
 #include "run/preload/preloader.hpp"
 #include "run/workers/core_dump.hpp"
-#include "run/workers/left_children.hpp"
 #include "run/workers/terminal_group.hpp"
+#include "stacks/crash_record.hpp"
 #include "stacks/python_stack.hpp"
 
 namespace ddl::run {
@@ -159,6 +160,7 @@ Workers::Workers(Children& children, const plan::LaunchPlan& plan, std::string n
       inherited_(os::environment()),
       descriptor_limit_(os::raise_descriptor_limit()),
       warn_([](const std::string& /*text*/) {}),
+      left_children_(plan.supervision.keep_children, [this](const std::string& text) { warn_(text); }),
       working_directory_(current_directory()),
       scratch_(
           children.loop(), channel, [this] { return scratch_directories(); },
@@ -211,8 +213,7 @@ void Workers::start(const wire::Assignment& assignment, const std::string& job_i
     std::erase_if(workers_, [&](const Worker& worker) { return worker.reaped || !contains(kept, worker.local_rank); });
     call_off_starts();
     told_.clear();
-    stop_children_at_.reset();
-    has_announced_stop_ = false;
+    rank_in_shutdown_ = -1;
     interfaces_.clear();
     shim_ = {};
     generation_ = assignment.generation;
@@ -435,6 +436,7 @@ void Workers::look_for_exits() {
     for (Worker& worker : workers_) {
         if (!worker.reaped && !worker.stopped) {
             worker.exit.look(worker.child->pid());
+            worker.script.look(worker.child->pid(), pump_.last_traceback_at(worker.local_rank));
             report_if_lingering(worker);
         }
     }
@@ -594,6 +596,9 @@ bool Workers::start_one(const Start& start, os::Child forked) {
     worker.head_start = is_fork ? preloader_->head_start() : Duration();
     worker.child = std::move(*child);
     worker.crash = std::move(crash);
+    worker.child->before_reaping([this, serial = start.serial, pid] {
+        std::ranges::find(workers_, serial, &Worker::serial)->script.look_at_zombie(pid);
+    });
     sink_(core::WorkerStarted{start.local_rank, worker.child->pid()});
     return true;
 }
@@ -616,7 +621,6 @@ void Workers::ended(int serial, os::ExitStatus status) {
     ended.stopped = worker.stopped && !killed_by_others;
     const bool succeeded = !status.signalled && status.number == 0;
     const bool failed = !ended.stopped && !succeeded;
-    worker.succeeded = !ended.stopped && succeeded;
     events_.write({.event = wire::EventKind::kWorkerReaped,
                    .rank = base_rank_ + worker.local_rank,
                    .status = status.number,
@@ -632,6 +636,10 @@ void Workers::ended(int serial, os::ExitStatus status) {
     if (failed) {
         ended.out_of_memory = ended.out_of_memory || (!status.signalled && oom_.counted_a_kill());
         ended.dying = worker.exit.time_dying(status);
+        ended.after_script = has_died_after_script(worker, status);
+    }
+    if (ended.after_script && mpi_) {
+        mpi_->on_exited(worker.local_rank);
     }
     // Killed at once: read now. One that reports an error and exits with 0 has failed for the others.
     if (failed || worker.last_output.at == Instant{}) {
@@ -646,10 +654,60 @@ void Workers::ended(int serial, os::ExitStatus status) {
         explain_lost_loader(worker);
     }
     channel_.on_worker_ended(ended);
-    if (worker.succeeded && worker.crash->has_recent_record()) {
+    if (!ended.stopped && succeeded && worker.crash->has_recent_record()) {
         return tell_of_hidden_crash(worker, ended);
     }
     failed ? worker.crash->add_stack(std::move(ended), sink_) : sink_(std::move(ended));
+}
+
+bool Workers::has_died_after_script(const Worker& worker, os::ExitStatus status) const {
+    if (worker.hung_after_script || worker.lingers || worker.mpi_failure) {
+        return worker.hung_after_script;
+    }
+    const int signal = status.number - (status.signalled ? 0 : core::kExitSignalBase);
+    if (std::ranges::count(stacks::kCrashSignals, signal) == 0) {
+        return false;
+    }
+    if (worker.crash->has_crashed_after_success()) {
+        return true;
+    }
+    const LeftInFiles left = pump_.look(worker.local_rank, worker.error_file);
+    return (worker.script.was_finalizing() || (signal == SIGABRT && core::aborted_in_shutdown(left.stderr_tail))) &&
+           !shows_a_failed_script(left, worker.script.time_since_caught_error());
+}
+
+bool Workers::lives_after_script(const Worker& worker) const {
+    const pid_t program = os::program_of(worker.child->pid());
+    if (worker.lingers || channel_.uncaught_error(program) || !is_past_its_script(program)) {
+        return false;
+    }
+    pump_.catch_up(worker.local_rank);
+    return !shows_a_failed_script(pump_.look(worker.local_rank, worker.error_file),
+                                  worker.script.time_since_caught_error());
+}
+
+void Workers::look_at_scripts() {
+    const auto has_ended = [this](const Worker& worker) {
+        return worker.reaped || lives_after_script(worker);
+    };
+    const std::vector<int> ranks = living_ranks();
+    const int rank = !ranks.empty() && std::ranges::all_of(workers_, has_ended) ? base_rank_ + ranks.front() : -1;
+    if (std::exchange(rank_in_shutdown_, rank) != rank) {
+        sink_(core::ProgressSeen{{.generation = generation_, .rank_in_shutdown = rank}});
+    }
+}
+
+// The rest of its process group is left alone, as after a success.
+bool Workers::kill_if_script_has_ended(int local_rank) {
+    const auto worker = std::ranges::find(workers_, local_rank, &Worker::local_rank);
+    if (worker == workers_.end() || worker->reaped || worker->stopped || !lives_after_script(*worker)) {
+        return false;
+    }
+    worker->hung_after_script = worker->killed = true;
+    const pid_t program = os::program_of(worker->child->pid());
+    worker->child->kill(SIGKILL);
+    ::kill(program, SIGKILL);
+    return true;
 }
 
 // perf stat exits with 0 even if its program has crashed. The worker still counts as finished, because a script may
@@ -905,28 +963,32 @@ os::FamilyQuery Workers::families(const std::vector<int>* local_ranks) const {
     return query;
 }
 
-// Names what successful workers have left, and returns the signal for this sweep. SIGTERM is put off for a moment,
-// since a process such as `tee` is just ending by itself.
-int Workers::announce_stop(const os::FamilyQuery& query, int signal) {
-    constexpr auto kTimeToEnd = std::chrono::milliseconds(100);
-    const bool has_stop_begun = signal != 0 || stop_children_at_.has_value();  // signal 0 only counts processes
-    const bool have_all_succeeded = std::ranges::all_of(workers_, &Worker::succeeded);
-    if (has_announced_stop_ || !has_stop_begun || !have_all_succeeded || plan_.supervision.keep_children) {
-        return signal;
-    }
-    stop_children_at_ = stop_children_at_.value_or(os::now() + kTimeToEnd);
-    if (const std::string names = name_left_children(os::sweep(query, 0)); !names.empty()) {
-        if (signal != SIGKILL && os::now() < *stop_children_at_) {
-            return 0;
+// Sweeps the families of the `succeeded` workers, and removes them from `rest`. Returns false if nothing remains.
+bool Workers::sweep_after_success(const core::SweepFamilies& order, os::FamilyQuery& rest,
+                                  std::vector<os::Member>& found, std::vector<os::Member>& out_of_reach) {
+    std::vector<int> other_ranks;
+    for (const Worker& worker : workers_) {
+        if (!contains(order.succeeded, worker.local_rank)) {
+            other_ranks.push_back(worker.local_rank);
         }
-        warn_("stopping what the workers left running: " + names +
-              "; pass --keep-children to let it outlive a successful job");
     }
-    has_announced_stop_ = true;
-    return signal == 0 ? SIGTERM : signal;
+    const os::FamilyQuery others = families(&other_ranks);
+    if (others.serials.empty()) {
+        found = left_children_.sweep(rest, order.signal, &out_of_reach);
+        return false;
+    }
+    const os::FamilyQuery theirs = families(&order.succeeded);
+    found = left_children_.sweep(theirs, order.signal, &out_of_reach);
+    rest.serials = others.serials;
+    rest.sessions = others.sessions;
+    for (const os::Member& member : os::sweep(theirs, 0)) {
+        rest.spared.push_back(member.pid);
+    }
+    return true;
 }
 
-void Workers::sweep(int signal, const std::vector<int>& at_once, bool ends_dumps) {
+void Workers::sweep(const core::SweepFamilies& order) {
+    const int signal = order.signal;
     channel_.stop_round();
     call_off_starts();
     os::FamilyQuery all = families(nullptr);
@@ -934,17 +996,19 @@ void Workers::sweep(int signal, const std::vector<int>& at_once, bool ends_dumps
         sink_(core::Swept{0, true, ""});
         return;
     }
-    signal = announce_stop(all, signal);
-    all.spares_dumps = !ends_dumps && os::any_descendant_dumps_core();
-    if (cgroup_ && signal == SIGKILL && living().empty() && !all.spares_dumps) {
+    all.spares_dumps = !order.ends_dumps && os::any_descendant_dumps_core();
+    if (cgroup_ && signal == SIGKILL && living().empty() && !all.spares_dumps && order.succeeded.empty()) {
         cgroup_->kill_round();
     }
-    if (os::FamilyQuery some = families(&at_once); !some.serials.empty()) {  // none would mean all
+    if (os::FamilyQuery some = families(&order.at_once); !some.serials.empty()) {  // none would mean all
         some.spares_dumps = all.spares_dumps;
         os::sweep(some, SIGKILL);
     }
     std::vector<os::Member> out_of_reach;
-    const std::vector<os::Member> found = os::sweep(all, signal, &out_of_reach);
+    std::vector<os::Member> found;
+    if (order.succeeded.empty() || sweep_after_success(order, all, found, out_of_reach)) {
+        std::ranges::move(os::sweep(all, signal, &out_of_reach), std::back_inserter(found));
+    }
     for (const os::Member& member : found) {
         if (signal != 0 && signal != SIGKILL) {
             told_.push_back({member.pid, signal});

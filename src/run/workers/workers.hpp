@@ -28,7 +28,9 @@
 #include "run/workers/crash_catcher.hpp"
 #include "run/workers/exit_watch.hpp"
 #include "run/workers/last_output.hpp"
+#include "run/workers/left_children.hpp"
 #include "run/workers/scratch_keeper.hpp"
+#include "run/workers/script_watch.hpp"
 #include "run/workers/tracer.hpp"
 #include "run/workers/worker_channel.hpp"
 
@@ -81,7 +83,15 @@ public:
     void look_at(int local_rank);
     [[nodiscard]] std::vector<TraceTarget> targets() const;  // all that run
     // As core::SweepFamilies says.
-    void sweep(int signal, const std::vector<int>& at_once = {}, bool ends_dumps = false);
+    void sweep(const core::SweepFamilies& order);
+    [[nodiscard]] bool do_children_run_on() const {
+        return left_children_.do_any_run_on();
+    }
+    // Tells core whether all workers that still run are past the ends of their scripts. Call it before anything is
+    // reported that may show the job to hang. It reads the workers' stacks.
+    void look_at_scripts();
+    // For a worker that has missed a time limit of its own. Returns false, and does nothing, if its script still runs.
+    [[nodiscard]] bool kill_if_script_has_ended(int local_rank);
     [[nodiscard]] std::vector<int> living_ranks() const;
     [[nodiscard]] bool all_are_dying() const;  // there are some, and each is exiting or dumps core
     [[nodiscard]] bool awaits_preloader() const {
@@ -107,8 +117,8 @@ private:
         std::string error_file;
         std::string log_file;  // of its stderr, if there is one
         bool stopped = false;
-        bool succeeded = false;  // it exited with 0, and we had not stopped it
-        bool killed = false;     // by a SIGKILL of ours
+        bool hung_after_script = false;
+        bool killed = false;  // by a SIGKILL of ours
         bool reaped = false;
         bool lingers = false;       // core has been told that its main thread has raised
         bool was_debugged = false;  // after it had raised, so only its exit counts
@@ -118,6 +128,7 @@ private:
         std::optional<MpiFailure> mpi_failure;
         std::unique_ptr<CrashCatcher> crash;
         ExitWatch exit;
+        ScriptWatch script;
         std::optional<os::ExitStatus> wrapped_failure;  // under way when the wrapper was stopped
     };
 
@@ -140,7 +151,10 @@ private:
     void fail_by_mpi(const core::MpiRankFailed& rank);
     [[nodiscard]] os::ExitStatus status_by_mpi(Worker& worker, os::ExitStatus status);
     [[nodiscard]] static std::vector<pid_t> groups_of(const Worker& worker);
-    [[nodiscard]] int announce_stop(const os::FamilyQuery& query, int signal);
+    [[nodiscard]] bool sweep_after_success(const core::SweepFamilies& order, os::FamilyQuery& rest,
+                                           std::vector<os::Member>& found, std::vector<os::Member>& out_of_reach);
+    [[nodiscard]] bool has_died_after_script(const Worker& worker, os::ExitStatus status) const;
+    [[nodiscard]] bool lives_after_script(const Worker& worker) const;
     static void kill_group(const Worker& worker, int signal);
     void call_off_starts();
     void count_kills_soon();
@@ -188,8 +202,7 @@ private:
     int base_rank_ = 0;
     int group_signal_ = 0;
     std::unique_ptr<TerminalGroup> terminal_;  // null unless a worker runs that keeps the terminal
-    std::optional<Instant> stop_children_at_;  // see announce_stop()
-    bool has_announced_stop_ = false;
+    int rank_in_shutdown_ = -1;                // as core was last told; see wire::RoundProgress
     int cgroup_directory_ = -1;
     os::OomWatch oom_;
     int next_serial_ = 1;
@@ -200,6 +213,7 @@ private:
     std::unique_ptr<MpiRound> mpi_;  // null unless this round's workers are served MPI
     std::string mpi_directory_;
     std::function<void(const std::string&)> warn_;
+    LeftChildren left_children_;
     std::string working_directory_;  // as it was called at the start
     ScratchKeeper scratch_;
 };

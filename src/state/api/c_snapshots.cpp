@@ -1,6 +1,8 @@
 // Implements ddlaunch/snapshots.h. Each C function does what its counterpart in snapshots.hpp does, and converts
 // exceptions into status codes.
+#include "ddlaunch/detail/training.h"
 #include "state/api/c_handles.hpp"
+#include "state/engine/finish.hpp"
 
 namespace {
 
@@ -162,6 +164,10 @@ ddl_status ddl_snapshots_wait(ddl_snapshots* snapshots, int* counts) {
 
 ddl_status ddl_snapshots_finish(ddl_snapshots* snapshots) {
     return status_of(snapshots, [&] { snapshots->training->finish(); });
+}
+
+void ddl_report_exit(int code) {
+    ddl::state::report_exit(code);
 }
 
 uint64_t ddl_snapshot_step(const ddl_snapshot* snapshot) {

@@ -8,6 +8,7 @@
 #include "base/concat.hpp"
 #include "ddlaunch/report.hpp"
 #include "state/engine/check_notes.hpp"
+#include "state/engine/finish.hpp"
 #include "state/memory/device_memory.hpp"
 #include "worker/agent_link.hpp"
 #include "worker/planned_stop.hpp"
@@ -294,7 +295,7 @@ void SnapshotEngine::finish() {
         await_copier();
         wire::ProgressPage& page = worker::progress_page();
         page.snapshot.finished = page.steps.asked.load();
-        session_.agent.ask(PartAction::kFinish, wire::to_text(next_));
+        finish_at_agent(session_.agent, session_.world.generation, next_);
         session_.size_notes.on_finished();
     }
 }

@@ -1,6 +1,5 @@
 #include "worker/nccl/supervised_comm.hpp"
 
-#include <dlfcn.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -11,6 +10,7 @@
 #include <vector>
 
 #include "worker/agent_notes.hpp"
+#include "worker/exit_handler.hpp"
 #include "worker/nccl/device.hpp"
 #include "worker/nccl/outer_group.hpp"
 #include "worker/nccl/result_watch.hpp"
@@ -490,17 +490,11 @@ void SupervisedComm::stop_watchdog(Lock& lock, Clock::time_point limit) {
 // ---- the end of the process -------------------------------------------------------------------------------------
 
 // Registers the exit handler that waits for teardowns, during which the exit handlers of NCCL and CUDA must not run.
-// Their handlers are registered by now, so this handler runs before them. Unlike with atexit, dlclose does not remove a
-// handler of on_exit, so this library is pinned in memory.
+// Their handlers are registered by now, so this handler runs before them.
 void SupervisedComm::watch_exit() {
     static const pid_t owner = ::getpid();
-    [[maybe_unused]] static const int registered = [] {
-        if (Dl_info own{}; ::dladdr(&owner, &own) != 0) {
-            ::dlopen(own.dli_fname, RTLD_LAZY | RTLD_NOLOAD | RTLD_NODELETE);
-        }
-        return ::on_exit([](int status, void* /*context*/) { ::getpid() == owner ? on_exit(status) : void(); },
-                         nullptr);
-    }();
+    [[maybe_unused]] static const bool is_registered =
+        call_at_exit([](int status, void* /*unused*/) { ::getpid() == owner ? on_exit(status) : void(); });
 }
 
 // Runs when the process exits, and only the exit status tells whether this rank has failed. A rank that has succeeded

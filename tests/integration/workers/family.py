@@ -1,13 +1,13 @@
 """A worker whose descendants try to outlive it.
 
-  family.py BEHAVIOUR… [--fail-once=FILE] [--finish]
+  family.py BEHAVIOUR… [--fail-once=FILE]
 
 child: a plain child. setsid: a child in a session of its own. double-fork: a daemon (session left, parent gone).
 hidden: a daemon that also wiped its environment. grandchildren: a child that has children. deaf: the same, and no polite
 signal reaches them. short-lived: orphans that end at once, to be reaped by whoever adopts them. storm: 200 processes,
 each the parent of the next, half of which end at once; on-stop: the same when the worker is asked to stop, and it ends.
 All sleep; each says "sleeps BEHAVIOUR". --fail-once: round 0 notes the pids in FILE and rank 1 fails; round 1 counts
-those of them that still live, into FILE.seen. --finish: the worker itself exits 0.
+those of them that still live, into FILE.seen.
 """
 import os
 import signal
@@ -142,9 +142,6 @@ if "fail-once" in options and os.environ["RANK"] == "1":
     # Both ranks' leaves, and the children that have children: one line each.
     wait_for_lines(options["fail-once"], 2 * (len(arguments) + ("grandchildren" in arguments) + ("deaf" in arguments)))
     sys.exit(3)
-if "finish" in options:
-    time.sleep(0.5)  # the helper is in its own session by then
-    sys.exit(0)
 while True:
     try:
         os.wait()

@@ -202,16 +202,21 @@ TEST(Families, AreNamedWhenTheyOutlastTheirKill) {
     EXPECT_THAT(agent.last<Say>().message.line(), HasSubstr("waiting for process 9"));
 }
 
-TEST(KeptChildren, ASecondSignalWhileACheckpointIsAwaitedFinishesOnce) {
-    AgentSettings settings = agent_settings();
-    settings.keep_children = true;
-    AgentHarness agent(settings);
-    agent.run();
-    agent.step(SignalCame{SIGTERM, true});
-    agent.step(AgentHarness::ended(0, 0));
-    agent.step(AgentHarness::ended(1, 0));
-    agent.advance(StopSignals::kOneRequest);
-    EXPECT_EQ(agent.text(SignalCame{SIGTERM}), "leaving 15, say, left, report, finish 66");
+TEST(Families, OfSucceededWorkersMayOutliveOnlyAJobThatEndsByItself) {
+    const auto may_outlive = [](const AgentEvent& end) {
+        AgentHarness agent;
+        agent.run();
+        agent.step(AgentHarness::ended(0, 0));
+        agent.step(end);
+        agent.step(AgentHarness::ended(1, 0, true));
+        return agent.last<SweepFamilies>().succeeded;
+    };
+    const auto stop = [](bool is_last) {
+        return FromCoordinator{wire::Stop{{0, 1}, wire::StopReason::kFailure, "rank 3 died", false, is_last}};
+    };
+    EXPECT_THAT(may_outlive(stop(true)), ElementsAre(0));
+    EXPECT_THAT(may_outlive(stop(false)), IsEmpty());
+    EXPECT_THAT(may_outlive(SignalCame{SIGTERM}), IsEmpty());
 }
 
 }  // namespace

@@ -131,6 +131,38 @@ protected:
     std::string warnings_;
 };
 
+// The worker has the pid 100. Requests come from the pid 0, so from a program behind a wrapper.
+class WrappedSeries : public SeriesOfNode {
+protected:
+    void run_worker(const std::function<void()>& work, int pid = 100) {
+        log(table_.on_worker_event(WorkerStarted{0, pid}));
+        work();
+        log(table_.on_worker_event(WorkerEnded{}));
+        settle();
+    }
+};
+
+TEST_F(WrappedSeries, StaysIfItsProcessWasNotSeenToEndWell) {
+    run_worker([this] { train_and_finish("a"); });
+    EXPECT_EQ(end(true), "write a; ");
+    EXPECT_NE(warnings_, "");
+}
+
+TEST_F(WrappedSeries, IsRemovedIfItsProcessReportsItsEnd) {
+    run_worker([this] {
+        train_and_finish("a");
+        ask("", request::EndedWell{});
+    });
+    EXPECT_EQ(end(true), "remove a; ");
+}
+
+TEST_F(WrappedSeries, IsRemovedIfItsProcessIsTheWorkerOfALaterRound) {
+    run_worker([this] { train_and_finish("a"); });
+    begin_round();
+    run_worker([this] { train_and_finish("a"); }, 0);
+    EXPECT_EQ(end(true), "remove a; ");
+}
+
 TEST_F(SeriesOfNode, APartIsLentAndDroppedOnlyWhileItIsHeld) {
     train("a");
     EXPECT_EQ(ask("a", request::List{}).text, wire::to_text(wire::PartName{at(1), 0}) + "\n");

@@ -81,6 +81,32 @@ TEST_F(Keeper, ANoticeWritesWhatCountsAndTheShareFirst) {
     EXPECT_EQ(run_jobs(), "1.1 1.0 ");
 }
 
+TEST_F(Keeper, OnAFullDiskTheEndOfATrainingLeavesOneCompleteSnapshot) {
+    commit(at(3), {DiskOrder::kPeriodicWrite});
+    keeper_.keep_on_disk(at(2), {at(1)});
+    EXPECT_EQ(start(), "3.1 ");
+    keeper_.make_room_for_final_save(9 * kPartBytes);
+    EXPECT_FALSE(keeper_.is_making_room() || keeper_.is_job_cancelled()) << "three whole snapshots fit";
+    keeper_.make_room_for_final_save(9 * kPartBytes - 1);
+    EXPECT_TRUE(keeper_.is_making_room() && keeper_.is_job_cancelled());
+    end();
+    start();
+    EXPECT_TRUE(keeper_.is_making_room());
+    EXPECT_TRUE(is_obsolete(job_, at(1)) && !is_obsolete(job_, at(2)) && is_obsolete(job_, at(3)));
+    end();
+    EXPECT_EQ(run_jobs(), "");
+    EXPECT_FALSE(keeper_.is_making_room());
+    keeper_.write_all_and_end();
+    EXPECT_EQ(run_jobs(), "3.1 3.0 ");
+}
+
+TEST_F(Keeper, OnAFullDiskTheOnlyWriteIsNotGivenUp) {
+    commit(at(1), {DiskOrder::kPeriodicWrite});
+    start();
+    keeper_.make_room_for_final_save(0);
+    EXPECT_FALSE(keeper_.is_making_room() || keeper_.is_job_cancelled());
+}
+
 TEST_F(Keeper, ARoundCancelsTheWriteOfALongWaitAndThePeriodicOneStaysDue) {
     commit(at(1));
     keeper_.on_long_wait();

@@ -304,9 +304,8 @@ TEST_F(Launch, WhatAFailedWorkerLeftBehindEndsWithIt) {
     EXPECT_EQ(::kill(left, 0), -1) << "ended and reaped before the launcher left";
 }
 
-TEST_F(Launch, WhatASuccessLeftBehindMayBeKept) {
-    const auto process = job("setsid sleep 60 >/dev/null 2>&1 & echo $! > " + (scratch_ / "left") + "; exit 0",
-                             {{Flag::kKeepChildren, "1"}});
+TEST_F(Launch, WhatASuccessLeftBehindRunsOn) {
+    const auto process = job("setsid sleep 60 >/dev/null 2>&1 & echo $! > " + (scratch_ / "left") + "; exit 0");
     EXPECT_EQ(process->wait(), 0);
     pid_t left = 0;
     std::ifstream(scratch_ / "left") >> left;

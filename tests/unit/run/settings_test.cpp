@@ -31,7 +31,6 @@ plan::LaunchPlan two_nodes() {
     plan.job.max_restarts = 3;
     plan.supervision.restart_grace = 2s;
     plan.supervision.shutdown_timeout = 25s;
-    plan.supervision.keep_children = true;
     return plan;
 }
 
@@ -55,7 +54,6 @@ TEST(AgentSettings, AreThoseOfThePlan) {
     EXPECT_THAT(settings.node.addresses, Contains("127.0.0.1"));
     EXPECT_EQ(settings.endpoint_text, "h0:29400");
     EXPECT_FALSE(settings.hosts) << "who hosts such a job is found out later";
-    EXPECT_TRUE(settings.keep_children);
     EXPECT_EQ(settings.join_timeout, Duration(600s));
     EXPECT_EQ(settings.terms.rejoin_timeout, Duration(60s));
     EXPECT_EQ(settings.restart_grace, Duration(2s));

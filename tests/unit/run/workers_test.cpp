@@ -71,7 +71,7 @@ protected:
             }
             workers_->signal(all, SIGKILL);
             const bool swept = run_until(loop_, [this] {
-                workers_->sweep(SIGKILL);
+                workers_->sweep({SIGKILL, {}});
                 return all_of<core::Swept>(events_).back().certain;
             });
             EXPECT_TRUE(swept);
@@ -347,7 +347,7 @@ TEST_F(WorkersTest, ATermReachesTheProcessGroupUnlessRanksAloneAreMeant) {
 TEST_F(WorkersTest, NothingLeftIsCertain) {
     start();
     ends(1);
-    workers_->sweep(0);
+    workers_->sweep({0, {}});
     const auto swept = all_of<core::Swept>(events_);
     ASSERT_THAT(swept, SizeIs(1));
     EXPECT_EQ(swept[0].remaining, 0);
@@ -361,7 +361,7 @@ TEST_F(WorkersTest, ASweepFindsWhatLeftTheSessionAndEndsIt) {
     const pid_t pid = pid_in("runaway");
     const os::Fd runaway = pidfd_of(pid);
     ASSERT_TRUE(runaway);
-    workers_->sweep(0);
+    workers_->sweep({0, {}});
     auto swept = all_of<core::Swept>(events_);
     ASSERT_THAT(swept, SizeIs(1));
     EXPECT_EQ(swept[0].remaining, 1);
@@ -369,9 +369,9 @@ TEST_F(WorkersTest, ASweepFindsWhatLeftTheSessionAndEndsIt) {
     EXPECT_THAT(swept[0].example,
                 MatchesRegex("process " + std::to_string(pid) + " \\((sleep|setsid|sh), state [A-Z].*"));
     EXPECT_FALSE(ends_within(runaway, 0)) << "0 only looks";
-    workers_->sweep(SIGKILL);
+    workers_->sweep({SIGKILL, {}});
     EXPECT_TRUE(ends_within(runaway, 5000));
-    workers_->sweep(SIGKILL);
+    workers_->sweep({SIGKILL, {}});
     swept = all_of<core::Swept>(events_);
     EXPECT_EQ(swept.back().remaining, 0);
     EXPECT_TRUE(swept.back().certain) << "with the guard alive: it does not count";
@@ -384,10 +384,10 @@ TEST_F(WorkersTest, ASweepKillsSomeFamiliesAndLooksAtTheOthers) {
     ends(2);
     const os::Fd first = pidfd_of(pid_in("runaway0"));
     const os::Fd second = pidfd_of(pid_in("runaway1"));
-    workers_->sweep(0, {0});
+    workers_->sweep({0, {0}});
     EXPECT_TRUE(ends_within(first, 5000));
     EXPECT_FALSE(ends_within(second, 0));
-    workers_->sweep(0, {0});
+    workers_->sweep({0, {0}});
     EXPECT_EQ(all_of<core::Swept>(events_).back().remaining, 1);
 }
 
@@ -395,7 +395,7 @@ TEST_F(WorkersTest, ASweepSparesLivingWorkers) {
     script("[ $LOCAL_RANK = 0 ] && exit 1; exec sleep 60", 2);
     start();
     ends(1);
-    workers_->sweep(SIGKILL);
+    workers_->sweep({SIGKILL, {}});
     EXPECT_TRUE(all_of<core::Swept>(events_).back().certain);
     EXPECT_FALSE(ends_within(pidfd_of(started()[1].pid), 0));
 }
