@@ -12,7 +12,9 @@ training.losses += [1]
 training.best = {"loss": 1}
 training.step_done()
 assert (training.step, training.tokens, losses, training.best, training.resumed) == (4, 5, [1], {"loss": 1}, False)
-for name in ("step", "losses", "tokns"):
+training.losses = []
+assert (training.losses, losses) == ([], [1])
+for name in ("step", "tokns"):
     raises(AttributeError, name, setattr, training, name, [])
 training.finish()
 assert training.finished and training.tokens == 5

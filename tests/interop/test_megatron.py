@@ -189,12 +189,10 @@ def test_an_export_has_the_tensors_of_megatrons_checkpoint(launches):
     (f"{CHECKPOINTS} --non-persistent-save-interval 5 --ckpt-format torch", ["--ckpt-format"]),
     (f"{CHECKPOINTS} --fp8-format hybrid", [f"{ALLOW_PICKLES}=1"]),
 ], ids=["missing arguments", "another format", "delayed scaling"])
-def test_another_set_up_trains_without_snapshots(launches, arguments, named):
+def test_another_set_up_is_refused(launches, arguments, named):
     training = launches().use("--bf16", arguments)
-    said = training.start("--snapshots", ranks=1).expect(0, LIMIT_S).err
-    [line] = [line for line in said.splitlines() if "without snapshots" in line]
-    assert all(name in line for name in named), line
-    assert (0, "end") in training.digests()
+    said = training.start("--snapshots", ranks=1).expect(67, LIMIT_S).err
+    assert any(all(name in line for name in (*named, "--allow-inexact")) for line in said.splitlines()), said
 
 
 @release

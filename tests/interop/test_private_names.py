@@ -1,4 +1,4 @@
-"""A release of a framework that has renamed a private name costs a job its snapshots, and nothing else."""
+"""A release of a framework that has renamed a private name is refused, or costs a job only its snapshots."""
 import json
 from pathlib import Path
 
@@ -8,7 +8,8 @@ from harness.launching import agent
 
 SCRIPTS = Path(__file__).parent / "scripts"
 LIMIT_S = 400
-FALLBACK = "runs without snapshots"
+FALLBACK = "snapshots do not support"
+ALLOW = "--allow-inexact"
 
 release = pytest.mark.tier("release")
 
@@ -71,7 +72,7 @@ def assert_one_line(job, renamed):
 
 
 def test_all_ranks_train_on_if_one_lacks_a_name(launch, tmp_path):
-    job = launch(["loop.py"], f"{TORCH} 1", ranks=2)
+    job = launch(["loop.py"], f"{TORCH} 1", ALLOW, ranks=2)
     assert_one_line(job, TORCH)
     first, second = job.out.splitlines()
     assert first == second and first.startswith("3 ") and not (tmp_path / "snapshots").exists()
@@ -89,7 +90,8 @@ def test_an_unfinished_training_starts_anew_only_on_request(launch):
     expected = launch(program, "").out
     launch(program, "", LEAVE_AT="3", TRAINING_EVERY_STEP="1")
     assert "--resume=never" in launch(program, TORCH, status=67).err
-    job = launch(program, TORCH, "--resume=never")
+    assert ALLOW in launch(program, TORCH, "--resume=never", status=67).err
+    job = launch(program, TORCH, "--resume=never", ALLOW)
     assert_one_line(job, TORCH)
     assert job.out == expected
 
@@ -106,10 +108,10 @@ def test_a_trainer_ends_with_the_same_bits(launch, tmp_path, framework, renamed,
 
     if by_flag:
         program = [SCRIPTS / f"unchanged_{framework}.py", "ddp"]
-        job = launch(program, f"{renamed} 1", "--snapshots", ranks=2)
+        job = launch(program, f"{renamed} 1", "--snapshots", ALLOW, ranks=2)
     else:
         program = [SCRIPTS / f"snapshot_{framework}.py"]
-        job = launch(program, renamed)
+        job = launch(program, renamed, ALLOW)
     assert_one_line(job, renamed)
     made = notes()
     launch(program, "", ranks=2 if by_flag else 1, TRAINING_REFERENCE="1")

@@ -120,9 +120,7 @@ def test_a_released_snapshot_is_resumed(release, kind, launch, folder):
         (resume,) = json.loads((folder / "result.json").read_text())["resumes"]
         # 0.4.0 noted only what entered a step. C and C++ note a step at its end, which these programs never reached.
         is_python = (folder / f"with_{kind}.py").exists()
-        # 0.6.0 recorded a Lightning callback's attribute as lost, although the callback's own state_dict() restores it.
-        has_false_doubt = (release, kind) == (RELEASE_0_6, "classes_lightning")
-        wanted = "exact" if is_python and release != RELEASE_0_4 and not has_false_doubt else "unchecked"
+        wanted = "exact" if is_python and release != RELEASE_0_4 else "unchecked"
         assert (resume["step"], resume["check"]) == (RECORDED_STEP, wanted), job.describe()
 
 

@@ -10,17 +10,17 @@ SCRIPTS = Path(__file__).parent / "scripts"
 
 @pytest.fixture
 def launch(run, ddlaunch, tmp_path):
-    def on_two_ranks(python, script, *arguments):
+    def on_two_ranks(python, script, *arguments, flags=()):
         env = {"PYTHON_EXEC": python, "PYTHONPATH": python_package(), "HF_HUB_OFFLINE": "1",
                "GLOO_SOCKET_IFNAME": "lo", "OMP_NUM_THREADS": "1", "DDL_PRELOAD": "transformers.trainer"}
-        command = agent(ddlaunch, [SCRIPTS / script, *arguments], workers_here=2)
+        command = agent(ddlaunch, [SCRIPTS / script, *arguments], *flags, workers_here=2)
         return run(command, env=env, cwd=tmp_path).expect(0, 400)
 
     return on_two_ranks
 
 
 def test_attributes_frozen_weights_and_unsupported_trainers(launch, trainer_python):
-    assert "ZeroDivisionError" in launch(trainer_python, "trainer_state_cases.py").err
+    assert "ZeroDivisionError" in launch(trainer_python, "trainer_state_cases.py", flags=["--allow-inexact"]).err
 
 
 @pytest.mark.tier("release")

@@ -131,7 +131,7 @@ def test_a_debugged_rank_starts_from_a_snapshot_alone(run, ddlaunch, env, tmp_pa
     assert debugged.out.splitlines()[0].replace("begin", "end") in first.out
 
 
-def test_only_unnamed_objects_that_lose_state_get_a_warning(run, env, trainer_python):
+def test_only_unnamed_objects_that_lose_state_are_reported(run, env, trainer_python):
     outcomes = json.loads(run([trainer_python, SCRIPTS / "unnamed_cases.py"], env=env).expect(0, 120).out)
     assert outcomes and not any(outcomes.values()), "\n".join(filter(None, outcomes.values()))
 
@@ -174,13 +174,14 @@ for kind in sys.argv[1:]:
 """
 
 
-@pytest.mark.parametrize("workers, kinds, warnings", [(1, ["spawns", "overwrites"], 2),
-                                                      pytest.param(2, ["child"], 0, marks=RELEASE)])
-def test_only_ranks_that_the_program_spawns_get_a_warning(run, ddlaunch, env, tmp_path, workers, kinds, warnings):
+@pytest.mark.parametrize("workers, kind, is_refused", [(1, "overwrites", True),
+                                                       pytest.param(1, "spawns", True, marks=RELEASE),
+                                                       pytest.param(2, "child", False, marks=RELEASE)])
+def test_only_ranks_that_the_program_spawns_are_refused(run, ddlaunch, env, tmp_path, workers, kind, is_refused):
     (tmp_path / "train.py").write_text(SPAWNS)
-    command = agent(ddlaunch, ["train.py", *kinds], workers_here=workers)
-    job = run(command, env={**env, "GLOO_SOCKET_IFNAME": "lo"}).expect(0, 120)
-    assert job.err.count("has spawned its 2 ranks itself") == job.err.count("warning: snapshots") == warnings, job.err
+    command = agent(ddlaunch, ["train.py", kind], workers_here=workers)
+    job = run(command, env={**env, "GLOO_SOCKET_IFNAME": "lo"}).expect(67 if is_refused else 0, 120)
+    assert ("has spawned its 2 ranks itself" in job.err) == is_refused, job.err
 
 
 def test_traits_tell_folds_and_trials_apart_and_survive_a_restart(run, env, trainer_python):

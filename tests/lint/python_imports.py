@@ -12,7 +12,7 @@ import tree
 
 PACKAGE = Path("src/python/ddlaunch")
 # The folders in ddlaunch/pytorch.
-LEVELS = {"data": 0, "state": 1, "stored_formats": 2, "training": 3, "trainers": 4}
+LEVELS = {"data": 0, "state": 1, "stored_formats": 2, "attributes": 3, "training": 4, "trainers": 5}
 STORED_FORMATS = "ddlaunch.pytorch.stored_formats"
 
 

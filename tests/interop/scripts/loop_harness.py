@@ -18,13 +18,14 @@ from ddlaunch import _lines, _pieces
 from ddlaunch._buffers import Sink
 from ddlaunch._library import RawLifecycleOrder
 from ddlaunch.pytorch import check as _check
-from ddlaunch.pytorch.state import named
+from ddlaunch.pytorch import refusal
+from ddlaunch.pytorch.state import copy_errors, named
 from ddlaunch.pytorch.stored_formats import resumable_loops
 from ddlaunch.pytorch.training import session, timing
 from ddlaunch.pytorch.training import loop as named_loop
 from torch import nn
 
-CASES, taken, log, finished, lines, verdicts = [], [], [], [], [], []
+CASES, taken, log, finished, lines, verdicts, refusals = [], [], [], [], [], [], []
 
 
 class Part(Sink):
@@ -127,6 +128,14 @@ class Library:
             part.read_memory(position, [(targets[number], math.prod(shape) * piece.element_bytes)])
         return 0
 
+    def ddl_refuses_set_up():
+        return True
+
+    def ddl_refuse_as_inexact(what, remedy):  # noqa: N805
+        """Lets the loop go on, so that a test sees all that would be refused."""
+        refusals.append(what.decode())
+        return 0
+
     def ddl_tell_user(_is_warning, line):  # noqa: N805
         lines.append(line.decode() + "\n")
 
@@ -139,6 +148,9 @@ class Check:
 
     def ddl_snapshots_add_check_time(self, _handle, nanoseconds):
         assert nanoseconds >= 0
+
+    def ddl_count_first_step(self):
+        return True
 
     def ddl_check_set_tensors(self, _handle, table, _count):
         self.names = table[1::3]
@@ -183,11 +195,12 @@ class Check:
 
 def run(loop, snapshot=None, launched=True):
     """What the loop has logged, its snapshots, and what ddlaunch has said."""
-    for one in (taken, log, finished, lines, verdicts):
+    for one in (taken, log, finished, lines, verdicts, refusals):
         one.clear()
     Snapshots.newest = snapshot
     _check.library = Check()
-    _lines.warn_once.cache_clear()
+    for cached in (_lines.warn_once, copy_errors.warn_on_this_rank, refusal._warn_once):
+        cached.cache_clear()
     os.environ.update(RANK="0", WORLD_SIZE="1", DDLAUNCH_GENERATION="1")
     if not launched:
         del os.environ["DDLAUNCH_GENERATION"]
@@ -273,5 +286,5 @@ def main():
     for module in (named_loop, resumable_loops, timing):
         module.all_reduce = lambda values, *_: values
     named.all_reduce = named.broadcast = lambda value, _how: value
-    _lines.library = _pieces.library = Library
+    _lines.library = _pieces.library = copy_errors.library = refusal.library = Library
     print(json.dumps({function.__name__: outcome(function) for function in CASES}))

@@ -17,6 +17,7 @@ import numpy
 import torch
 import transformers
 from ddlaunch import _lines
+from ddlaunch.pytorch import refusal
 from ddlaunch.pytorch.check import ResumeCheck
 from ddlaunch.pytorch.trainers import entry
 from ddlaunch.pytorch.trainers.start import Call
@@ -25,7 +26,8 @@ from ddlaunch.pytorch.trainers.training import TrainerSession
 RANK = int(os.environ["RANK"])
 lines = []
 _lines._tell = lambda line, is_warning: lines.append(line)
-ResumeCheck.doubt = lambda _, clause, steps=0: lines.append(clause)
+ResumeCheck.doubt = ResumeCheck.lose = lambda _, clause: lines.append(clause)
+refusal._warn_once = lines.append
 
 
 class Callback:
@@ -186,10 +188,13 @@ def test_new_settings_and_a_callbacks_own_choice_are_not_overruled():
         def state_dict(self):
             return {}
 
+        def load_state_dict(self, state):
+            self.phase = state["phase"]
+
     train("settings", Tuned(every=1), 2)
     tuned = train("settings", Tuned(every=5, added=6), 3)
     assert (tuned.every, tuned.options) == (5, {"calls": 3, "every": 5, "added": 6}) and not lines, lines
-    assert resumed(Choosing).count == 2 and is_named("Choosing.count")
+    assert resumed(Choosing).count == 2 and is_named("Choosing.count") and not is_named("Choosing.phase")
 
 
 def test_a_ranks_share_stays_at_another_world_size():
@@ -206,42 +211,33 @@ def test_a_ranks_share_stays_at_another_world_size():
     assert (shares.count, len(shares.rows)) == (2, 6) and is_named("Shares.rows")
 
 
-def test_what_is_too_large_is_named():
+def test_large_attributes_come_back():
     class Hoard(Callback):
         def __init__(self):
-            self.count, self.numbers, self.texts = 0, [], []
+            self.count, self.numbers, self.texts, self.scores = 0, [], [], [0.0] * 200_000
 
         def on_step(self, model):
             self.count += 1
             self.numbers += [0.5] * 60_000
             self.texts.append("x" * (3 << 20) + str(self.count))
+            self.scores[150_000] += 1
 
-    train("large", Hoard(), 1)
-    assert len(train("large", Hoard(), 2).numbers) == 120_000
-    assert len(lines) == 2 and is_named("Hoard.numbers", "Hoard.texts"), lines
-    hoard = train("large", Hoard(), 2)
-    assert (hoard.count, hoard.numbers, hoard.texts) == (0, [], [])
-    assert lines == ["the snapshot does not bring back `Hoard.count`, and "
-                     "the snapshot leaves out `Hoard.numbers`, `Hoard.texts` for being too large"], lines
+    for steps in (2, 3):
+        hoard = train("large", Hoard(), steps)
+    assert (hoard.count, len(hoard.numbers), len(hoard.texts), hoard.scores[150_000]) == (3, 180_000, 3, 3), lines
+    assert not lines, lines
 
 
-def test_an_index_does_not_come_back_without_its_list():
-    class Indexing(Callback):
-        def __init__(self, history, **others):
-            self.count, self.history, self.meter = 0, history, Meter()
-            vars(self).update(others)
+def test_names_that_trainer_assigns_only_on_other_objects_come_back():
+    class Counting(transformers.Trainer, Callback):
+        def __init__(self):
+            self.global_step = self.epoch = self.best_metric = 0
 
         def on_step(self, model):
-            self.count += 1
-            self.meter.total += 1
-            if hasattr(self, "average"):
-                self.average += 1
-            self.history += [0.5] * 60_000 * RANK
+            self.global_step = self.epoch = self.best_metric = self.epoch + 1
 
-    for number, make in enumerate((lambda: Indexing([], average=torch.zeros(2)), lambda: Indexing([0.0]))):
-        train(f"index {number}", make(), 2)
-        one = train(f"index {number}", make(), 2)
-        assert (one.count, one.meter.total) == (0, 0) and is_named("count", "meter.total", "history"), lines
+    counting = resumed(Counting)
+    assert (counting.global_step, counting.epoch, counting.best_metric) == (5, 5, 5) and not lines, lines
 
 
 def test_whole_seconds_and_deadlines_are_not_set_back():
@@ -386,7 +382,7 @@ def test_one_ranks_reason_holds_for_all():
     model = torch.nn.Linear(2, 2)
     with opened("unsupported", model) as training:
         assert not training.attach({"model": model}, [object()], "rank 1's hook" if RANK == 1 else None)
-        assert not training.offer(1, None, dict, force=True) and "rank 1's hook" in lines[0]
+        assert not training.offer(1, None, dict, force=True) and (RANK or "rank 1's hook" in lines[0])
 
 
 def test_an_unknown_trainer_runs_as_it_is():
@@ -394,7 +390,7 @@ def test_an_unknown_trainer_runs_as_it_is():
         lines.clear()
         trainer = types.SimpleNamespace(args=types.SimpleNamespace(world_size=world_size))
         assert entry.run("transformers", lambda _, asked: asked, trainer, ("path",), {}) == "path"
-        assert len(lines) == 1
+        assert len(lines) == (RANK == 0)
 
 
 def test_a_failing_hook_costs_only_its_snapshot():

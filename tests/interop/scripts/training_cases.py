@@ -12,6 +12,7 @@ from unittest import mock
 
 import ddlaunch
 import loop_harness
+import object_cases  # noqa: F401 (it adds its cases)
 import replay_cases  # noqa: F401 (it adds its cases)
 import torch
 from ddlaunch import Batches, Fields, Training
@@ -119,10 +120,19 @@ def optimizers_take_turns_and_discard_stale_gradients(model, _optimizer, set_to_
 
 
 @case
-def the_wait_for_gradients_has_an_end():
+def gradients_that_are_always_pending_are_saved():
+    def loop(model, _optimizer):
+        optimizers = two_optimizers(model)
+        training = Training("", model=model, optimizers=optimizers)
+        for step in range(training.step, 8):
+            train(model, optimizers[step % 2], ROWS)
+            training.step_done()
+        training.finish()
+
     with mock.patch.object(gradients, "MAX_WAIT", 5):
-        _, points, said = run(functools.partial(optimizers_take_turns_and_discard_stale_gradients, set_to_none=False))
-    assert [point.step for point in points] == [6, 7, 8, 9] and "unused gradients" in said
+        expected, points, said = run(loop)
+        assert [point.step for point in points] == [6, 7, 8, 9] and not said
+        assert run(loop, points[0])[0] == expected[points[0].logged:]
 
 
 @exact(7)

@@ -1,32 +1,36 @@
-"""Loops with modules, optimizers, schedulers and loss scalers that are not named, and the warnings that they get."""
+"""Loops with objects that are not named, and the warnings and refusals that they get."""
 import copy
 import functools
+import random
 import types
 
+import numpy
 import torch
 import torch.distributed as dist
 from accelerate import Accelerator
 from ddlaunch import Fields, Training
 from ddlaunch.pytorch.training.module_watch import ModuleWatch
-from loop_harness import case, lines, main, run, train, verdicts
+from loop_harness import case, lines, main, refusals, run, train, verdicts
 from torch import nn
 from torch.distributed.fsdp import fully_shard
 from torch.distributed.optim import ZeroRedundancyOptimizer
 from torch.optim import SGD, Adam
-from torch.optim.lr_scheduler import ChainedScheduler, LinearLR, ReduceLROnPlateau, SequentialLR, StepLR
+from torch.optim.lr_scheduler import ChainedScheduler, LambdaLR, LinearLR, ReduceLROnPlateau, SequentialLR, StepLR
 from torch.optim.swa_utils import AveragedModel
 
 ROWS = torch.arange(16.0).reshape(8, 2)
 
 
-def warns_of(*phrases):
+def warns_of(*phrases, refused=()):
+    """The loop must get a line for each phrase. Those in `refused` would also end its job."""
     def decorate(loop):
         @functools.wraps(loop)
         def check():
             run(loop)
-            scratch = ", or make it anew for each use if it is only a scratch copy"
-            assert sorted(lines) == [f"snapshots: the {one} is not named, so a resume loses its state; pass it along "
-                                     f"with the model{scratch * one.startswith('module')}\n" for one in phrases], lines
+            assert sorted(line.partition(" is not named, so a resume loses its state; ")[0] for line in lines) == [
+                f"snapshots: the {one}" for one in phrases], lines
+            ended = sorted(line.partition(" is not")[0] for line in refusals)
+            assert ended == [f"the {one}" for one in refused], refusals
 
         case(check)
         return loop
@@ -42,7 +46,7 @@ def steps(model, stepping, count=3, **named):
     training.finish()
 
 
-@warns_of("optimiser `stepping`")
+@warns_of("optimiser `stepping`", refused=["optimiser `stepping`"])
 def an_optimizer_that_only_the_model_and_the_scheduler_refer_to(model, optimizer):
     model.optimizer, owner = optimizer, types.SimpleNamespace(optimizer=optimizer, count=0)
     list(steps(model, optimizer, scheduler=StepLR(optimizer, 1), owner=Fields(owner, "count")))
@@ -89,7 +93,7 @@ def a_loss_scaler(model, optimizer, enabled=True):
         scaler.update()
 
 
-@warns_of("optimiser `stepping`")
+@warns_of("optimiser `stepping`", refused=["optimiser `stepping`"])
 def a_compiled_step_is_not_compiled_again(model, optimizer):
     optimizer.step = torch.compile(optimizer.step, backend="aot_eager")
     for _ in range(2):
@@ -168,7 +172,8 @@ def pairs(average, model):
     return zip(average.parameters(), model.parameters(), strict=True)
 
 
-@warns_of(*(f"module `copies.{way}`" for way in ("data", "fused", "loaded", "rebound", "replaced")))
+@warns_of(*(f"module `copies.{way}`" for way in ("data", "fused", "loaded", "rebound", "replaced")),
+          refused=[f"module `copies.{way}`" for way in ("data", "fused", "rebound")])
 def averages_that_are_updated_in_many_ways(model, optimizer):
     copies = types.SimpleNamespace(data=copy_of(model), fused=copy_of(model), loaded=copy_of(model),
                                    rebound=copy_of(model), replaced=copy_of(model))
@@ -281,7 +286,7 @@ def modules_that_are_named_indirectly(model, optimizer):
     training.finish()
 
 
-@warns_of("module `average`")
+@warns_of("module `average`", refused=["module `average`"])
 def sharded_modules(plain, _optimizer):
     model = copy.deepcopy(plain)
     dist.init_process_group("gloo", store=dist.HashStore(), rank=0, world_size=1)
@@ -296,6 +301,81 @@ def sharded_modules(plain, _optimizer):
         training.step_done()
     training.finish()
     dist.destroy_process_group()
+
+
+@warns_of("module `critic`", "optimiser `second`", refused=["module `critic`"])
+def a_second_model_under_plain_sgd(model, optimizer):
+    critic = nn.Linear(2, 4)
+    second = SGD(critic.parameters(), 0.0001)
+    for _ in steps(model, optimizer, optimizer=optimizer):
+        train(critic, second, ROWS)
+
+
+@warns_of("module `fast`", "module `noisy`", "module `teacher`", "optimiser `inner`")
+def what_each_step_derives_anew_is_not_refused(model, optimizer):
+    fast, noisy, teacher = copy.deepcopy(model), copy_of(model), nn.BatchNorm1d(2).requires_grad_(False)
+    inner = Adam(fast.parameters(), 0.001)
+    for step in steps(model, optimizer, 6, optimizer=optimizer):
+        for one in (fast, noisy):
+            for mine, theirs in pairs(one, model):
+                mine.data.copy_(theirs.data + torch.randn_like(theirs) * (one is noisy))
+        inner.state.clear()
+        train(fast, inner, ROWS)
+        teacher(ROWS + step)
+
+
+@warns_of("scheduler `decay`", refused=["scheduler `decay`"])
+def a_scheduler_that_counts(model, optimizer):
+    decay = StepLR(optimizer, 30)
+    for _ in steps(model, optimizer, optimizer=optimizer):
+        decay.step()
+
+
+@warns_of("scheduler `following`", "scheduler `forwarded`", "scheduler `memoryless`")
+def schedulers_that_need_no_state_are_not_refused(model, optimizer):
+    training = Training("", model=model, optimizer=optimizer)
+    memoryless, forwarded = StepLR(optimizer, 1), StepLR(optimizer, 2)
+    following = LambdaLR(optimizer, lambda _: 1 / (training.step + 1))
+    for _ in range(training.step):
+        forwarded.step()
+    for _ in range(training.step, 3):
+        train(model, optimizer, ROWS)
+        memoryless.step()
+        forwarded.step()
+        following.step()
+        training.step_done()
+    training.finish()
+
+
+@warns_of("generator `draw.own`", "generator `model.noise`", "generator `owner.rare`", "generator `uniform.__self__`")
+def generators_that_are_drawn_from(model, optimizer):
+    def make_draw():
+        own = random.Random(0)
+        return lambda: own.random()
+
+    owner = types.SimpleNamespace(count=0, rare=numpy.random.RandomState(0))
+    model.noise, draw, uniform = torch.Generator(), make_draw(), numpy.random.default_rng(0).uniform
+    for step in steps(model, optimizer, 24, optimizer=optimizer, owner=Fields(owner, "count")):
+        torch.rand(1, generator=model.noise).add(draw() + uniform())
+        if step == 21:
+            owner.rare.rand()
+
+
+@case
+def a_resume_without_a_generator_is_in_doubt():
+    run(generators_that_are_drawn_from, run(generators_that_are_drawn_from)[1][22])
+    assert "the generator `owner.rare` is not named" in verdicts[0]
+
+
+@warns_of()
+def generators_that_lose_nothing(model, optimizer):
+    named, seeded, unused, choice = random.Random(0), torch.Generator(), random.Random(1), random.choice
+    env, rand = types.SimpleNamespace(spaces=[types.SimpleNamespace(own=random.Random(2))]), numpy.random.rand
+    unused.random()
+    for step in steps(model, optimizer, 6, optimizer=optimizer, named=named, env=env):
+        fresh = numpy.random.default_rng(step)
+        torch.rand(1, generator=seeded.manual_seed(step)).add(named.random() + fresh.random() + rand())
+        choice([env.spaces[0].own.random(), 1])
 
 
 @case

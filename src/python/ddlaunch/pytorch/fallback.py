@@ -1,4 +1,4 @@
-"""Detects set-ups in which snapshots cannot work, and lets the training run without them.
+"""Detects set-ups in which snapshots cannot work. They end the job at its start, or else run without snapshots.
 
 There are two such cases: the framework lacks a private attribute that snapshots need, or the program spawns its ranks
 itself.
@@ -12,17 +12,15 @@ from collections.abc import Iterable
 
 from .._collectives import all_reduce, broadcast
 from .._elastic import Round
-from .._library import library
-from .._lines import warn_once
 from .._snapshots import is_debugging
-from .refusal import refuse
+from .refusal import refuse, refuse_or_warn
 
 # A file with such a name in a snapshot directory marks an unfinished training. Release 0.3.0 wrote the JSON files.
 _RECORDS = ("training-*.record", "training-*.json")
 
 
 def falls_back(missing: str | None, directories: Iterable[str | os.PathLike], caller: str | None) -> bool:
-    """Returns True, with a warning, if the training must run without snapshots. All ranks must call this function.
+    """Returns True if the training must run without snapshots, unless that is refused. All ranks must call this.
 
     That is the case if any rank passes `missing`, which describes a name that its framework lacks. `caller` names the
     ddlaunch function that the program called, and is None under --snapshots. A program that calls ddlaunch may have no
@@ -44,13 +42,13 @@ def falls_back(missing: str | None, directories: Iterable[str | os.PathLike], ca
     if caller and (unfinished or choice.isdigit()):
         refuse(caller, f"snapshots do not support {missing}, so the training cannot resume; go back to the earlier "
                        "release, or start anew with --resume=never")
-    effect = f"it does not resume from {unfinished}" if unfinished else "only the program itself can resume it"
-    warn_once(f"this training runs without snapshots, which do not support {missing}; {effect}")
+    effect = f", so this training cannot resume from {unfinished}" if unfinished else ""
+    refuse_or_warn(f"snapshots do not support {missing}{effect}", "use an earlier release of that package")
     return True
 
 
 def has_own_ranks() -> bool:
-    """Returns True, with a warning, if a worker has itself spawned the processes that are torch.distributed's ranks.
+    """Returns True, unless that is refused, if a worker has itself spawned the ranks of torch.distributed.
 
     Snapshots cannot work then, because the library would take each process for a separate training of that worker.
     """
@@ -64,10 +62,9 @@ def has_own_ranks() -> bool:
     if Round._present or not 0 < max(in_role, nodes * on_node) < dist.get_world_size():
         return False
     if dist.get_rank() == 0:
-        line = (f"snapshots: this training runs without snapshots, since the program has spawned its "
-                f"{dist.get_world_size()} ranks itself; let ddlaunch start them with --nproc-per-node, and call the "
-                "spawned function directly with LOCAL_RANK")
-        library.ddl_tell_user(True, line.encode())
+        what = f"snapshots cannot be taken, since the program has spawned its {dist.get_world_size()} ranks itself"
+        remedy = "let ddlaunch start them with --nproc-per-node, and call the spawned function directly with LOCAL_RANK"
+        refuse_or_warn(what, remedy, on_any_rank=True)
     return True
 
 

@@ -77,11 +77,15 @@ def can_rebuild_from_call(kind: type) -> bool:
     return base in _CALLED_CONTAINERS and (kind.__reduce__ is base.__reduce__ or dataclasses.is_dataclass(kind))
 
 
+def is_written_in_c(kind: type) -> bool:
+    bases = [base for base in kind.__mro__ if base not in _BASES]
+    return any(isinstance(vars(base).get("__new__"), types.BuiltinFunctionType) for base in bases)
+
+
 def _has_own_way_to_load(kind: type) -> bool:
     """Returns whether an object of `kind` would be incomplete unless code of its class runs while it is loaded."""
-    for base in kind.__mro__:
-        if base not in _BASES and isinstance(vars(base).get("__new__"), types.BuiltinFunctionType):
-            return True  # The class is written in C.
+    if is_written_in_c(kind):
+        return True
     setter = inspect.getattr_static(kind, "__setstate__", None)
     module = str(getattr(setter, "__module__", ""))
     return setter is not None and not is_data_module(module) and module not in _DECORATORS
@@ -103,7 +107,7 @@ def _holds_data(kind: type) -> bool:
     if base is tuple and hasattr(kind, "_fields"):
         return True
     # These two have many classes that run the text in an attribute, such as the modules of torch.fx.
-    if package_of(kind) == "torch" or _is_in_standard_library(kind):
+    if package_of(kind) == "torch" or is_in_standard_library(kind):
         return kind in (collections.UserDict, collections.UserList)
     if hasattr(kind, "state_dict") and hasattr(kind, "load_state_dict"):
         return True
@@ -115,6 +119,6 @@ def _holds_data(kind: type) -> bool:
     return base in _CONTAINERS and getattr(kind, "__getitem__", None) is getattr(base, "__getitem__", None)
 
 
-def _is_in_standard_library(kind: type) -> bool:
+def is_in_standard_library(kind: type) -> bool:
     path = getattr(sys.modules.get(kind.__module__), "__file__", None)
     return not path or (path.startswith(_STANDARD_LIBRARY) and "-packages/" not in path)

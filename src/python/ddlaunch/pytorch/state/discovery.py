@@ -26,7 +26,7 @@ _PREPARED = ("_models", "_optimizers", "_schedulers", "_custom_objects")
 
 def find_holders(objects: dict[str, Any], world_size: int) -> list[Holder]:
     """Returns the holders in the order of capture and load: engines, models, optimizers, and then the rest."""
-    named = [member for name, value in objects.items() for member in _members(name, value)]
+    named = members_in(objects)
     hidden = [member for name, value in named for member in _hidden_in(name, value)]
     found = _distinct(named + hidden)
     engines = [Engine(name, one, world_size) for name, one in found if is_a(one, "deepspeed", "DeepSpeedEngine")]
@@ -44,6 +44,17 @@ def find_holders(objects: dict[str, Any], world_size: int) -> list[Holder]:
         else:
             others.append(_holder_of(name, value))
     return [*engines, *models, *optimizers, *others]
+
+
+def members_in(objects: dict[str, Any]) -> list[tuple[str, Any]]:
+    """Returns each object that gets a holder, with its name. A container is returned as its holder."""
+    return [member for name, value in objects.items() for member in _members(name, value)]
+
+
+def is_plain_object(value: Any) -> bool:
+    """Returns whether a result of members_in() has no holder in this layer, as its state is in its attributes."""
+    is_array = isinstance(value, torch.Tensor) or is_a(value, "numpy", "ndarray")
+    return not (isinstance(value, Holder) or is_array or needs_a_holder(value) or megatron.is_distributed(value))
 
 
 def mark_trained(holders: list[Holder]) -> None:
@@ -105,19 +116,18 @@ def _holder_of(name: str, value: Any) -> Holder:
         return megatron.DistributedOptimizer(name, value)
     if has_state(value):
         return Stateful(name, value)
-    is_loader = isinstance(value, torch.utils.data.DataLoader)
-    remedy = "wrap it in ddlaunch.Batches" if is_loader else "name its attributes with ddlaunch.Fields"
-    raise Unsupported(f"`{name}` is a {type(value).__name__} and has no state_dict() and load_state_dict(); {remedy}")
+    remedy = "; wrap it in ddlaunch.Batches" if isinstance(value, torch.utils.data.DataLoader) else ""
+    raise Unsupported(f"`{name}` is a {type(value).__name__} and has no state_dict() and load_state_dict(){remedy}")
 
 
 def _is_container(value: Any) -> bool:
     return isinstance(value, (dict, list, tuple)) and not hasattr(type(value), "load_state_dict")
 
 
-def _needs_a_holder(value: Any, depth: int = MAX_DEPTH) -> bool:
+def needs_a_holder(value: Any, depth: int = MAX_DEPTH) -> bool:
     """Whether a container's member is, or contains, an object that a load must not replace."""
     if _is_container(value):
-        return depth > 0 and any(_needs_a_holder(one, depth - 1) for _, one in items_of(value))
+        return depth > 0 and any(needs_a_holder(one, depth - 1) for _, one in items_of(value))
     is_known = isinstance(value, (torch.nn.Parameter, torch.utils.data.DataLoader))
     return is_known or is_a(value, "accelerate", "Accelerator") or has_state(value)
 
@@ -126,7 +136,7 @@ def _members(name: str, value: Any) -> Iterator[tuple[str, Any]]:
     is_fields = type(value) is Fields
     if is_fields or _is_container(value):
         is_tuple, members = isinstance(value, tuple), value.state_dict() if is_fields else value
-        objects = {key: one for key, one in items_of(members) if is_tuple or _needs_a_holder(one)}
+        objects = {key: one for key, one in items_of(members) if is_tuple or needs_a_holder(one)}
         for key, member in objects.items():
             yield from _members(f"{name}.{key}", member)
         if is_fields:

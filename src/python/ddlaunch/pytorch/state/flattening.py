@@ -17,6 +17,10 @@ from .shards import distribution_of
 from .tensors import PLAIN_TYPES, as_plain, has_own_memory, is_dtensor, is_strided, local_of
 
 _ATOMS = {type(None), bool, int, float, str, bytes}
+# In the state of a holder with `has_long_containers`, the members of a longer container than this get no names, and
+# only those of its arrays that have at least _MIN_LEAF_BYTES become leaves.
+_MAX_NAMED_MEMBERS = 1000
+_MIN_LEAF_BYTES = 4096
 
 
 @dataclasses.dataclass
@@ -116,7 +120,7 @@ class _Pickler(pickle.Pickler):
             else:
                 self._paths.setdefault(id(value), path)
             return
-        if id(value) in self._paths:
+        if id(value) in self._paths or (self._state.holder.has_long_containers and len(value) > _MAX_NAMED_MEMBERS):
             return
         self._paths[id(value)] = path
         if isinstance(value, dict):
@@ -133,16 +137,23 @@ class _Pickler(pickle.Pickler):
             return rebuilding.tensor, (name,)
         if isinstance(value, torch.Tensor):
             return self._reduce_tensor(value)
+        is_array = type(value) is getattr(sys.modules.get("numpy"), "ndarray", None)
+        is_large = is_array and self._state.holder.has_long_containers and value.nbytes >= _MIN_LEAF_BYTES
+        if is_large and (name := self._state.add_leaf(self._path_of(value), self._entry, value)):
+            return rebuilding.tensor, (name,)
         if isinstance(value, rebuilding.CONSTANTS):
             return rebuilding.torch_constant, (str(value).rpartition(".")[2],)
         if value is not rebuilding.tensor:
             self.has_met_objects = True
         return _reduce_numpy(value)
 
+    def _path_of(self, value: Any) -> str:
+        self._unnamed += 1
+        return self._paths.get(id(value)) or f"{self._state.holder.name_of(self._entry)}.{self._unnamed}"
+
     def _reduce_tensor(self, tensor: Any) -> Any:
         """Pickles a tensor that name_members() did not make a leaf, such as an attribute or a sparse tensor."""
-        self._unnamed += 1
-        path = self._paths.get(id(tensor)) or f"{self._state.holder.name_of(self._entry)}.{self._unnamed}"
+        path = self._path_of(tensor)
         if name := self._state.add_leaf(path, self._entry, tensor):
             return rebuilding.tensor, (name,)
         if is_dtensor(tensor):

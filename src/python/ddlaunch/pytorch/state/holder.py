@@ -81,6 +81,11 @@ class Holder:
     resizes_itself = False
     # True if capture() has no side effects, so that it may also be called at the start and before a load.
     is_inspected = True
+    # True if the state may have containers with a great many small arrays, as a replay buffer has. Such arrays are then
+    # saved inside the pickle, since a piece for each would be slow.
+    has_long_containers = False
+    # True if a snapshot leaves the object out while it is empty, so that a load does not miss it.
+    is_optional = False
 
     def __init__(self, name: str, value: Any) -> None:
         self.name, self.value = name, value
@@ -120,6 +125,10 @@ class Holder:
 
     def capture_before_training(self) -> dict[str, Any]:
         return self.capture() if self.is_inspected else {}
+
+    def follow(self, _value: Any) -> bool:
+        """Saves `value` from now on, if its state can be loaded into the present object. Returns whether it can."""
+        return False
 
     def steady_tensors(self) -> dict[str, Any]:
         """Returns the tensors that usually change only in an optimizer's step, and so can be copied in the background.

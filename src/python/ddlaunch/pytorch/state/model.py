@@ -72,7 +72,15 @@ class Model(Holder):
         self._scale_prefixes = tuple(f"{key}." for key in self._quantized)
         self.parameters: dict[str, Any] = {}  # the parameters at the last capture, by key
         self._buffers: set[str] = set()  # The state_dict() keys of the buffers, as found before a load.
-        self._metadata = None
+        self._metadata, self._world_size = None, world_size
+
+    def follow(self, value: Any) -> bool:
+        if type(self) is not Model or _build_of(value) != _build_of(self.outermost):
+            return False
+        kept = self.permits, self.first_tensors, self.is_trained
+        Model.__init__(self, self.name, value, self._world_size)
+        self.permits, self.first_tensors, self.is_trained = kept
+        return True
 
     def capture(self) -> dict[str, Any]:
         state = state_with_parameters(self.value)
@@ -270,6 +278,12 @@ class FlatModel(Model):
             elif key.endswith("_extra_state"):
                 self._owner(key).set_extra_state(value)
         set_modes(self.value, *entries[LAYOUT])
+
+
+def _build_of(model: Any) -> Any:
+    """Returns what must be equal in two models for one's state to be loaded into the other."""
+    parameters = model.named_parameters() if isinstance(model, torch.nn.Module) else ()
+    return list(map(type, wrappers_of(model))), [(key, is_lazy(one) or one.shape) for key, one in parameters]
 
 
 def _prefixes_of(keys: Collection[str]) -> set[str]:

@@ -142,6 +142,19 @@ class NamedState:
         self._pass_on_cause()
         self._overlap.watch(self._steady_tensors, self.optimizers)
 
+    def follow(self, name: str, value: Any) -> bool:
+        """Saves `value` in place of the object `name` from now on. Returns False if its state does not fit."""
+        holder = next((one for one in self.holders if one.name == name), None)
+        earlier = getattr(holder, "outermost", None)
+        if holder is None or not holder.follow(value):
+            return False
+        for objects in (self.models, self.optimizers):
+            objects[:] = [value if one is earlier else one for one in objects]
+        if isinstance(holder, Optimizer):
+            self._overlap.close()
+            self._overlap.watch(self._steady_tensors, self.optimizers)
+        return True
+
     def trains_copies(self, optimizer: Any) -> bool:
         """Whether the optimizer updates a replicated parameter, which snapshots save only once for all ranks."""
         models = [one for one in self.holders if isinstance(one, Model)]
@@ -194,7 +207,7 @@ class NamedState:
             try:
                 values = own()  # `own` runs first, since it may change the named objects
             finally:  # The checks below are collective calls, so a rank must make them even if its `own` has raised.
-                states = [_flatten(holder, holder.capture) for holder in self.holders]
+                states = [_flatten(one, one.capture) for one in self.holders if not one.is_optional or one.value]
                 self._size_check.before_snapshot(states)
                 if self._size_check.cause != self.fixed_size_cause:
                     self._pass_on_cause()
@@ -316,7 +329,7 @@ class NamedState:
         """
         records, names = self._records_to_load(snapshot), {holder.name for holder in self.holders}
         unused_kinds = {record.kind for name, record in records.items() if name not in names}
-        absent = [holder for holder in self.holders if holder.name not in records]
+        absent = [holder for holder in self.holders if holder.name not in records and not holder.is_optional]
         return [holder for holder in absent if not (holder.is_trained and holder.kind in unused_kinds)]
 
     def _set_saved_names(self, records: dict[str, ObjectRecord]) -> None:
@@ -351,7 +364,7 @@ class NamedState:
                 continue
             if holder.name not in source:
                 # A newly added rank may have an untrained object that rank 0, whose records it loads, did not have.
-                if holder in new or (is_new and not holder.is_trained):
+                if holder in new or holder.is_optional or (is_new and not holder.is_trained):
                     continue
                 raise Misfit(f"the snapshot lacks `{holder.name}`")
             # If an object now lives on another rank, this rank has None for it in a dict. That None must be kept.

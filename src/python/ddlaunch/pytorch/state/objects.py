@@ -19,8 +19,11 @@ _MAX_ENTRIES = 100
 def has_state(value: Any) -> bool:
     # Accelerate's loader wrapper has both methods even if the loader inside does not, so the inner loader is tested.
     # The lookup uses __dict__, because ddlaunch.Batches would forward `base_dataloader` to the loader that it wraps.
-    value = getattr(value, "__dict__", {}).get("base_dataloader", value)
-    has_methods = all(callable(getattr(value, name, None)) for name in ("state_dict", "load_state_dict"))
+    try:
+        value = getattr(value, "__dict__", {}).get("base_dataloader", value)
+        has_methods = all(callable(getattr(value, name, None)) for name in ("state_dict", "load_state_dict"))
+    except Exception:  # A class that looks up its attributes in a dict may raise KeyError.
+        return False
     return random_state.is_generator(value) or (has_methods and not isinstance(value, type))
 
 
@@ -59,6 +62,12 @@ class Stateful(Holder):
             return super().capture_before_training()
         except Exception:  # some objects have no state before their first use
             return {}
+
+    def follow(self, value: Any) -> bool:
+        # The position of a loader would not fit the loader that it has replaced.
+        fits = type(value) is type(self.value) and self.is_inspected
+        self.value = value if fits else self.value
+        return fits
 
     def load(self, entries: dict[str, Any]) -> None:
         self.value.load_state_dict(entries[""])
@@ -193,6 +202,18 @@ class NamedFields(Container):
 
     def _assign(self, members: Any) -> None:
         self.value.load_state_dict(members)
+
+
+class AssignedValues(NamedDict):
+    """Holds the values that the program has assigned in place of named tensors, arrays, containers and generators.
+
+    They are loaded as new objects. The objects that they have replaced keep their own holders, and their own values.
+    """
+
+    is_inspected, is_optional = False, True
+
+    def __init__(self) -> None:
+        super().__init__(".assigned", {}, {})
 
 
 def names_with_state(states: list[FlatState]) -> list[str]:

@@ -59,6 +59,16 @@ class Optimizer(Holder):
     def parameters(self) -> list[Any]:
         return list(parameters_of(self.value))
 
+    def follow(self, value: Any) -> bool:
+        def build_of(optimizer: Any) -> Any:
+            groups = getattr(optimizer, "param_groups", ())
+            return type(unwrapped(optimizer)), [[one.shape for one in group["params"]] for group in groups]
+
+        if type(self) is not Optimizer or build_of(value) != build_of(self.outermost):
+            return False
+        self.value, self.outermost = unwrapped(value), value
+        return True
+
     def capture(self) -> dict[str, Any]:
         self._name_parameters()
         return {**self._capture_state(), **self.loose}

@@ -1,4 +1,4 @@
-"""Passes a call of train() or fit() to its framework's adapter, or runs it without snapshots if it is unsupported."""
+"""Passes a call of train() or fit() to its framework's adapter, or declines it if snapshots do not support it."""
 from __future__ import annotations
 
 import contextlib

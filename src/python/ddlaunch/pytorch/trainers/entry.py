@@ -8,7 +8,9 @@ import os
 from collections.abc import Callable
 from typing import Any
 
-from ..._lines import warn_once
+from ..refusal import refuse_or_warn
+
+_REMEDY = "use another version, or leave out --snapshots"
 
 
 def run(framework: str, plain: Callable[..., Any], trainer: Any, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
@@ -18,7 +20,7 @@ def run(framework: str, plain: Callable[..., Any], trainer: Any, args: tuple[Any
     try:
         from . import dispatch
     except Exception as error:
-        warn_once(f"none are taken, because this version of PyTorch lacks what they need: {error!r}")
+        refuse_or_warn(f"this version of PyTorch lacks what snapshots need ({error!r})", _REMEDY)
         return plain(trainer, *args, **kwargs)
     return dispatch.run(framework, plain, trainer, args, kwargs, None)
 
@@ -31,7 +33,7 @@ def pretrain(module: Any, plain: Callable[[], Any]) -> Any:
     try:
         from . import megatron
     except Exception as error:
-        warn_once(f"none are taken, because this version of PyTorch or Megatron lacks what they need: {error!r}")
+        refuse_or_warn(f"this version of PyTorch or Megatron lacks what snapshots need ({error!r})", _REMEDY)
         return plain()
     return megatron.pretrain(module, plain)
 

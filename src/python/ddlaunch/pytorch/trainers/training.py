@@ -22,15 +22,18 @@ from typing import Any
 
 import torch
 
-from ..._collectives import all_reduce, broadcast
+from ..._collectives import all_gather, all_reduce, broadcast
 from ..._library import Error
 from ..._lines import some_names, warn, warn_once
 from ..._pieces import agree_on_fit
 from ..._report import do_not_retry
 from ..._snapshots import Snapshot
 from .. import check
+from ..attributes.holder import Attributes
+from ..attributes.owners import TrainerOwners
 from ..data import random_state
 from ..data.loader import Generators, Loader
+from ..refusal import refuse_or_warn
 from ..state import NamedState
 from ..state.flattening import FlatState
 from ..state.holder import Section, Unsupported
@@ -40,8 +43,6 @@ from ..state.tensors import get_modes, set_modes
 from ..stored_formats import OldSnapshot
 from ..training.optimizer_watch import OptimizerWatch
 from . import pretrained
-from .attributes import Attributes
-from .owners import Owners
 from .start import ARRIVAL_SECONDS, Call, Opening, job_size, own_rank
 
 
@@ -69,12 +70,12 @@ def agreed(reason: str | None) -> str | None:
 
 
 def decline(what: str, is_required: bool) -> None:
-    """Reports that snapshots do not support `what`. If they are required, it fails the job, and otherwise warns."""
+    """Reports that snapshots do not support `what`. It fails the job at its start, or if they are required."""
     if is_required:
         line = f"snapshots do not support {what}"
         do_not_retry(line)
         raise Error(line)
-    warn_once(f"this training runs without snapshots, which do not support {what}")
+    refuse_or_warn(f"snapshots do not support {what}", "change that, or leave out --snapshots")
 
 
 class TrainerSession:
@@ -157,8 +158,9 @@ class TrainerSession:
         if not unsupported:
             try:
                 if not earlier:
-                    found = Owners(owners, objects, self._saved.get("models"))
-                    self._attributes, self._side_models = Attributes(found), found.models
+                    found = TrainerOwners(owners, objects, self._saved.get("models"))
+                    self._attributes = Attributes(found, lambda names: all_gather(names, ARRIVAL_SECONDS))
+                    self._side_models = found.models
                 named = {**objects, **self._side_models, self._attributes.name: self._attributes}
                 self._state = NamedState(named, self._choose_checked, self.permits)
             except Exception as error:
@@ -191,8 +193,7 @@ class TrainerSession:
         return self._checked
 
     def give_up(self, reason: str) -> None:
-        """Lets the training go on without snapshots. It fails the job instead if they are required or one is loading.
-        """
+        """Lets the training go on without snapshots, unless decline() fails the job, as it does if one is loading."""
         decline(reason, self.is_required or self._snapshot is not None)
         self.is_active = False
         self.note(is_unsupported=True)  # This note makes a restart load only the checkpoint that the script asks for.
@@ -232,19 +233,17 @@ class TrainerSession:
         lost = self._set_attributes()
         if self.checkpoint and self.is_continued and not self.has_snapshot and self._side_models:
             warn(f"the trainer's checkpoint may not bring back {some_names(list(self._side_models))}")
-        losses = [f"the snapshot does not bring back {some_names(lost)}"] if lost else []
-        if large := self._attributes.too_large:
-            losses.append(f"the snapshot leaves out {some_names(large)} for being too large")
-        if self._differing:
-            losses.insert(0, f"frozen weights have other values than before ({some_names(self._differing)})")
         self._has_begun = True
         self._lifecycle.before_first_step()
         is_checked = self._snapshot and self._order.is_checked
         if is_checked:
             self.check.on_resume(self._saved)
-        if losses:
+        if self._differing:
+            report = self.check.lose if is_checked else warn_once
+            report(f"frozen weights have other values than before ({some_names(self._differing)})")
+        if lost:
             report = self.check.doubt if is_checked else warn_once
-            report(", and ".join(losses))
+            report(f"the snapshot does not bring back {some_names(lost)}")
         if not self.is_finished:  # A finished call keeps the snapshot, because end() loads it again.
             self._snapshot, self._converted, self._modes = None, None, []
 

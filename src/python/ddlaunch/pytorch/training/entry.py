@@ -30,8 +30,8 @@ class Training:
             training.step_done()
         training.finish()
 
-    Objects with state_dict(), tensors, arrays, generators, dicts and lists are loaded in place. Numbers, strings and
-    None cannot be, so the program reads and assigns them as attributes. The global random state is restored too.
+    Objects, tensors, arrays, generators, dicts and lists are loaded in place. Numbers, strings and None cannot be, so
+    the program reads and assigns them as attributes, as it may any named value. The random state is restored too.
 
     If the program has loaded its own checkpoint, pass that checkpoint's `step`; an older snapshot is then ignored. A
     restart normally recognizes the training by its arguments and files; if `identity` is given, it uses that name
@@ -49,8 +49,7 @@ class Training:
     - If step_done() is called for each micro-batch, it counts those, and snapshots wait for a step of any named
       optimiser.
     - If one optimiser accumulates while another makes steps, a snapshot waits until those gradients are used or set to
-      None. After 128 steps it is taken without them, with a warning. Gradients that FSDP has not yet reduced are not
-      seen.
+      None. After 128 steps it is taken with them. Gradients that FSDP has not yet reduced are not seen.
     - If the step is a replayed CUDA graph, all state is copied before step_done() returns.
     - If the program ends without finish(), the snapshots stay, and the same command resumes from them.
 
@@ -68,7 +67,7 @@ class Training:
         _check_arguments(place, frozen_weights, state)
         directory = os.fsdecode(directory)
         self._state = state
-        self._assignable = {name for name, value in state.items() if _is_immutable(value)}
+        self._immutable = {name for name, value in state.items() if _is_immutable(value)}
         self._step = unsigned("step", step or 0)
         self._resumed = self._finished = self._is_closed = False
         self._loop = None
@@ -82,7 +81,7 @@ class Training:
         from .session import Options
         if falls_back(needed_names.find_missing(needed_names.STATE, needed_names.LOADERS), [directory], "Training"):
             return
-        objects = {**state, **{name: Fields(state, name) for name in self._assignable}}
+        objects = {**state, **{name: Fields(state, name) for name in self._immutable}}
         options = Options(directory, identity, stall_budget, disk_interval, _free_name, place or Round._present)
         self._loop = NamedLoop(objects, frozen_weights, options)
         close = weakref.finalize(self, self._loop.close)
@@ -90,6 +89,7 @@ class Training:
             options.place._until_left.callback(close)
         if loaded := self._loop.start(None if step is None else self._step):
             self._step, self._resumed, self._finished = loaded.step, True, loaded.is_finished
+            state.update(self._loop.replacements())
 
     @property
     def step(self) -> int:
@@ -134,18 +134,17 @@ class Training:
         return self._state[name]
 
     def __setattr__(self, name: str, value: Any) -> None:
-        """Assigns a named number, string or None. Raises AttributeError for an assignment that snapshots would miss."""
+        """Assigns a named value. Raises AttributeError for another name, which snapshots would miss."""
         if name.startswith("_"):
             super().__setattr__(name, value)
-        elif name in self._assignable:
-            self._state[name] = value
         elif hasattr(Training, name):
             raise AttributeError(f"`{name}` cannot be assigned; step_done() counts, from Training(..., step=N) on")
         elif name not in self._state:
             raise AttributeError(f"no snapshot would hold `{name}`; name it first, as in Training(..., {name}=0)")
         elif value is not self._state[name]:
-            raise AttributeError(f"`{name}` is loaded in place, so change it in place; to replace a value as a whole, "
-                                 f"begin with Training(..., {name}=None)")
+            self._state[name] = value
+            if self._loop and name not in self._immutable:
+                self._loop.on_assigned(name, value)
 
 
 def _check_arguments(place: Any, frozen_weights: str, state: dict[str, Any]) -> None:

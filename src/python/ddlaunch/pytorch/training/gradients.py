@@ -1,4 +1,4 @@
-"""Detects accumulated gradients that no optimizer step has used yet. A snapshot would lose them.
+"""Detects accumulated gradients that no optimizer step has used yet. A snapshot waits for them, or saves them.
 
 They exist between two steps if one optimizer accumulates while another one, on this or another rank, makes steps.
 """
@@ -9,7 +9,6 @@ import itertools
 import weakref
 from typing import Any
 
-from ..._lines import warn_once
 from ..state import NamedState
 from ..state.optimizer import parameters_of, unwrapped
 from ..state.tensors import is_dtensor, local_of
@@ -70,24 +69,43 @@ class PendingGradients:
 
     If optimizers take turns, as in a GAN, one of them may always have gradients. So if the program discards an
     optimizer's accumulated gradients anyway, a snapshot waits for only one update of that optimizer. No snapshot waits
-    for more than MAX_WAIT steps.
+    for more than MAX_WAIT steps: it then holds the gradients.
     """
 
     def __init__(self, optimizers: list[Any], state: NamedState) -> None:
         self._watched: list[_Gradients] = []
         # Whether a wait has reached MAX_WAIT. Snapshots then stop waiting, until one finds no pending gradients.
         self._has_given_up = False
-        for optimizer in optimizers:
-            # An optimizer wrapper that has not called Optimizer.__init__() cannot register hooks.
-            with contextlib.suppress(AttributeError):
-                self._watched.append(_Gradients(optimizer, is_alone=len(optimizers) == 1))
-        self._of_copies = [one for one in self._watched if state.trains_copies(one.optimizer)]
+        self.watch(optimizers, state)
         # A hash of the steps in which an optimizer of a DDP model made no update. The ranks compare their hashes.
         self.skips = 0
         parameters = (one for optimizer in optimizers for one in parameters_of(optimizer))
         # DeepSpeed and FSDP accumulate gradients in their own tensors, so `.grad` does not show them.
         self._are_hidden = bool(state.engines) or any(map(is_dtensor, parameters))
         self._step, self._has_stepped = 0, False
+
+    def watch(self, optimizers: list[Any], state: NamedState) -> None:
+        """Tracks these optimizers in place of any earlier ones."""
+        self.close()
+        for optimizer in optimizers:
+            # An optimizer wrapper that has not called Optimizer.__init__() cannot register hooks.
+            with contextlib.suppress(AttributeError):
+                self._watched.append(_Gradients(optimizer, is_alone=len(optimizers) == 1))
+        self._of_copies = [one for one in self._watched if state.trains_copies(one.optimizer)]
+
+    @property
+    def are_lost(self) -> bool:
+        """Whether a snapshot at this step lacks gradients, because FSDP or DeepSpeed keeps them to itself."""
+        return self._has_given_up and self._are_hidden and not self._has_stepped
+
+    def capture(self) -> list[list[Any]]:
+        """Returns each optimizer's gradients if a snapshot has not waited for their use, and otherwise nothing."""
+        return [[one.grad for one in parameters_of(each.optimizer)] for each in self._watched if self._has_given_up]
+
+    def restore(self, saved: list[list[Any]]) -> None:
+        for watched, gradients in zip(self._watched, saved):  # noqa: B905 (strict needs Python 3.10)
+            for parameter, gradient in zip(parameters_of(watched.optimizer), gradients):  # noqa: B905
+                parameter.grad = gradient if gradient is None else gradient.to(parameter.device)
 
     def on_step_done(self, step: int, has_stepped: bool) -> None:
         """Records the end of a step. `has_stepped` says whether any optimizer or engine of this rank made an update."""
@@ -108,10 +126,7 @@ class PendingGradients:
         if not (self._are_hidden and not self._has_stepped) and not any(one.are_pending(updated) for one in awaited):
             self._has_given_up = False
             return False
-        if waited >= MAX_WAIT:
-            self._has_given_up = True
-            warn_once(f"for {MAX_WAIT} steps, some optimiser always had unused gradients; snapshots go on without "
-                      "them, so a resume is exact only if the program zeroes them before their use")
+        self._has_given_up |= waited >= MAX_WAIT
         return not self._has_given_up
 
     def close(self) -> None:

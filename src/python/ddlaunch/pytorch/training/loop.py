@@ -13,8 +13,12 @@ from ..._elastic import Round
 from ..._library import Error
 from ..._lines import say, warn, warn_once
 from ..._snapshots import Fact, is_debugging
+from ..attributes.named import NamedObject, with_plain_objects
+from ..data import random_state
 from ..refusal import refuse
 from ..state import NamedState, Unsupported
+from ..state.discovery import needs_a_holder
+from ..state.objects import AssignedValues
 from .loaders import Loaders
 from .session import Options, Resume, Session
 from .timing import Timing
@@ -38,12 +42,18 @@ class NamedLoop:
     _finished_step = 0
 
     def __init__(self, objects: dict[str, Any], frozen_weights: str, options: Options) -> None:
+        self._assigned = AssignedValues()
         try:
-            state = NamedState(objects, frozen_weights)
+            members = with_plain_objects(objects)
+            state = NamedState({**members, self._assigned.name: self._assigned}, frozen_weights)
         except Unsupported as error:
             refuse("Training", str(error))
+        self._objects = objects
+        self._plain = {name: one for name, one in members.items() if name in objects and isinstance(one, NamedObject)}
         self._session = Session(state, objects, options)
-        self._loaders = Loaders(objects, state, self._session.check)
+        # The loaders, and a batch that the loop has fetched ahead, may also be in a plain object or have been assigned.
+        inner = {name: one for name, one in members.items() if name not in objects}
+        self._loaders = Loaders({**objects, **inner, ".assigned": self._assigned.value}, state, self._session.check)
         self._timing = Timing(self._session, self._loaders)
         self._options, self._pid = options, os.getpid()
         self._last_taken = -1  # The step number in the name of the last snapshot that this process has taken, or -1.
@@ -85,6 +95,30 @@ class NamedLoop:
         session.optimizer_watch.poll()
         return Position(start.values["step"], self._is_finished) if start else None
 
+    def replacements(self) -> dict[str, Any]:
+        """Returns the values that take the place of named ones. After a load, those may be new objects."""
+        return {**{name: one.root[name] for name, one in self._plain.items()}, **self._assigned.value}
+
+    def on_assigned(self, name: str, value: Any) -> None:
+        """Makes snapshots hold `value` under `name`, which was first given an object that is loaded in place."""
+        if self._is_closed:
+            return
+        session, first = self._session, self._objects[name]
+        if name in self._plain:
+            self._plain[name].root[name] = value
+        elif needs_a_holder(first) and needs_a_holder(value) and not random_state.is_generator(value):
+            self._assigned.value.pop(name, None)
+            if not session.state.follow(name, value):
+                session.unnamed.report(f"`training.{name}` is now built differently than at the start",
+                                       "make a new Training for each stage")
+            elif session.state.optimizers != session.optimizer_watch.optimizers:
+                session.optimizer_watch.watch(session.state.optimizers)
+                self._timing.gradients.watch(session.optimizer_watch.optimizers, session.state)
+        elif value is first:
+            self._assigned.value.pop(name, None)
+        else:
+            self._assigned.value[name] = value
+
     def on_step_done(self, step: int) -> None:
         self._check_that_a_step_fits()
         session = self._session
@@ -120,7 +154,7 @@ class NamedLoop:
         self._session.detach()
         self._session.snapshots.close()
         # Drop the references to the program's state, so that the program can free its model.
-        del self._session, self._loaders, self._timing
+        del self._session, self._loaders, self._timing, self._objects, self._plain, self._assigned
         if self._is_finished or isinstance(self._options.place, Round):
             atexit.unregister(self._say_that_snapshots_stay)
 
@@ -132,6 +166,9 @@ class NamedLoop:
     def _load(self, start: Resume, is_elastic: bool) -> None:
         self._loaded_step = start.snapshot.step
         self._session.load(start)
+        plain = [one for one in self._session.state.holders if isinstance(one, NamedObject)]
+        others = [*self._assigned.value.values(), *(one for holder in plain for one in holder.saved_members())]
+        self._session.state.generators += filter(random_state.is_generator, others)
         self._loaders.on_loaded(start.old_loop.restorers if start.old_loop else ())
         # Restore how the ends of steps were detected. The resume check needs the repeated steps to end at the same
         # calls as before, even if the first iterations make no optimizer update.
@@ -142,6 +179,7 @@ class NamedLoop:
         if is_elastic:  # A process that has survived the restart still has the gradients of the interrupted step.
             for model in self._session.state.models:
                 model.zero_grad()
+        self._timing.gradients.restore(start.values.get("gradients", []))
 
     def _report_own_checkpoint(self, first_step: int) -> None:
         """Prints one line after the first step, if the program has resumed from its own checkpoint and not a snapshot.
@@ -179,7 +217,11 @@ class NamedLoop:
         self._last_taken = label
         watch = self._session.optimizer_watch
         values = {"step": step, "is_finished": self._is_finished, "sees_steps": watch.sees_steps,
-                  "stride": self._timing.stride, "copies_differ": self._session.state.do_copies_differ}
+                  "stride": self._timing.stride, "copies_differ": self._session.state.do_copies_differ,
+                  "gradients": self._timing.gradients.capture()}
+        if self._timing.gradients.are_lost:
+            self._session.unnamed.report("a rank's sharded optimiser has accumulated gradients for too long",
+                                         "let all ranks update in the same step now and then")
         self._timing.on_snapshot(step)
         self._session.take(label, values, expects_step, lambda: {"optimizer_steps": watch.steps_made()})
 

@@ -22,6 +22,7 @@ import torch.fx
 
 from ..data.instances import instances_of
 from ..state.tensors import as_plain, has_own_memory, local_of, span_of
+from . import certainty
 
 # The samples are compared when this many steps have passed since the last search for modules.
 _STEPS_TO_COMPARE = (1, 2, 4, 8, 16)
@@ -42,6 +43,9 @@ class _Sample:
     values: bytes = b""
     # Whether the tensor has changed, but only to the values that a named model had at the same time.
     is_copy: bool = False
+    earlier: bytes = b""  # The values of the sample before this one.
+    version: int = 0  # The tensor's version counter when it was sampled.
+    writes: int = 0  # How far that counter has advanced since the sample before.
 
     def tensor(self) -> Any:
         return getattr(self.layer(), self.key, None)
@@ -58,13 +62,32 @@ class _Sample:
         """
         # The layer may have been freed, or its tensor may be an uninitialized lazy parameter.
         with contextlib.suppress(Exception):
-            tensor = local_of(self.tensor())
+            whole = self.tensor()
+            tensor = local_of(whole)
             if values := _values_of(tensor, tensor.dtype):
                 form = (tensor.dtype, tensor.shape, tensor.stride())
                 has_changed = form == self.form and (self.is_copy or values != self.values)
-                self.form, self.values = form, values
+                self.form, self.earlier, self.values = form, self.values, values
+                version = 0 if whole.is_inference() else whole._version
+                self.writes, self.version = version - self.version, version
                 return has_changed
         return False
+
+    def builds_on_itself(self, named: set[bytes]) -> bool:
+        """Returns whether the last change has certainly started from the weight's own values, as a training's does.
+
+        `named` has samples of the named models. Buffers never count, since a teacher's statistics may have no effect.
+        """
+        weight = self.tensor()
+        if not isinstance(weight, torch.nn.Parameter) or not weight.is_floating_point():
+            return False
+        alike = [one for one in named if len(one) == len(self.values)]
+        old, new, *others = (torch.frombuffer(bytearray(one), dtype=self.form[0]).double()
+                             for one in (self.earlier, self.values, *alike))
+        # A weight that is reset before its update is written to twice.
+        is_updated_once = weight.requires_grad and self.writes == 1
+        return certainty.is_average(old, new, others) or (
+            is_updated_once and certainty.is_trained_apart(old, new, others))
 
 
 class ModuleWatch:
@@ -83,8 +106,8 @@ class ModuleWatch:
         self._references = -1
         self._searches = self._searched_step = 0
 
-    def after_step(self, step: int) -> list[Any]:
-        """Returns the unsaved modules that have been found changed. `step` is 1 after this process's first step.
+    def after_step(self, step: int) -> list[tuple[Any, bool]]:
+        """Returns what find_changed() does, if a comparison is due. `step` is 1 after this process's first step.
 
         It searches for modules again if the reference counts of the module classes have grown: each instance refers to
         its class, so that reveals a new copy of a model. A search takes up to a tenth of a second, so only one more
@@ -101,8 +124,11 @@ class ModuleWatch:
             self._references = self._count_references()
         return changed
 
-    def find_changed(self) -> list[Any]:
-        """Returns the outermost module for each unnamed tensor that has changed since the last comparison."""
+    def find_changed(self) -> list[tuple[Any, bool]]:
+        """Returns the outermost module for each unnamed tensor that has changed since the last comparison.
+
+        Each comes with whether it certainly carries state from step to step.
+        """
         changed = [one for one in self._samples if one.renew()]
         named = self._named_values({one.form[:2] for one in changed}) if changed else set()
         for one in changed:
@@ -118,7 +144,8 @@ class ModuleWatch:
         self._samples = [one for one in self._samples if settled.isdisjoint((id(one), id(one.outermost)))]
         modules = {id(one.module()): one.module() for one in lost}
         self._reported.update(modules)
-        return list(modules.values())
+        certain = {id(one.module()) for one in lost if one.builds_on_itself(named)}
+        return [(module, key in certain) for key, module in modules.items()]
 
     def _named_values(self, forms: set[tuple[Any, Any]]) -> set[bytes]:
         """Returns samples of the named models' tensors, for each (dtype, shape) in `forms` whose shape they have."""

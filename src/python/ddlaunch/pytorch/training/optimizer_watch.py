@@ -30,14 +30,9 @@ class OptimizerWatch:
     """Calls `after_step` after each step of a DeepSpeed engine, and of an optimizer that runs as plain Python code."""
 
     def __init__(self, optimizers: list[Any], engines: list[Any], after_step: Callable[[], None]) -> None:
-        of_engines = {id(engine.optimizer) for engine in engines}
-        self.optimizers = [one for one in optimizers if id(one) not in of_engines]
         self._engines, self._after_step = engines, after_step
-        self._hooks = []
-        for optimizer in self.optimizers:
-            # An optimizer wrapper that has not called Optimizer.__init__() cannot register hooks.
-            with contextlib.suppress(AttributeError):
-                self._hooks.append(unwrapped(optimizer, "optimizer").register_step_post_hook(self._on_step))
+        self._hooks: list[Any] = []
+        self.watch(optimizers)
         # Patch the engine's method: DeepSpeed has no step hook, and calls its inner optimizer once per parameter group.
         for engine in engines:
             engine._take_model_step = functools.partial(self._step_engine, engine._take_model_step)
@@ -56,6 +51,17 @@ class OptimizerWatch:
         """Whether the hooks can be expected to see the next step, which they cannot in a replayed CUDA graph."""
         return bool(self._engines) or (self.has_ever_stepped and not self._may_be_replayed)
 
+    def watch(self, optimizers: list[Any]) -> None:
+        """Hooks these optimizers in place of any earlier ones."""
+        while self._hooks:
+            self._hooks.pop().remove()
+        of_engines = {id(engine.optimizer) for engine in self._engines}
+        self.optimizers = [one for one in optimizers if id(one) not in of_engines]
+        for optimizer in self.optimizers:
+            # An optimizer wrapper that has not called Optimizer.__init__() cannot register hooks.
+            with contextlib.suppress(AttributeError):
+                self._hooks.append(unwrapped(optimizer, "optimizer").register_step_post_hook(self._on_step))
+
     def steps_made(self) -> int:
         """Returns the step count of the first DeepSpeed engine, or else of the first optimizer, or else 0."""
         if self._engines:
@@ -73,8 +79,7 @@ class OptimizerWatch:
         return not (self._hooks and self._may_have_accumulated())
 
     def close(self) -> None:
-        while self._hooks:
-            self._hooks.pop().remove()
+        self.watch([])
         for engine in self._engines:
             vars(engine).pop("_take_model_step", None)
 

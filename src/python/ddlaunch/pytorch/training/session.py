@@ -71,6 +71,7 @@ class Session:
                                        disk_interval=options.disk_interval,
                                        any_world_size=state.fixed_size_cause is None)
         self._free_name = options.free_name
+        self._rates = configured_rates(state.optimizers)  # The loop may assign other optimizers later.
         self._old_loops = LoopSearch(self.snapshots, options.directory, options.identity, state, objects)
         self._seeding = Seeding(random_state.global_generators(state.device), self.rank)
         self.lifecycle = Lifecycle(self.snapshots)
@@ -113,11 +114,11 @@ class Session:
             if not found.old_loop or found.old_loop.can_be_checked():
                 self.check.on_resume(found.values)
             for clause in found.values.get("unnamed", ()):
-                self.check.doubt(clause)
+                (self.check.lose if clause in found.values.get("lost", ()) else self.check.doubt)(clause)
             # Changed learning rates are reported only at the same world size, since a script may scale its rate with
             # the size.
             if found.snapshot.world_size == self.world_size:
-                warn_of_overruled_rates(found.values.get("rates"), configured_rates(self.state.optimizers))
+                warn_of_overruled_rates(found.values.get("rates"), self._rates)
         if found and self._order.loads and found.snapshot.world_size < self.world_size:
             self._seeding.compare()
         return self._order
@@ -153,7 +154,8 @@ class Session:
             self.check.delay_stop()
         self.unnamed.note_changes()
         own = {**values, "random": random_state.capture(self.state.device),
-               "rates": configured_rates(self.state.optimizers), "unnamed": self.unnamed.doubts}
+               "rates": self._rates, "unnamed": self.unnamed.doubts,
+               "lost": self.unnamed.losses}
         read = copying(self.state.device)(read_from_device)
         self.state.take(step, own=lambda: {**own, **read()}, at_once=not expects_step,
                         on_captured=self.check.on_snapshot)

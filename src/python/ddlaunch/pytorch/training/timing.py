@@ -60,7 +60,7 @@ class Timing:
 
     def __init__(self, session: Session, loaders: Loaders) -> None:
         self._session, self._loaders, self._watch = session, loaders, session.optimizer_watch
-        self._gradients = PendingGradients(self._watch.optimizers, session.state)
+        self.gradients = PendingGradients(self._watch.optimizers, session.state)
         # The number of step_done() calls per optimizer update, as the ranks have agreed. It is 0 if that is irregular.
         self.stride = 0
         self._origin = 0  # The step of the last snapshot, from which strides are counted.
@@ -111,11 +111,11 @@ class Timing:
             pass
 
     def close(self) -> None:
-        self._gradients.close()
+        self.gradients.close()
 
     def _note_updates(self, step: int) -> bool:
         has_stepped = self._watch.poll()
-        self._gradients.on_step_done(step, has_stepped)
+        self.gradients.on_step_done(step, has_stepped)
         self.idle_calls += 1
         if has_stepped:
             self._gaps.append(self.idle_calls)
@@ -128,7 +128,7 @@ class Timing:
     def _agrees(self, step: int, has_stepped: bool) -> bool:
         """Votes on whether the snapshot that is due is taken at this call."""
         own = self._activity(has_stepped)
-        own.has_gradients = self._gradients.put_off(self._due_since or 0, self._waited)
+        own.has_gradients = self.gradients.put_off(self._due_since or 0, self._waited)
         own.is_at_last_batch = self._loaders.is_at_last_batch()
         if self._watch.sees_steps:
             stride = self._gaps[0] if len(set(self._gaps)) == 1 else 0
@@ -148,7 +148,7 @@ class Timing:
         A vote also shows whether the ranks have skipped different updates of a DDP model. If so, their replicas are no
         longer equal, and are saved separately from then on.
         """
-        own.skips, own.negated_skips = self._gradients.skips, -self._gradients.skips
+        own.skips, own.negated_skips = self.gradients.skips, -self.gradients.skips
         outcome = _Vote(*all_reduce(list(vars(own).values()), "max", ARRIVAL_SECONDS))
         if outcome.skips != -outcome.negated_skips:
             self._session.state.keep_copies_apart()

@@ -1,4 +1,4 @@
-"""Finds the modules, optimizers, schedulers and loss scalers that a loop uses but has not passed to its Training.
+"""Finds the modules, optimizers, schedulers, loss scalers and generators that a loop uses but has not named.
 
 These "unnamed" objects are missing from snapshots. They are found through the garbage collector after the first step,
 since a global optimizer hook would make compiled steps recompile. An object is reported if it changes in a later step.
@@ -6,12 +6,11 @@ That shows that it carries state between steps, unlike an object that each step 
 """
 from __future__ import annotations
 
+import collections
 import contextlib
 import inspect
 import itertools
 import os
-import sys
-import traceback
 import weakref
 from collections.abc import Iterable
 from typing import Any
@@ -20,16 +19,19 @@ import torch
 from torch.optim import Optimizer, lr_scheduler
 
 from ..._library import Error
-from ..._lines import warn_once
 from ..._world import World
+from ..attributes.named import NamedObject
 from ..check import ResumeCheck
 from ..data.instances import instances_of
 from ..fields import Fields
+from ..refusal import refuse_or_warn
 from ..state import NamedState
 from ..state.copy_errors import warn_on_this_rank
 from ..state.discovery import core_of
 from ..state.live import values_in
 from ..state.model import wrappers_of
+from . import certainty
+from .generator_watch import GeneratorWatch, variables_of_frames
 from .module_watch import ModuleWatch
 
 _BASE_SCHEDULER = getattr(lr_scheduler, "LRScheduler", None) or lr_scheduler._LRScheduler
@@ -37,6 +39,7 @@ _BASE_SCHEDULER = getattr(lr_scheduler, "LRScheduler", None) or lr_scheduler._LR
 _SCHEDULERS = (_BASE_SCHEDULER, lr_scheduler.ReduceLROnPlateau)
 _SCALER = getattr(torch.amp, "GradScaler", None) or torch.cuda.amp.GradScaler
 _KINDS = {"module": torch.nn.Module, "optimiser": Optimizer, "scheduler": _SCHEDULERS, "loss scaler": _SCALER}
+_REMEDY = "pass it along with the model"
 _STORE_TIMEOUT_S = 2
 # Optimizers, schedulers and scalers are checked after each of this many first steps, and later only at snapshots.
 _EARLY_STEPS = 16
@@ -46,19 +49,24 @@ _MAX_OBJECTS = 1 << 15
 
 
 class UnnamedObjects:
-    """Warns once about each stateful object that snapshots lack, and tells the resume check if it has changed.
+    """Reports each stateful object that snapshots lack, and tells the resume check if it has changed.
 
-    `doubts` has one message for each changed object. Snapshots store these messages, since the object may not change
-    during the few steps that the resume check repeats.
+    `doubts` has one message for each changed object, and `losses` has those of them whose state is certainly lost.
+    Snapshots store these messages, since the object may not change during the few steps that the resume check repeats.
+    A certain loss ends the job if it shows in the launch's first steps.
     """
 
     def __init__(self, state: NamedState, check: ResumeCheck) -> None:
         self.doubts: list[str] = []
+        self.losses: list[str] = []
         self._state, self._check, self._steps = state, check, 0
         self._held_ids: set[int] = set()
         # Each unsaved object that has not changed yet, with the result of _mark_of() from when it was found.
         self._first_marks: list[tuple[weakref.ref[Any], Any]] = []
+        # The state tensors that those optimizers had then, by id. A new tensor may get the id of one that is gone.
+        self._first_tensors: weakref.WeakValueDictionary[int, Any] = weakref.WeakValueDictionary()
         self._modules = ModuleWatch(state.models, lambda: _held_by(state))
+        self._generators = GeneratorWatch(lambda: _held_by(state))
 
     def between_steps(self) -> None:
         """Looks for unsaved objects and for changes in them. Call this before the first step, and after each step."""
@@ -67,33 +75,59 @@ class UnnamedObjects:
                 self._search()
         elif self._steps <= _EARLY_STEPS:
             self._compare_marks()
-        for module in self._modules.after_step(self._steps):
-            self._report(module)
+        self._report_all(self._modules.after_step(self._steps), self._generators.after_step(self._steps))
         self._steps += 1
 
     def note_changes(self) -> None:
         """Reports the unsaved objects that have changed. Call this before a snapshot. It may wait for the GPU."""
         self._compare_marks()
-        for module in self._modules.find_changed():
-            self._report(module)
+        self._report_all(self._modules.find_changed(), self._generators.find_changed())
+
+    def report(self, clause: str, remedy: str, is_certain: bool = False) -> None:
+        """Reports once that a resume loses the state of the object that `clause` speaks of."""
+        if clause not in self.doubts:
+            self.doubts.append(clause)
+            self.losses += [clause] if is_certain else []
+            self._check.doubt(clause)
+            _tell(clause, remedy, is_certain)
+
+    def _report_all(self, modules: list[tuple[Any, bool]], generators: list[str]) -> None:
+        for module, is_certain in modules:
+            self._report_object(module, is_certain)
+        for path in generators:
+            self.report(f"the generator `{path}` is not named", _REMEDY)
+
+    def _report_object(self, one: Any, is_certain: bool) -> None:
+        path = _path_of(one)
+        variable = path.rpartition(".")[2]
+        is_certain = is_certain and not (path and certainty.is_handled_by_program(variable))
+        if isinstance(one, _SCHEDULERS):
+            is_certain = is_certain and bool(path) and certainty.depends_on_its_count(one, variable)
+        may_be_copy = isinstance(one, torch.nn.Module) and not is_certain
+        other_remedy = ", or make it anew for each use if it is only a scratch copy" if may_be_copy else ""
+        self.report(_clause_for(one), _REMEDY + other_remedy, is_certain)
 
     def _compare_marks(self) -> None:
-        unchanged = []
-        for reference, mark in self._first_marks:
+        marks, self._first_marks = self._first_marks, []
+        for reference, mark in marks:
             if (one := reference()) is None:
                 continue
             if self._mark_of(one) == mark:
-                unchanged.append((reference, mark))
+                self._first_marks.append((reference, mark))
             else:
-                self._report(one)
-        self._first_marks = unchanged
+                self._report_object(one, self._has_built_on(one, mark))
 
-    def _report(self, one: Any) -> None:
-        if (clause := _clause_for(one)) not in self.doubts:
-            self.doubts.append(clause)
-            self._check.doubt(clause)
-            is_module = isinstance(one, torch.nn.Module)
-            _warn_of(clause, ", or make it anew for each use if it is only a scratch copy" if is_module else "")
+    def _has_built_on(self, one: Any, mark: Any) -> bool:
+        """Returns whether an object has gone on from the state that `mark` describes, rather than begun anew."""
+        if isinstance(one, _SCHEDULERS):
+            return bool(mark) and getattr(one, "last_epoch", 0) > mark[0]
+        if not isinstance(one, Optimizer) or not mark:
+            return False
+        versions, held = dict(mark[0]), _held_by(self._state)
+        tensors = [value for key, value in self._first_tensors.items() if key in versions and key not in held]
+        # An update writes to a tensor once or twice. More writes may mean that the program zeroes it in each step.
+        writes = [value._version - versions[id(value)] for value in tensors]
+        return 0 < max(writes, default=0) <= 2
 
     def _search(self) -> None:
         found = [one for one in instances_of(Optimizer, _SCALER, *_SCHEDULERS) if core_of(one) is one]
@@ -103,6 +137,9 @@ class UnnamedObjects:
         child_ids = {id(child) for one in found for child in vars(one).get("_schedulers", ())}
         found = [one for one in found if id(one) not in child_ids]
         self._first_marks = [(weakref.ref(one), self._mark_of(one)) for one in found if id(one) not in self._held_ids]
+        for optimizer in (one for one in found if isinstance(one, Optimizer) and id(one) not in self._held_ids):
+            values = [one for state in optimizer.state.values() if isinstance(state, dict) for one in state.values()]
+            self._first_tensors.update({id(value): value for value in values if isinstance(value, torch.Tensor)})
         self._warn_of_waiting([one for one in found if isinstance(one, _SCHEDULERS)])
 
     def _warn_of_waiting(self, schedulers: list[Any]) -> None:
@@ -116,7 +153,7 @@ class UnnamedObjects:
         for optimizer_id, (scheduler, *others) in by_optimizer.items():
             is_only_one = optimizer_id in self._held_ids and not others
             if is_only_one and id(scheduler) not in self._held_ids and getattr(scheduler, "last_epoch", 0) == 0:
-                _warn_of(_clause_for(scheduler))
+                _tell(_clause_for(scheduler), _REMEDY, is_certain=False)
 
     def _mark_of(self, one: Any) -> Any:
         """Returns a value that changes whenever the object's unsaved state does. It reads no tensor's data."""
@@ -145,36 +182,39 @@ class UnnamedObjects:
 
 def _clause_for(one: Any) -> str:
     kind = next(name for name, classes in _KINDS.items() if issubclass(type(one), classes))
-    return f"the {kind} {_name_of(one)} is not named"
+    name = f"`{path}`" if (path := _path_of(one)) else type(wrappers_of(one)[-1]).__name__
+    return f"the {kind} {name} is not named"
 
 
-def _name_of(one: Any) -> str:
-    """Returns the shortest path from a variable of the program, such as `average.model`, or else the class's name."""
+def _path_of(one: Any) -> str:
+    """Returns the shortest path from a variable of the program, such as "average.model", or "" if it finds none."""
     wrappers = wrappers_of(one)
     with contextlib.suppress(Exception):  # Inspecting the program's objects may raise any exception.
-        for frame, _ in traceback.walk_stack(sys._getframe()):
-            is_ours = frame.f_globals.get("__name__", "").startswith("ddlaunch.")
-            for path, value in () if is_ours else values_in("", {**frame.f_globals, **frame.f_locals}):
+        for variables in variables_of_frames():
+            for path, value in values_in("", variables):
                 if any(value is wrapper for wrapper in wrappers):
-                    return f"`{path[1:]}`"
-    return type(wrappers[-1]).__name__
+                    return path[1:]
+    return ""
 
 
-def _warn_of(clause: str, other_remedy: str = "") -> None:
-    """Warns of an unsaved object. The first rank to find the object prints the line, since rank 0 may not have it."""
-    line = f"{clause}, so a resume loses its state; pass it along with the model{other_remedy}"
+def _tell(clause: str, remedy: str, is_certain: bool) -> None:
+    """Tells the user of an unsaved object. The first rank to find the object does so, since rank 0 may not have it."""
     if os.environ.get("WORLD_SIZE", "1") != "1":
         with contextlib.suppress(Error):
             store = World.from_environment().connect_store(_STORE_TIMEOUT_S)
-            if store.add(f"ddlaunch/unnamed/{clause}", 1, _STORE_TIMEOUT_S) == 1:
-                warn_on_this_rank(line)
-            return
-    warn_once(line)
+            if store.add(f"ddlaunch/unnamed/{is_certain}/{clause}", 1, _STORE_TIMEOUT_S) > 1:
+                return
+    what = f"{clause}, so a resume loses its state"
+    if is_certain:
+        refuse_or_warn(what, remedy, on_any_rank=True)
+    else:
+        warn_on_this_rank(f"{what}; {remedy}")
 
 
 def _held_by(state: NamedState) -> dict[int, Any]:
     """Returns the named objects and all that their state may contain, by id."""
     named = [core_of(holder.value) for holder in state.holders]
+    named += [one for holder in state.holders if isinstance(holder, NamedObject) for one in holder.saved_members()]
     named += [part for engine in state.engines for part in (engine.optimizer, engine.lr_scheduler)]
     groups = [group for optimizer in state.optimizers for group in getattr(optimizer, "param_groups", ())]
     return {**_objects_inside(named), **{id(one): one for group in groups for one in group["params"]}}
@@ -201,7 +241,7 @@ def _objects_in(value: Any) -> Iterable[Any]:
     """
     if isinstance(value, Fields):
         return value.state_dict().values()
-    if isinstance(value, (dict, list, tuple)):
+    if isinstance(value, (dict, list, tuple, collections.deque)):
         return value.values() if isinstance(value, dict) else value
     if isinstance(value, type) or inspect.ismodule(value):
         return ()

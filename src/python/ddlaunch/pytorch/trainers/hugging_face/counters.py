@@ -1,6 +1,7 @@
 """Saves and restores Trainer's small state: counters, logs, scheduler, scaler, callbacks and validation loaders."""
 from __future__ import annotations
 
+import contextlib
 import copy
 import os
 from typing import Any
@@ -10,6 +11,7 @@ from transformers.trainer_callback import ExportableState
 
 from ...data import random_state
 from ...data.persistent import PersistentWorkers
+from ...state.objects import has_state
 from ...state.permits import Permits
 from ..history import History
 from .checkpoints import STATE_FILE
@@ -30,6 +32,7 @@ def capture(trainer: Any, history: History) -> dict[str, Any]:
             "sums": {name: getattr(trainer, name) for name in _SUMS if hasattr(trainer, name)},
             "scheduler": trainer.lr_scheduler.state_dict(), "scaler": scaler and scaler.state_dict(),
             "callbacks": {name: [one.state() for one in same] for name, same in _stateful_callbacks(trainer).items()},
+            "own_states": {name: one.state_dict() for name, one in _callbacks_with_state_dict(trainer).items()},
             "config": {name: one for name, one in _config_of(trainer).items() if isinstance(one, str)},
             "validation": {key: PersistentWorkers(loader).state_dict() for key, loader in loaders.items()}}
 
@@ -42,6 +45,9 @@ def permits_of(trainer: Any) -> Permits:
     """Returns what the trainer's snapshots may hold. A scheduler that the program has made may have functions in it."""
     scheduler = getattr(trainer.lr_scheduler, "__dict__", {})
     samples = [one for name, one in scheduler.items() if name not in ("optimizer", "lr_lambdas")]
+    for callback in _callbacks_with_state_dict(trainer).values():
+        with contextlib.suppress(Exception):  # A callback may have no state before the training begins.
+            samples.append(callback.state_dict())
     return Permits.of_program([trainer, trainer.model, *trainer.callback_handler.callbacks], samples)
 
 
@@ -87,6 +93,13 @@ def restore_callbacks(trainer: Any, states: dict[str, Any]) -> None:
                 setattr(callback, attribute, copy.deepcopy(value))
 
 
+def load_own_states(trainer: Any, kept: dict[str, Any]) -> None:
+    """Passes each callback that has a state_dict() a copy of its saved state, which may be loaded a second time."""
+    for name, callback in _callbacks_with_state_dict(trainer).items():
+        if name in kept.get("own_states", {}):
+            callback.load_state_dict(copy.deepcopy(kept["own_states"][name]))
+
+
 def start_validation_workers(trainer: Any, kept: dict[str, Any]) -> None:
     """Starts the persistent workers of the evaluation loaders, if they were running when the snapshot was taken.
 
@@ -102,6 +115,17 @@ def start_validation_workers(trainer: Any, kept: dict[str, Any]) -> None:
 def _config_of(trainer: Any) -> dict[str, Any]:
     config = getattr(trainer.model, "config", None)
     return vars(config) if isinstance(config, transformers.PretrainedConfig) else {}
+
+
+def _callbacks_with_state_dict(trainer: Any) -> dict[str, Any]:
+    """Returns the callbacks that have state_dict() and load_state_dict(), by their class and their place within it."""
+    found: dict[str, Any] = {}
+    for callback in filter(has_state, trainer.callback_handler.callbacks):
+        name = type(callback).__name__
+        while name in found:
+            name += "'"
+        found[name] = callback
+    return found
 
 
 def _stateful_callbacks(trainer: Any) -> dict[str, list[Any]]:

@@ -7,6 +7,7 @@ from typing import Any
 
 from ...._collectives import broadcast
 from ...._lines import warn
+from ...refusal import is_inexact_allowed, refuse
 from ..start import ARRIVAL_SECONDS
 from .checkpoints import time_of
 
@@ -53,14 +54,17 @@ class Outcome:
     def load_best_model(self, plain: Callable[[], None]) -> None:
         """Wraps Trainer._load_best_model() if other trainings have used the output folder. All ranks must call it.
 
-        It loads the best checkpoint only if no other training has replaced or removed it.
+        It ends the job if another training has replaced or removed the best checkpoint before the restart.
         """
         best = self._trainer.state.best_model_checkpoint
         if broadcast(self._earlier_time(best) in (None, time_of(best)), 0, ARRIVAL_SECONDS):
             plain()
-        else:
-            warn(f"another training has replaced or removed the best checkpoint, {best}, so this one ends with its "
-                 "last weights; give each training an output_dir of its own")
+            return
+        line = (f"another training has replaced or removed the best checkpoint, {best}, so this one could end only "
+                "with its last weights; give each training an output_dir of its own")
+        if not is_inexact_allowed():
+            refuse("--snapshots", f"{line}, or pass --allow-inexact")
+        warn(line)
 
     def _earlier_time(self, folder: str | None) -> int | None:
         return self._earlier.get("best_time") if folder == self._earlier.get("best") else None

@@ -147,6 +147,7 @@ class Run:
     def _restore_callbacks(self) -> None:
         of_checkpoint = self._trainer.state.stateful_callbacks if self._training.is_continued else {}
         counters.restore_callbacks(self._trainer, self._kept.get("callbacks", of_checkpoint))
+        counters.load_own_states(self._trainer, self._kept)
 
     def _on_epoch_begin(self, plain: Method, args: Any, state: Any, control: Any, **named: Any) -> Any:
         self._epochs.restore_length()
@@ -212,6 +213,7 @@ class Run:
         if self._training.has_snapshot or self._training.checkpoint:
             # The callbacks have seen this epoch begin a second time, so undo the effect on their state.
             self._restore_callbacks()
+            self._kept.pop("own_states", None)  # This frees the saved tensors.
         if self._training.has_snapshot and hasattr(self._trainer, "_last_loaded_step"):
             # Resetting this attribute makes TRL send the weights to its new vLLM engine.
             self._trainer._last_loaded_step = -1

@@ -10,19 +10,13 @@ from typing import Any
 
 from torch.torch_version import TorchVersion
 
-from ...._lines import warn_once
 from ... import needed_names
+from ...refusal import refuse_or_warn
 from ...state.holder import Unsupported
 from ..start import Call
 from ..training import TrainerSession
 from .checkpoint import SHARDED_STRATEGIES, permits_of, pickles_in
-from .files import (
-    checkpoint_folders,
-    inspect_checkpoint,
-    list_checkpoints,
-    loading_with_permits,
-    remember_callbacks_without_folder,
-)
+from .files import checkpoint_folders, inspect_checkpoint, list_checkpoints, loading_with_permits
 from .loop import Hooks
 from .traits import traits_of
 
@@ -43,7 +37,6 @@ def describe(framework: str, plain: Callable[..., Any], trainer: Any, args: tupl
     if TorchVersion(lightning.__version__) < (2, 1):
         raise Unsupported(f"Lightning {lightning.__version__}, which is older than 2.1")
     if trainer.fast_dev_run or _is_tuning(lightning, trainer):
-        remember_callbacks_without_folder(trainer)
         return None
     given = inspect.signature(lightning.Trainer.fit).bind(trainer, *args, **kwargs).arguments
     del given["self"]
@@ -80,12 +73,12 @@ def _is_tuning(lightning: Any, trainer: Any) -> bool:
     """Returns whether the trainer has a learning rate finder or a batch size finder among its callbacks.
 
     If Tuner has added the finder, the call ends after the search. If the program has added it, the call goes on to
-    train but cannot be resumed, so this function warns.
+    train but cannot be resumed, so this function refuses it.
     """
     kinds = (lightning.callbacks.LearningRateFinder, lightning.callbacks.BatchSizeFinder)
     finders = [one for one in trainer.callbacks if isinstance(one, kinds)]
     if finders and not finders[0]._early_exit:
-        warn_once(f"this training has no snapshots, since {type(finders[0]).__name__} would undo a resume; use Tuner")
+        refuse_or_warn(f"snapshots do not support {type(finders[0]).__name__}, which would undo a resume", "use Tuner")
     return bool(finders)
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 import contextlib
 import glob
 import os
-import weakref
+import re
 import zipfile
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -16,10 +16,6 @@ from ...state.inspection import Inspection
 from ...state.unpickling import load_file
 from ..own_checkpoints import OwnCheckpoint, Remarks, modified, warn_if_unreadable
 from ..training import TrainerSession, wrapped
-
-# The checkpoint callbacks that had no dirpath before a fast_dev_run or a Tuner search, by id. Lightning assigns them a
-# dirpath during that run, which must not be mistaken for the program's choice.
-_without_folder: weakref.WeakValueDictionary[int, Any] = weakref.WeakValueDictionary()
 
 
 class Saves:
@@ -80,14 +76,21 @@ def loading_with_permits(trainer: Any, training: TrainerSession) -> contextlib.A
     return wrapped(trainer.strategy, "load_checkpoint", load_checkpoint)
 
 
-def remember_callbacks_without_folder(trainer: Any) -> None:
-    _without_folder.update({id(one): one for one in callbacks_without_folder(trainer)})
-
-
 def callbacks_without_folder(trainer: Any) -> list[Any]:
-    """Returns the checkpoint callbacks for which the program has left the choice of a folder to Lightning."""
-    return [one for one in trainer.checkpoint_callbacks
-            if getattr(one, "dirpath", "") is None or id(one) in _without_folder]
+    """Returns the checkpoint callbacks for which the program has left the choice of a folder to Lightning.
+
+    An earlier validate(), test() or Tuner search has made that choice already, as VERSION/checkpoints of the logger.
+    """
+    def is_of_this_start(folder: Any) -> bool:
+        if Path(folder).name != "checkpoints" or not trainer.loggers:
+            return False
+        version = trainer.loggers[0].version
+        # Only rank 0 is sure to have the number that the folder was named after.
+        return bool(re.fullmatch(re.escape(version) if isinstance(version, str) else r"version_\d+",
+                                 Path(folder).parent.name))
+
+    savers = [one for one in trainer.checkpoint_callbacks if hasattr(one, "dirpath")]
+    return [one for one in savers if one.dirpath is None or is_of_this_start(one.dirpath)]
 
 
 def checkpoint_folders(trainer: Any) -> dict[str, str]:

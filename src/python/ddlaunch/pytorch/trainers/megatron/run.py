@@ -22,6 +22,7 @@ from ...._collectives import all_reduce
 from ...._library import Error
 from ...._lines import warn, warn_once
 from ...data import random_state
+from ...refusal import refuse_or_warn
 from ...state.holder import Unsupported
 from ..dispatch import find_absent_ranks
 from ..start import ARRIVAL_SECONDS
@@ -69,7 +70,7 @@ class Run:
         has_sections = setting("enable_ft_package")
         if missing := setups.missing_arguments():
             missing += [] if has_sections else ["--enable-ft-package"]
-            warn_once(f"this training runs without snapshots; give Megatron {' '.join(missing)}")
+            refuse_or_warn("snapshots need Megatron's local checkpoints", f"give Megatron {' '.join(missing)}")
             return plain(*args, **named)
         if not _is_supported(setups.check_arguments):
             return plain(*args, **named)
@@ -187,7 +188,7 @@ class Run:
 
 
 def _is_supported(check: Callable[[], None]) -> bool:
-    """Runs `check` and returns whether it has passed on all ranks. If not, it warns with the reason.
+    """Runs `check` and returns whether it has passed on all ranks. If not, it declines with the reason.
 
     All ranks must call this function.
     """

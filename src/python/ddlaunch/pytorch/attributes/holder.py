@@ -1,4 +1,4 @@
-"""Saves and restores the attributes that a training changes in its trainer and callbacks.
+"""Saves and restores the attributes that a training changes in objects such as its trainer and callbacks.
 
 Models, objects with state_dict(), tensors and plain data (numbers, strings and containers of them) are restored.
 Attributes that cannot be restored are reported by name. Clock readings keep the values of the new process.
@@ -14,35 +14,29 @@ import copy
 import dataclasses
 import enum
 import pickle
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from typing import Any
 
 import torch
 
-from ..._collectives import all_gather
-from ..._lines import MAX_NAMES, warn_once
-from ..state.changes import has_changed, outline
+from ..._lines import MAX_NAMES
 from ..state.holder import Holder, Section
 from ..state.model import has_flat_parameters
 from ..state.objects import get_state, has_state, set_state
 from ..state.permits import Permits
 from ..stored_formats import attribute_records
 from . import process, values
+from .changes import has_changed, outline
 from .layers import Layer
-from .owners import Owners, Place
-from .start import ARRIVAL_SECONDS
+from .owners import Opened, Owners, Place
 
 # Tensors up to this size are saved even if unchanged, since a restart may give them other random initial values.
 _MAX_CONSTANT_BYTES = 16 << 20
-# An attribute may hold this many tensors and arrays. Each becomes a separate piece of the snapshot, which costs time.
-_MAX_ARRAYS = 10_000
-# The limit on the total pickled size of all attributes of a rank, not counting their tensors.
-_MAX_PLAIN_BYTES = 4 << 20
+# Unchanged tensors are not saved if an attribute has more than this many, since each costs time.
+_MAX_CONSTANT_ARRAYS = 10_000
 # In a dict that starts with at most this many values, the keys that the training has not changed keep the new launch's
 # values. A larger dict is restored as a whole.
 _MAX_SETTINGS = 1000
-_LIMITS = (f"the limits are {values.MAX_VALUES:,} values or {_MAX_ARRAYS:,} tensors in an attribute, "
-          f"and {_MAX_PLAIN_BYTES >> 20} MiB of plain data in all")
 
 
 class Form(enum.IntEnum):
@@ -57,24 +51,25 @@ class Form(enum.IntEnum):
     # The attribute is unchanged. The snapshot holds its fingerprint, and also its data if that has small tensors.
     CONSTANT = 4
     LOST = 5  # The attribute has changed but cannot be saved, so the snapshot holds no data for it.
+    REFERENCE = 6  # The attribute now refers to an object whose members are saved under the path in the data.
 
 
 @dataclasses.dataclass
-class _First:
+class First:
     """Describes an attribute's value before the first step, so that later changes can be detected.
 
     It holds no reference to the program's objects, so that they can be freed.
     """
 
     identity: int = id(None)
-    # The id() of each tensor and array in the value, or None if the value is not plain data.
-    arrays: list[int] | None = None
+    # The identity of each tensor and array in the value, or None if the value is not plain data.
+    arrays: list[Any] | None = None
     summary: Any = None  # The value's fingerprint if it is plain data, and otherwise the result of outline().
     settings: Any = None  # A copy of the value, if it is a small dict without tensors.
 
 
 @dataclasses.dataclass
-class _Saved:
+class Saved:
     """The record of one attribute in a snapshot.
 
     Snapshots store the fields in this order. Records written by ddlaunch 0.5 and earlier end after `data`.
@@ -83,45 +78,45 @@ class _Saved:
     form: Form
     data: Any = None
     is_independent: bool = False  # Whether the attribute is restored even if its object holds no tensors or state.
-    is_too_large: bool = False
+    is_too_large: bool = False  # Releases up to 0.6 left out large attributes, and marked them with this.
     clock: str = ""  # If the data is a clock reading, this is the clock's key in process.CLOCKS.
-    # The attribute's _First.summary and _First.settings in the process that took the snapshot.
+    # The attribute's First.summary and First.settings in the process that took the snapshot.
     first_summary: Any = None
     first_settings: Any = None
-    size: int = 0  # The pickled size of the data in bytes, not counting tensors.
+    size: int = 0  # Only releases up to 0.6 have used this field.
     lead: Any = None  # If the data is a deadline, this is the time that was left until it.
 
 
 class Attributes(Holder):
     """Adds the attributes of the trainer and its callbacks (the owners) to snapshots.
 
-    load() only stores the saved values. begin() assigns them.
+    load() only stores the saved values. begin() assigns them. `gather` takes this rank's list of names, and returns the
+    lists of all ranks that must restore the same attributes.
     """
 
     kind = "attributes"
     # The framework's small state is in this section too, so a tensor that occurs in both is copied only once.
     section = Section.VARYING
     is_inspected = False
+    has_long_containers = True
 
-    def __init__(self, owners: Owners) -> None:
+    def __init__(self, owners: Owners, gather: Callable[[list[str]], list[list[str]]]) -> None:
         super().__init__("attributes", None)
-        self._owners, self._inspector = owners, owners.inspector
-        self._first: dict[Place, _First] = {}
-        # The type of each object whose members are saved one by one, by the object's path.
-        self._opened: dict[str, type] = {}
+        self._owners, self._inspector, self._gather = owners, owners.inspector, gather
+        self._first: dict[Place, First] = {}
+        # The objects whose members are saved one by one, by their paths.
+        self._opened: dict[str, Opened] = {}
         # Each place and dict that Owners.watched() yields, with a summary of the value before the first step.
         self._watched: list[tuple[Place, dict[str, Any], Any]] = []
         # The names of the attributes that held a file, a thread pool or another closable object before the first step.
         self.closable: list[str] = []
-        # The names of the attributes that begin() could not restore because they exceeded the size limits.
-        self.too_large: list[str] = []
         self._layers: list[Layer] = []
         self._buffer_shapes: dict[str, Any] = {}  # the result of _buffer_shapes() for each opened object
         self._times = process.Times()
         self._changed: set[Place] = set()
         # A copy of the plain data that begin() has restored. set_plain_data_again() restores it a second time.
-        self._repeatable: dict[Place, _Saved] = {}
-        self._loaded: dict[Place, _Saved] | None = None
+        self._repeatable: dict[Place, Saved] = {}
+        self._loaded: dict[Place, Saved] | None = None
         first = dict(owners.walk())
         self._before_start = {place: id(value) for place, value in first.items()}
         self.permits = Permits.of_program((), filter(self._may_be_saved, first.values()))
@@ -130,7 +125,7 @@ class Attributes(Holder):
         if self._owners.is_held_elsewhere(value):
             return False
         is_candidate = has_state(value) or self._inspector.parts_of(value) is not None
-        return is_candidate and bool(self._inspector.pickled_size(value))
+        return is_candidate and bool(self._inspector.trial_pickle(value))
 
     def keep_what_the_start_has_set(self) -> None:
         """Marks the plain data that the framework's start hooks have assigned as changed, so that it is saved.
@@ -147,7 +142,7 @@ class Attributes(Holder):
 
     def load(self, entries: dict[str, Any]) -> None:
         records = attribute_records(entries)
-        self._loaded = {Place(parent, key): _Saved(Form(form), *fields) for parent, key, form, *fields in records}
+        self._loaded = {Place(parent, key): Saved(Form(form), *fields) for parent, key, form, *fields in records}
 
     def begin(self, is_resized: bool, had_ended: bool, closed: Collection[str]) -> list[str]:
         """Records each attribute's initial value, then assigns the values loaded from the snapshot, if any.
@@ -157,8 +152,19 @@ class Attributes(Holder):
         `closed` names the attributes that the saved training may have closed or set to None at its end. They are not
         reported as lost, and keep this process's objects, since on_train_end may run again and need them.
         """
+        live = self._note_first_values()
+        loaded, self._loaded = self._loaded, None
+        if loaded is None:
+            return []
+        for place, saved in list(loaded.items()):
+            if saved.data is None and (str(place) in closed or (saved.form is Form.LOST and self._is_own_state(place))):
+                del loaded[place]
+        return self._restore(loaded, live, is_resized, had_ended)
+
+    def _note_first_values(self) -> dict[Place, Any]:
+        """Records the attributes before the first step, and returns their values."""
         live = dict(self._owners.walk())
-        self._opened = {path: type(one) for path, one in self._owners.parents.items()}
+        self._opened = {path: Opened.of(one) for path, one in self._owners.parents.items()}
         self._watched = [(place, members, self._summarize(members[place.key]))
                          for place, members in self._owners.watched()]
         self.closable = [str(place) for place, one in live.items() if _is_closable(one)]
@@ -168,13 +174,14 @@ class Attributes(Holder):
         for layer in self._layers:
             live.update(layer.plain_data())
         self._first = {place: self._first_of(value) for place, value in live.items()}
-        loaded, self._loaded = self._loaded, None
-        if loaded is None:
-            return []
-        for place, saved in list(loaded.items()):
-            if str(place) in closed and saved.data is None:
-                del loaded[place]
-        return self._restore(loaded, live, is_resized, had_ended)
+        for identity, place in self._owners.places.items():
+            self._first[place], live[place] = First(identity), self._owners.parents[str(place)]
+        return live
+
+    def _is_own_state(self, place: Place) -> bool:
+        """Returns whether the attribute comes back through the load_state_dict() of its callback or data module."""
+        root, name, *_ = f"{place}.".split(".")
+        return values.loads_by_itself(self._owners.parents.get(root), name)
 
     def set_plain_data_again(self) -> None:
         """Restores the plain data that begin() has restored once more.
@@ -187,7 +194,15 @@ class Attributes(Holder):
 
     def capture(self) -> dict[str, Any]:
         """Returns all attributes in one entry, so that a list shared by two attributes is still shared after a load."""
-        found = {place: _Saved(Form.LOST) for place, members, first in self._watched
+        self._repeatable = {}
+        return self._entries_of(self._capture_all())
+
+    def _entries_of(self, found: dict[Place, Saved]) -> dict[str, Any]:
+        return {"": {str(place): (*place, int(saved.form), *list(vars(saved).values())[1:])
+                     for place, saved in found.items()}}
+
+    def _capture_all(self) -> dict[Place, Saved]:
+        found = {place: Saved(Form.LOST) for place, members, first in self._watched
                  if self._summarize(members.get(place.key)) != first}
         with_cache = {place.parent for place in found if values.is_array(self._owners.value_at(place))}
         found.update(self._save_all(dict(self._owners.walk(self._opened))))
@@ -197,23 +212,21 @@ class Attributes(Holder):
                 # A layer's plain data may describe a tensor cache (its length, say). Such a cache is not saved, so the
                 # plain data of a layer whose cache has changed is marked as lost.
                 if saved.form is not Form.CONSTANT:
-                    found[place] = _Saved(Form.LOST) if has_cache or place.parent in with_cache else saved
+                    found[place] = Saved(Form.LOST) if has_cache or place.parent in with_cache else saved
         self._times.on_snapshot()
         signalled = process.signalled_names()
         for place, saved in list(found.items()):
             if place.key in signalled and isinstance(saved.data, (int, float, str)):
                 del found[place]
-        _apply_limits(found)
-        return {"": {str(place): (*place, int(saved.form), *list(vars(saved).values())[1:])
-                     for place, saved in found.items()}}
+        return found
 
-    def _save_all(self, live: dict[Place, Any]) -> dict[Place, _Saved]:
+    def _save_all(self, live: dict[Place, Any]) -> dict[Place, Saved]:
         found = {}
         for place, value in live.items():
             try:
-                saved = self._save(place, value, self._first.get(place, _First()))
+                saved = self._save(place, value, self._first.get(place, First()))
             except Exception:  # An object that raises when it is inspected must not make the snapshot fail.
-                saved = _Saved(Form.LOST)
+                saved = Saved(Form.LOST)
             if saved:
                 found[place] = saved
         return found
@@ -223,31 +236,52 @@ class Attributes(Holder):
             return values.fingerprint(self._inspector.parts_of(value.detach()) or [])
         return repr(value)
 
-    def _first_of(self, value: Any) -> _First:
+    def _first_of(self, value: Any) -> First:
         if self._owners.is_held_elsewhere(value):
-            return _First(id(value))
+            return First(id(value))
         parts = self._inspector.parts_of(value)
         if parts is None:
-            return _First(id(value), None, outline(value, self._inspector.held))
-        first = _First(id(value), list(map(id, values.arrays_in(parts))), values.fingerprint(parts))
+            return First(id(value), None, self._outline(value))
+        first = First(id(value), values.identities_of(values.arrays_in(parts)), values.fingerprint(parts))
         if isinstance(value, dict) and not first.arrays and len(parts) <= _MAX_SETTINGS:
             with contextlib.suppress(Exception):
                 first.settings = pickle.loads(pickle.dumps(values.without_lambdas(value)))
         return first
 
-    def _save(self, place: Place, value: Any, first: _First) -> _Saved | None:
-        is_new = first.identity == id(None)
+    def _outline(self, value: Any) -> Any:
+        """Returns a summary of a value that has no fingerprint."""
+        return outline(value, self._inspector.held)
+
+    def _save(self, place: Place, value: Any, first: First) -> Saved | None:
         if self._owners.is_held_elsewhere(value):
-            return _Saved(Form.LOST) if is_new else None
+            return None if first.identity == id(value) else self._save_reference(value, first)
         if has_state(value):
             return self._save_state(value, is_replaced=first.identity != id(value))
         parts = self._inspector.parts_of(value)
-        if parts is None:
-            is_changed = is_new or has_changed(first.summary, outline(value, self._inspector.held))
-            return _Saved(Form.LOST, is_too_large=self._inspector.is_too_large(value)) if is_changed else None
-        return self._save_data(place, value, parts, first)
+        return self._save_other(place, value, first) if parts is None else self._save_data(place, value, parts, first)
 
-    def _save_data(self, place: Place, value: Any, parts: list[Any], first: _First) -> _Saved | None:
+    def _save_reference(self, value: Any, first: First) -> Saved | None:
+        """Returns the record of an attribute that the training has pointed to an object that is saved elsewhere."""
+        if id(value) in self._owners.places:
+            return Saved(Form.REFERENCE, str(self._owners.places[id(value)]), is_independent=True)
+        return Saved(Form.LOST) if first.identity == id(None) else None
+
+    def _save_other(self, place: Place, value: Any, first: First) -> Saved | None:
+        """Returns the record of a value that is too large for a fingerprint, or is not plain data."""
+        is_new = first.identity == id(None)
+        if not (is_new or place in self._changed or has_changed(first.summary, self._outline(value))):
+            return None
+        data = value if is_new else values.without_lambdas(value)
+        if not self._can_save_other(data):
+            return Saved(Form.LOST)
+        self._changed.add(place)
+        form = Form.VALUE if first.identity != id(value) and data is value else Form.MEMBERS
+        return Saved(form, data, is_independent=self._is_independent(place, value))
+
+    def _can_save_other(self, value: Any) -> bool:
+        return self._inspector.is_too_large(value) and bool(self._inspector.trial_pickle(value))
+
+    def _save_data(self, place: Place, value: Any, parts: list[Any], first: First) -> Saved | None:
         arrays, parent = values.arrays_in(parts), self._owners.parent_of(place)
         is_replaced, is_timed = first.identity != id(value), place.key in process.timed_names(parent.__class__)
         clock, lead = self._times.clock_of(place, value, is_timed)
@@ -255,21 +289,19 @@ class Attributes(Holder):
         if is_replaced and not arrays and isinstance(value, values.MUTABLE):
             self._changed.add(place)
         if place not in self._changed and values.fingerprint(parts) == first.summary:
-            is_small = 0 < sum(one.nbytes for one in arrays) <= _MAX_CONSTANT_BYTES and len(arrays) <= _MAX_ARRAYS
-            is_kept = is_small and self._inspector.pickled_size(value)
+            is_small = 0 < sum(one.nbytes for one in arrays) <= _MAX_CONSTANT_BYTES
+            is_kept = is_small and len(arrays) <= _MAX_CONSTANT_ARRAYS and self._inspector.trial_pickle(value)
             is_compared = arrays or (type(value) is float and not clock and not is_timed)
-            return _Saved(Form.CONSTANT, (first.summary, value if is_kept else None)) if is_compared else None
-        if len(arrays) > _MAX_ARRAYS:
-            return _Saved(Form.LOST, is_too_large=True)
+            return Saved(Form.CONSTANT, (first.summary, value if is_kept else None)) if is_compared else None
         data = value if first.identity == id(None) else values.without_lambdas(value)
-        if not (size := self._inspector.pickled_size(data)):
-            return _Saved(Form.LOST)
+        if not self._inspector.trial_pickle(data):
+            return Saved(Form.LOST)
         self._changed.add(place)
-        form = Form.CONTENT if first.arrays == list(map(id, arrays)) else Form.MEMBERS
+        form = Form.CONTENT if first.arrays == values.identities_of(arrays) else Form.MEMBERS
         if is_replaced and data is value:
             form = Form.VALUE
         is_independent = values.are_scalars(arrays) and self._is_independent(place, value)
-        return _Saved(form, data, is_independent=is_independent, clock=clock, lead=lead, size=size,
+        return Saved(form, data, is_independent=is_independent, clock=clock, lead=lead,
                       first_summary=first.summary, first_settings=None if arrays else first.settings)
 
     def _is_independent(self, place: Place, value: Any) -> bool:
@@ -287,17 +319,17 @@ class Attributes(Holder):
             return False
         return isinstance(value, values.MUTABLE) or not has_cache
 
-    def _save_state(self, value: Any, is_replaced: bool) -> _Saved:
+    def _save_state(self, value: Any, is_replaced: bool) -> Saved:
         if isinstance(value, torch.nn.Module):
             is_partitioned = has_flat_parameters(value) or any(hasattr(one, "ds_id") for one in value.parameters())
             if is_partitioned:
-                return _Saved(Form.LOST)
+                return Saved(Form.LOST)
         state = get_state(value)
-        if not self._inspector.pickled_size(state):
-            return _Saved(Form.LOST)
-        return _Saved(Form.STATE, (state, value if is_replaced and self._inspector.pickled_size(value) else None))
+        if not self._inspector.trial_pickle(state):
+            return Saved(Form.LOST)
+        return Saved(Form.STATE, (state, value if is_replaced and self._inspector.trial_pickle(value) else None))
 
-    def _restore(self, loaded: dict[Place, _Saved], live: dict[Place, Any], is_resized: bool,
+    def _restore(self, loaded: dict[Place, Saved], live: dict[Place, Any], is_resized: bool,
                  had_ended: bool) -> list[str]:
         parents, blocked = self._parents_to_restore(loaded, live, had_ended)
         # The trainer may hold batches that were split for the old world size, so its plain data is not restored.
@@ -309,7 +341,7 @@ class Attributes(Holder):
             present = live.get(place)
             # At another world size, an attribute whose initial value differs from that in the saved training may hold a
             # per-rank share of something, so the saved value may not fit this rank.
-            fits = not is_resized or saved.first_summary == self._first.get(place, _First()).summary
+            fits = not is_resized or saved.first_summary == self._first.get(place, First()).summary
             is_free = (saved.is_independent or had_ended) and fits and place.parent not in blocked
             if saved.form is Form.LOST:
                 lost.append(place)
@@ -323,35 +355,40 @@ class Attributes(Holder):
                 # counters may make the program skip the code that starts the timer.
                 if not present and (is_free or place.parent in parents):
                     now = process.CLOCKS[saved.clock]()
-                    chosen[place] = _Saved(Form.VALUE, now + saved.lead if saved.lead else now)
+                    chosen[place] = Saved(Form.VALUE, now + saved.lead if saved.lead else now)
             elif is_free or place.parent in parents:
                 values.keep_settings(saved.data, None if had_ended else saved.first_settings, present)
                 chosen[place] = saved
-            elif self._first_of(saved.data).summary != self._first_of(present).summary:
+            elif not self._is_own_state(place) and not self._are_equal(saved.data, present):
                 # If the two values were equal, the framework would already have restored the attribute.
                 lost.append(place)
+        self._remember_for_repeat(chosen)
+        lost += self._put_all_back(chosen, live)
+        return self._on_any_rank(list(map(str, lost[:4 * MAX_NAMES])))
+
+    def _are_equal(self, one: Any, other: Any) -> bool:
+        return bool(self._first_of(one).summary == self._first_of(other).summary)
+
+    def _remember_for_repeat(self, chosen: dict[Place, Saved]) -> None:
         with contextlib.suppress(Exception):
             self._repeatable = copy.deepcopy({place: one for place, one in chosen.items() if one.is_independent})
-        self.too_large = _on_any_rank([str(place) for place in lost if loaded[place].is_too_large][:MAX_NAMES])
-        lost = [place for place in lost if not loaded[place].is_too_large] + self._put_all_back(chosen, live)
-        return _on_any_rank(list(map(str, lost[:4 * MAX_NAMES])))
 
-    def _restore_constant(self, place: Place, saved: _Saved, present: Any, is_resized: bool) -> bool:
+    def _restore_constant(self, place: Place, saved: Saved, present: Any, is_resized: bool) -> bool:
         """Restores an attribute that the training had not changed, and returns whether it now has its saved value.
 
         At another world size the attribute is only compared and never assigned, since it may be a shard.
         """
         summary, data = saved.data
-        if self._first.get(place, _First()).summary == summary:
+        if self._first.get(place, First()).summary == summary:
             return True
-        constant = _Saved(Form.CONTENT, data)
+        constant = Saved(Form.CONTENT, data)
         if data is None or is_resized or not self._put_back(place, constant, present, values.Refill()):
             return False
-        self._first.setdefault(place, _First()).summary = summary
+        self._first.setdefault(place, First()).summary = summary
         self._changed.discard(place)
         return True
 
-    def _parents_to_restore(self, loaded: dict[Place, _Saved], live: dict[Place, Any],
+    def _parents_to_restore(self, loaded: dict[Place, Saved], live: dict[Place, Any],
                             had_ended: bool) -> tuple[set[str], set[str]]:
         """Returns two sets of object paths, which are the same on all ranks.
 
@@ -359,7 +396,7 @@ class Attributes(Holder):
 
         The second set has the objects whose plain data must not be restored on its own. Either the training has given
         the object something that cannot be restored, such as an open file, which it might never open again with its
-        counters restored. Or it has an attribute that was too large to save, and a counter may be an index into that.
+        counters restored. Or an earlier release has left out a large attribute, into which a counter may be an index.
         """
         with_state, lacking = list(self._owners.models), []
         existing = {str(place) for place, _, _ in self._watched} | self._opened.keys()
@@ -374,15 +411,19 @@ class Attributes(Holder):
                 lacking.append(place.parent)
             elif had_ended or saved.form is Form.STATE or values.arrays_in(parts or []):
                 with_state.append(place.parent)
-        lacking = _on_any_rank(lacking)
-        large = _on_any_rank([place.parent for place, saved in loaded.items() if saved.is_too_large])
+        lacking = self._on_any_rank(lacking)
+        large = self._on_any_rank([place.parent for place, saved in loaded.items() if saved.is_too_large])
         inside = {place.parent for place in loaded if any(f"{place.parent}.".startswith(f"{one}.") for one in large)}
-        return self._with_outer(_on_any_rank(with_state)) - set(lacking), self._with_outer(lacking + large) | inside
+        parents = self._with_outer(self._on_any_rank(with_state)) - set(lacking)
+        return parents, self._with_outer(lacking + large) | inside
 
     def _with_outer(self, inner: list[str]) -> set[str]:
         return {path for path in self._opened if any(f"{one}.".startswith(f"{path}.") for one in inner)}
 
-    def _put_all_back(self, chosen: dict[Place, _Saved], live: dict[Place, Any]) -> list[Place]:
+    def _on_any_rank(self, names: list[str]) -> list[str]:
+        return sorted({name for some in self._gather(list(set(names))) for name in some})
+
+    def _put_all_back(self, chosen: dict[Place, Saved], live: dict[Place, Any]) -> list[Place]:
         """Assigns the chosen saved values, and returns the attributes that could not be set."""
         refill = values.Refill()
         for place, saved in chosen.items():
@@ -390,12 +431,14 @@ class Attributes(Holder):
                 refill.target_of(live.get(place), saved.data)
         return [place for place, saved in chosen.items() if not self._put_back(place, saved, live.get(place), refill)]
 
-    def _put_back(self, place: Place, saved: _Saved, present: Any, refill: values.Refill) -> bool:
+    def _put_back(self, place: Place, saved: Saved, present: Any, refill: values.Refill) -> bool:
         try:
             if saved.form is Form.STATE:
                 state, made = saved.data
                 value = present if made is None else made
                 set_state(value, state)
+            elif saved.form is Form.REFERENCE:
+                value = self._owners.parents[saved.data]
             else:
                 target = None if saved.form is Form.VALUE else present
                 value = refill.fill(target, saved.data, with_tensors=saved.form is Form.CONTENT)
@@ -408,20 +451,6 @@ class Attributes(Holder):
         return True
 
 
-def _apply_limits(found: dict[Place, _Saved]) -> None:
-    """Marks attributes as lost until the rest fit into _MAX_PLAIN_BYTES, and warns of each that is too large.
-
-    The largest go first, so that one long history does not push out the data of other objects.
-    """
-    total = 0
-    for place in sorted(found, key=lambda one: found[one].size):
-        total += found[place].size
-        if total > _MAX_PLAIN_BYTES:
-            found[place] = _Saved(Form.LOST, is_too_large=True)
-        if found[place].is_too_large:
-            warn_once(f"`{place}` is too large, so its object's plain data may not come back after a fault; {_LIMITS}")
-
-
 def _buffer_shapes(owner: Any) -> list[Any]:
     names = sorted(owner._non_persistent_buffers_set) if isinstance(owner, torch.nn.Module) else []
     return [values.shape_of(owner._buffers.get(name)) for name in names]
@@ -429,7 +458,3 @@ def _buffer_shapes(owner: Any) -> list[Any]:
 
 def _is_closable(value: Any) -> bool:
     return hasattr(type(value), "close") or hasattr(type(value), "shutdown")
-
-
-def _on_any_rank(names: list[str]) -> list[str]:
-    return sorted({name for some in all_gather(list(set(names)), ARRIVAL_SECONDS) for name in some})

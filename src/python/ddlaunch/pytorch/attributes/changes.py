@@ -1,7 +1,7 @@
 """Detects objects that a training loop changes in place, such as a reader, a meter or a dict with a counter.
 
-Snapshots do not restore such objects, so the trainer adapters report them to the user. They find the objects by
-comparing summaries, made by outline(), which reach down to the members of an object's members.
+It serves for values that have no fingerprint, because they are not plain data or are too large. Their changes are found
+by comparing summaries, made by outline(), which reach down to the members of an object's members.
 """
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def outline(value: Any, restored: Collection[int], depth: int = _DEPTH) -> Any:
 def _outline(value: Any, restored: Collection[int], depth: int) -> Any:
     if value is None or isinstance(value, (bool, int, float, str)):
         return repr(value)  # The text is compared instead of the value, because NaN is not equal to itself.
-    if id(value) in restored or not depth or _has_no_state(value):
+    if id(value) in restored or not depth or has_no_state(value):
         return None
     if isinstance(value, torch.Tensor):
         return _outline_of_tensor(value)
@@ -46,7 +46,10 @@ def _outline(value: Any, restored: Collection[int], depth: int) -> Any:
         return [_outline_of_tensor(one) for one in itertools.islice(own, _MAX_TENSORS)]
     if isinstance(value, (dict, list, tuple, set, collections.deque)):
         members = value.values() if isinstance(value, dict) else value
-        return len(value), [outline(one, restored, depth - 1) for one in list(itertools.islice(members, _MAX_MEMBERS))]
+        first = [outline(one, restored, depth - 1) for one in list(itertools.islice(members, _MAX_MEMBERS))]
+        # The members' identities show an assignment anywhere in a long container, and are quick to read.
+        is_long = depth == _DEPTH and len(value) > _MAX_MEMBERS
+        return len(value), first, hash(tuple(map(id, members))) if is_long else None
     if isinstance(value, random.Random) or type(value).__module__.startswith("numpy"):
         return _outline_of_numbers(value)
     attributes = list(vars(value).items())[:_MAX_MEMBERS]
@@ -63,7 +66,7 @@ def has_changed(before: Any, now: Any) -> bool:
     return bool(before != now)
 
 
-def _has_no_state(value: Any) -> bool:
+def has_no_state(value: Any) -> bool:
     if inspect.isroutine(value) or inspect.isclass(value) or inspect.ismodule(value):
         return True
     return f"{type(value).__module__}.".startswith(tuple(f"{name}." for name in _NO_STATE))

@@ -10,12 +10,13 @@ import datetime
 import dis
 import enum
 import functools
+import gc
 import inspect
 import io
+import itertools
 import operator
 import pathlib
 import pickle
-import struct
 import types
 import zlib
 from collections.abc import Collection, Iterable
@@ -31,13 +32,12 @@ from ..traits import is_array
 
 # Attributes that the frameworks set on the program's modules: a wrapped `forward`, and two counters of ZeRO-3's hooks.
 _ASSIGNED_FROM_OUTSIDE = ("forward", "ds_grads_remaining", "applied_pre_backward_ref_cnt")
-_STORE_ATTR = dis.opmap["STORE_ATTR"]
-MAX_VALUES = 100_000  # An attribute with more values than this is not saved, and its inspection stops at this count.
+MAX_VALUES = 100_000  # The inspection of an attribute stops at this many values. A larger one has no fingerprint.
 MUTABLE = (dict, list, set, collections.deque)
-_CONTAINERS = (*MUTABLE, tuple, frozenset)
+CONTAINERS = (*MUTABLE, tuple, frozenset)
 _BUILT_IN_ATOMS = {type(None), bool, int, float, complex, str, bytes}
-_ATOMS = (*_BUILT_IN_ATOMS, range, enum.Enum, torch.dtype, torch.device, pathlib.PurePath, datetime.date,
-          datetime.timedelta)
+ATOMS = (*_BUILT_IN_ATOMS, range, enum.Enum, torch.dtype, torch.device, pathlib.PurePath, datetime.date,
+         datetime.timedelta)
 
 
 def is_of_a_framework(value: Any) -> bool:
@@ -56,23 +56,37 @@ def inherited_names(kind: Any) -> set[str]:
     names = {*vars(torch.nn.Module()), *_ASSIGNED_FROM_OUTSIDE} if issubclass(kind, torch.nn.Module) else set()
     for base in kind.__mro__:
         for member in vars(base).values() if package_of(base) in FRAMEWORKS else ():
-            names |= assigned_names(member.fset if isinstance(member, property) else member)
+            names |= assigned_names(member.fset if isinstance(member, property) else member, only_of_self=True)
     return names
 
 
-def assigned_names(function: Any) -> set[str]:
-    """Returns the names of the attributes that a function's bytecode assigns, or an empty set for a non-function."""
+def assigned_names(function: Any, only_of_self: bool = False) -> set[str]:
+    """Returns the names of the attributes that a function's bytecode assigns, or an empty set for a non-function.
+
+    With `only_of_self`, only those of its first argument count: `self.epoch = 0` does, but `self.state.epoch = 0` not.
+    """
     code = getattr(inspect.unwrap(function), "__code__", None) if inspect.isfunction(function) else None
     if code is None:
         return set()
-    # Decode the bytecode directly, since dis.get_instructions() is far slower. Each instruction is an opcode byte and
-    # an argument byte.
-    names, argument = set(), 0
-    for operation, byte in struct.iter_unpack("BB", code.co_code):
-        if operation == _STORE_ATTR:
-            names.add(code.co_names[argument | byte])
-        argument = (argument | byte) << 8 if operation == dis.EXTENDED_ARG else 0
-    return names
+    return {name for name, owner in _assignments_in(code) if not only_of_self or owner in code.co_varnames[:1]}
+
+
+@functools.lru_cache(maxsize=1024)
+def _assignments_in(code: types.CodeType) -> list[tuple[str, str]]:
+    """Returns the name of each attribute that `code` assigns, with the variable that owns it, or "" if none does."""
+    # Disassembling is slow, so look for the opcode first. Each instruction is an opcode byte and an argument byte.
+    if dis.opmap["STORE_ATTR"] not in code.co_code[::2]:
+        return []
+    found, owner = [], ""
+    for one in dis.get_instructions(code):
+        if one.opname == "STORE_ATTR":
+            found.append((one.argval, owner))
+        if "LOAD_FAST" in one.opname or one.opname == "LOAD_DEREF":
+            # From Python 3.13 on, one instruction may handle two variables.
+            owner = one.argval[-1] if isinstance(one.argval, tuple) else one.argval
+        elif one.opname != "EXTENDED_ARG":
+            owner = ""
+    return found
 
 
 @functools.lru_cache(maxsize=256)
@@ -80,8 +94,16 @@ def chooses_its_state(kind: Any) -> bool:
     """Whether the program has given a callback or a data module a method that tells its framework what to save."""
     is_exportable = any(base.__name__ == "ExportableState" for base in kind.__mro__)
     own = [vars(base) for base in kind.__mro__ if package_of(base) not in {*FRAMEWORKS, "torch"}]
-    has_method = any(("state" if is_exportable else "state_dict") in members for members in own)
+    has_method = any(("state" if is_exportable else "load_state_dict") in members for members in own)
     return has_method and not issubclass(kind, torch.nn.Module)
+
+
+def loads_by_itself(owner: Any, name: str) -> bool:
+    """Returns whether the load_state_dict() of a callback or a data module deals with its attribute `name`."""
+    if not chooses_its_state(owner.__class__):
+        return False
+    methods = [vars(base).get("load_state_dict") for base in type(owner).__mro__]
+    return any(name in one.__code__.co_names for one in methods if inspect.isfunction(one))
 
 
 def shape_of(array: Any) -> Any:
@@ -104,7 +126,23 @@ def fingerprint(parts: list[Any]) -> int:
 
 
 def _checksum(array: Any) -> int:
-    return checksum_or_random(local_of(array)) if isinstance(array, torch.Tensor) else zlib.crc32(array.ravel().data)
+    if isinstance(array, torch.Tensor):
+        return checksum_or_random(local_of(array))
+    # An array that cannot be written may be a view of a huge file, so only its beginning is read.
+    return zlib.crc32((array.ravel() if array.flags.writeable else array.flat[:MAX_VALUES]).data)
+
+
+def identities_of(arrays: list[Any]) -> list[Any]:
+    """Returns values that change if an array is replaced. Its id() would not do, since a new view may reuse that."""
+    return [(id(one), local_of(one).data_ptr() if isinstance(one, torch.Tensor) else one.ctypes.data) for one in arrays]
+
+
+def is_our_iterator(value: Any) -> bool:
+    """Returns whether the value is an iterator that Batches has made, and whose position Batches restores."""
+    if type(value) is itertools.chain:  # It refers to an iterator over the tuple of its parts.
+        return any(map(is_our_iterator, gc.get_referents(*gc.get_referents(*gc.get_referents(value)))))
+    frame = value.gi_frame if type(value) is types.GeneratorType else None
+    return bool(frame and frame.f_globals.get("__name__", "").startswith("ddlaunch."))
 
 
 def without_lambdas(value: Any) -> Any:
@@ -218,7 +256,7 @@ class Inspector:
     def is_user_object(self, value: Any) -> bool:
         """Returns whether the value is an instance of one of the program's classes, and has attributes to examine."""
         kind = type(value)
-        if not kind.__dictoffset__ or isinstance(value, (type, *_ATOMS, *_CONTAINERS)) or is_array(value):
+        if not kind.__dictoffset__ or isinstance(value, (type, *ATOMS, *CONTAINERS)) or is_array(value):
             return False
         return self.is_user_class(kind)
 
@@ -236,6 +274,9 @@ class Inspector:
             return None
         return parts
 
+    def is_plain(self, value: Any) -> bool:
+        return self.parts_of(value) is not None or self.is_too_large(value)
+
     def is_too_large(self, value: Any) -> bool:
         try:
             self._add_parts(value, [])
@@ -247,7 +288,7 @@ class Inspector:
         # Reject an object that is saved elsewhere, and also its id(), which would be meaningless in another process.
         if id(value) in self.held or (type(value) is int and value in self.held):
             raise TypeError
-        if isinstance(value, _CONTAINERS):
+        if isinstance(value, CONTAINERS):
             if len(parts) + len(value) > MAX_VALUES:
                 raise OverflowError
             parts.append(len(value))
@@ -257,7 +298,7 @@ class Inspector:
                 return
             for member in members:
                 self._add_parts(member, parts)
-        elif isinstance(value, _ATOMS) or is_a(value, "numpy", "generic") or _is_readable_array(value):
+        elif isinstance(value, ATOMS) or is_a(value, "numpy", "generic") or _is_readable_array(value):
             parts.append(value)
         elif isinstance(value, torch.nn.Module):
             raise TypeError
@@ -266,17 +307,17 @@ class Inspector:
         else:
             raise TypeError
 
-    def pickled_size(self, value: Any) -> int:
-        """Returns the size of the value's pickle in bytes, without reading or counting its tensors.
+    def trial_pickle(self, value: Any, with_checksums: bool = False) -> bytes:
+        """Returns the value's pickle, which has a number in place of each tensor: its checksum, or else 0.
 
-        Returns 0 if the value cannot be pickled, or refers to an object that the snapshot saves elsewhere.
+        Returns b"" if the value cannot be pickled, or refers to an object that the snapshot saves elsewhere.
         """
         file = io.BytesIO()
         try:
-            _TrialPickler(file, self.held).dump(value)
+            _TrialPickler(file, self.held, with_checksums).dump(value)
         except Exception:
-            return 0
-        return file.tell()
+            return b""
+        return file.getvalue()
 
 
 def _is_readable_array(value: Any) -> bool:
@@ -290,11 +331,17 @@ def _is_readable_array(value: Any) -> bool:
 
 
 class _TrialPickler(pickle.Pickler):
-    def __init__(self, file: io.BytesIO, held: dict[int, Any]) -> None:
+    def __init__(self, file: io.BytesIO, held: dict[int, Any], with_checksums: bool) -> None:
         super().__init__(file, protocol=4)
-        self.held = held
+        self.held, self._with_checksums = held, with_checksums
 
     def reducer_override(self, value: Any) -> Any:
         if id(value) in self.held:
             raise TypeError
-        return (int, ()) if is_array(value) else NotImplemented
+        if not is_array(value):
+            return NotImplemented
+        if not self._with_checksums:
+            return int, ()
+        if is_a(value, "numpy", "memmap"):  # Its values are in a file, which may be huge.
+            return str, (f"{value.filename} {value.shape} {value.ctypes.data}",)
+        return (int, (_checksum(value),)) if _is_readable_array(value) else NotImplemented
