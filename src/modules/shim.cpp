@@ -277,21 +277,30 @@ char** find_variable(char** environment, std::string_view prefix) {
     return environment;
 }
 
-void remove_variable(char** entry) {
+// Some programs look for the auxiliary vector behind the end of the environment, so that end stays in place if the
+// environment is still the kernel's. The entries before `entry` then move up. Code that finds the environment behind
+// argv sees its first entry twice.
+void remove_variable(char** entry, bool is_from_kernel) {
+    if (is_from_kernel) {
+        std::copy_backward(environ, entry, entry + 1);
+        environ[0] = environ[1] != nullptr ? environ[1] : const_cast<char*>("");
+        ++environ;
+        return;
+    }
     for (; *entry != nullptr; ++entry) {
         entry[0] = entry[1];
     }
 }
 
 // Removes the shim from LD_PRELOAD, where it is the last entry.
-void leave_preload_list() {
+void leave_preload_list(bool is_from_kernel) {
     char** const entry = find_variable(environ, kPreload);
     if (*entry == nullptr || !std::string_view(*entry).ends_with(shim.path)) {
         return;
     }
     const std::size_t others = std::strlen(*entry) - std::strlen(shim.path);
     if (others == kPreload.size()) {
-        remove_variable(entry);
+        remove_variable(entry, is_from_kernel);
     } else if (char* const shorter = ::strndup(*entry, others - 1)) {
         *entry = shorter;
     }
@@ -344,7 +353,7 @@ int exec_with_shim(const char* program, NameRule name_rule, char* const* argumen
     return exec(copy);
 }
 
-__attribute__((constructor)) void start(int /*count*/, char** arguments) {
+__attribute__((constructor)) void start(int count, char** arguments) {
     char** const entry = find_variable(environ, kShimVariable);
     Dl_info self{};
     if (*entry == nullptr || ::dladdr(&shim, &self) == 0) {
@@ -359,8 +368,9 @@ __attribute__((constructor)) void start(int /*count*/, char** arguments) {
     const auto tool = static_cast<pid_t>(std::strtol(numbers, &numbers, 10));
     shim.carrier = {tool != 0 ? tool : ::getpid(), tool != 0, arguments, root_folder()};
     shim.path = self.dli_fname;
-    remove_variable(entry);
-    leave_preload_list();
+    const bool is_from_kernel = environ == arguments + count + 1;
+    remove_variable(entry, is_from_kernel);
+    leave_preload_list(is_from_kernel);
 
     // These functions are looked up now, because dlsym() is unsafe after a vfork and in a signal handler.
     next<&::dup2>("dup2");

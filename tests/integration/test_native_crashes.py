@@ -172,6 +172,20 @@ def test_children_get_the_users_environment(preload, wrapper, launch, probe):
     assert [line for line in lines if "PRELOAD" in line or "SHIM" in line] == [f"{k}={v}" for k, v in preload.items()]
 
 
+@pytest.mark.parametrize("wrapper", [[], ["env"]])
+@pytest.mark.release_only
+def test_the_auxiliary_vector_follows_the_environment(wrapper, launch, run, tmp_path):
+    (tmp_path / "auxv.c").write_text("""#include <sys/auxv.h>
+int main(int count, char** arguments, char** variables) {
+    while (*variables++) {}
+    unsigned long* pair = (unsigned long*)variables;
+    while (pair[0] != AT_NULL && pair[0] != AT_PAGESZ) pair += 2;
+    return pair[1] != getauxval(AT_PAGESZ);
+}""")
+    run(["cc", "-o", "auxv", "auxv.c"]).expect(0)
+    launch([*wrapper, "./auxv"]).expect(0)
+
+
 @pytest.mark.parametrize("wrapper", [[], ["sh", "-c", '"$@"', "-"]])
 @pytest.mark.tier("full")
 def test_a_sanitizer_reports_by_itself(wrapper, launch, build_native):

@@ -157,8 +157,17 @@ def test_another_package_is_not_preloaded(project):
     for name, (_, code) in INFLUENCES.items():
         project.install(f"reads_{name}", f"import first\n{code}")
     forked = compare(project, f"import shard, first\n{lines}\n"
-                              f"seen = [shard.seen] + [__import__('reads_' + name).seen for name in {list(INFLUENCES)}]")
+                              f"seen = [shard.seen] + [__import__('reads_' + one).seen for one in {list(INFLUENCES)}]")
     assert ([seen[0] for seen in forked.seen], forked.preloaded) == ([0, 1], {"torch"})
+
+
+def test_what_a_framework_needs_is_imported_where_the_program_first_did(project):
+    project.install("optional", "try: import vendored\nexcept ImportError: vendored = None\nseen = bool(vendored)")
+    project.install("vendor/vendored")
+    project.install("torch/__init__", SLOW + "sys.path.append(__path__[0][:-5] + 'vendor')\nimport vendored")
+    project.install("datasets", "import optional")
+    forked = compare(project, "from optional import seen\nimport torch, datasets")
+    assert (forked.seen, forked.preloaded) == ([False, False], {"optional", "torch", "vendored", "datasets"})
 
 
 @pytest.mark.parametrize("look", ["os.path.exists('conf/first.ini')", "bool(os.listdir('conf'))"])

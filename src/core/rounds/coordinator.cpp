@@ -938,7 +938,7 @@ void Coordinator::open_round() {
         assignment.restart_count = policy_.restart_count();
         assignment.restart_ages = policy_.ages(job_.now);
         assignment.record = record;
-        assignment.without_forks = policy_.has_blamed_forks();
+        assignment.without_forks = policy_.has_ever_blamed_forks();
         job_.send(id, std::move(assignment));
     }
     for (const auto& [id, peer] : job_.roster) {

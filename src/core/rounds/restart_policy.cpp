@@ -254,6 +254,7 @@ RestartPolicy::Decision RestartPolicy::judge(const std::vector<wire::Death>& dea
     Decision decision;
     has_blamed_forks_ = may_be_fault_of_forks(deaths, work_, rules_, now);
     if (has_blamed_forks_) {
+        has_ever_blamed_forks_ = true;
         decision.text = "starting fresh workers in case preloading is the cause; this is not counted as a restart";
         return decision;
     }

@@ -86,6 +86,9 @@ public:
     [[nodiscard]] bool has_blamed_forks() const {  // for the latest failure
         return has_blamed_forks_;
     }
+    [[nodiscard]] bool has_ever_blamed_forks() const {
+        return has_ever_blamed_forks_;
+    }
     // As judge() would say.
     [[nodiscard]] bool would_end(const std::vector<wire::Death>& deaths, Duration round_age, Instant now) const {
         return !may_be_fault_of_forks(deaths, work_, rules_, now) && end_of_job(deaths, round_age, now).has_value();
@@ -133,6 +136,7 @@ private:
     wire::FailureStreak streak_;
     bool node_replaceable_ = false;
     bool has_blamed_forks_ = false;
+    bool has_ever_blamed_forks_ = false;
     int restart_count_ = 0;
     int in_a_row_ = 0;                      // failures of workers, none of them after a steady round
     int repeats_ = 0;                       // short rounds in a row that ended with the error of the one before

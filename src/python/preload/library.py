@@ -89,6 +89,7 @@ class Library:
         self.mapped: set[str] = set()
         # The changed inputs (Entry.changes) of the entry that load_entry() has imported last.
         self.changes: dict[Input, Any] = {}
+        self.inner: set[str] = set()  # The modules that this entry's import has loaded in the observed worker.
 
     def load_site(self) -> None:
         """Imports the user's sitecustomize and the preloader's tools. In automatic mode, it then starts logging
@@ -129,6 +130,7 @@ class Library:
             if isinstance(key, bytes) and self.changes.get(key, 0) != entry.changes.get(key, 0):
                 inputs.set_variable(key, entry.changes.get(key, self.settings.environment.get(key)))
         self.changes, self.unsteady = entry.changes, self.choice.unsteady(entry) - self.varying
+        self.inner = {one.name for one in inner}
         sys.path[:], sys.argv[:1] = entry.path, entry.argv
         namespace(sys.modules["__main__"]).update({"__file__": entry.main} if entry.main else {})
         try:
@@ -286,8 +288,20 @@ class Library:
                 self.on_hazard("is not an installed module")
             if self.choice.files.get(module.name) != module.file:
                 self.on_hazard("was not seen to load in all workers")
+            self.check_order(module, self.choice)
         if type(spec.loader).__name__ == "ExtensionFileLoader":
             self.watch.on_native()
+
+    def check_order(self, module: Module, choice: Choice) -> None:
+        """Asks for a new preloader if the workers had imported this module earlier, and with another sys.path.
+
+        Its own imports might then find other modules here. The next preloader imports it where the workers did.
+        """
+        is_earlier = module.name not in self.inner and not choice.is_wanted(module.package)
+        if is_earlier and choice.paths.get(module.name, sys.path) != sys.path:
+            choice.record.needed.add(module.package)
+            self.settings.append("excluded", ascii(("needed", module.package)))
+            self.spoilt_by = self.spoilt_by or (module.package, "must be imported earlier")
 
     def check_outcome(self, module: Module) -> None:
         for key, now, before in zip(inputs.STREAMS, stream_holders(), module.streams):  # noqa: B905

@@ -5,6 +5,7 @@ item gives its kind, which decides the other items:
 
     "loaded"    a local rank, its imports (see Entry), the digests of the program's files, its shared libraries
     "excluded"  modules that cannot be preloaded, the module at fault, and the reason
+    "needed"    a package that a framework needs, and that must be preloaded where the program first imports it
     "packed"    another node's record as compressed lines of the kinds above; it replaces all lines before it
 """
 from __future__ import annotations
@@ -56,6 +57,7 @@ class Record:
         self.libraries: set[str] = set()
         # For each excluded module, this has the module at fault and the reason.
         self.excluded: dict[str, tuple[str, str]] = {}
+        self.needed: set[str] = set()
         views: dict[int, tuple] = {}
         for kind, *rest in self.frames:
             if kind == "loaded":
@@ -65,6 +67,8 @@ class Record:
                     self.ranks.setdefault(rank, []).append(Entry(name, file, views[rank], *more))
                 self.program = {**program, **self.program}
                 self.libraries.update(libraries)
+            elif kind == "needed":
+                self.needed.add(rest[0])
             else:
                 names, culprit, why = rest
                 self.excluded = {**dict.fromkeys(names, (culprit, why)), **self.excluded}
@@ -117,9 +121,13 @@ class Choice:
     def __init__(self, record: Record, observers: int, is_library: Callable[[str], bool]) -> None:
         self.record, self.is_library = record, is_library
         self.entries = record.ranks.get(0, [])
+        self.paths = {entry.name: entry.path for entry in self.entries}
         self.others = {entry.name: entry for entry in record.ranks.get(observers - 1, [])}
         self.files = {entry.name: entry.file for entry in self.entries
                       if entry.name in self.others and self.others[entry.name].file == entry.file}
+
+    def is_wanted(self, package: str) -> bool:
+        return is_framework(package) or package in self.record.needed
 
     def steps(self) -> Iterator[tuple[Entry, list[Entry]]]:
         """Yields each import to preload, together with the nested imports that it made.
@@ -130,7 +138,7 @@ class Choice:
         position = 0
         while position < len(self.entries):
             entry, position = self.entries[position], position + 1
-            if self.is_library(entry.file) and is_framework(entry.package) and not self.objection(entry):
+            if self.is_library(entry.file) and self.is_wanted(entry.package) and not self.objection(entry):
                 yield entry, self.entries[position:position + entry.span]
                 if not self.objection(entry):
                     position += entry.span
@@ -159,7 +167,8 @@ class Choice:
         lost: dict[str, float] = {}
         names = set(loaded)
         for entry in self.entries:
-            why = self.objection(entry) or f"{entry.package} is not a known framework, and --preload does not list it"
+            rule = "is preloaded only with --snapshots" if entry.package == "ddlaunch" else "is not a known framework"
+            why = self.objection(entry) or f"{entry.package} {rule}"
             costs, key = (saved, entry.package) if entry.name in names else (lost, why)
             costs[key] = costs.get(key, 0) + entry.seconds
         seconds, total = sum(saved.values()), sum(entry.seconds for entry in self.entries) or 1

@@ -62,6 +62,7 @@ TEST(ForkFault, CostsNoRestartEvenIfNoneIsLeft) {
     job.policy.work() = {};
     EXPECT_TRUE(job.fails(any(), kShort).over);
     EXPECT_FALSE(job.policy.has_blamed_forks());
+    EXPECT_TRUE(job.policy.has_ever_blamed_forks());
 }
 
 }  // namespace
