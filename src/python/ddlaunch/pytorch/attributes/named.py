@@ -32,7 +32,7 @@ from ..state.objects import NamedDict, NamedList, has_state
 from ..state.permits import Permits
 from . import values
 from .changes import has_no_state
-from .holder import Attributes, Form, First, Saved
+from .holder import Attributes, First, Form, Saved
 from .owners import Owners, Place, slots_of
 
 _MAX_DEPTH = 32  # An environment may have a dozen wrappers, inside a list of environments that has wrappers too.
