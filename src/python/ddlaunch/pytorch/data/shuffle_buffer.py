@@ -5,6 +5,8 @@ its generator and its buffer. A new stage with that generator, which is first fe
 
 Later stages resume by going back to an earlier state of the shuffle stage, which they have copied into their own state.
 To learn which one that is, this module appends a count of the stage's outputs to the unused entry "type" of its state.
+
+Samples pass in runs, and no Python code of this module is called inside a run, since that would slow a quick stream.
 """
 from __future__ import annotations
 
@@ -16,7 +18,7 @@ import logging
 import sys
 import threading
 import time
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Any
 
@@ -30,6 +32,7 @@ from .workers import variables_of
 _SHUFFLE = "BufferShuffledExamplesIterable"
 # Releases whose shuffle has the variable `indices_iterator` draw this many indices at once.
 _INDICES_PER_DRAW = 1000
+_MAX_RUN = 256
 _reading = threading.local()  # Its attribute `stream` is the ShuffledStream that this thread is reading.
 _serial_numbers = itertools.count()
 
@@ -72,7 +75,7 @@ class ShuffledStream:
 
     def __init__(self, stream: Any, max_bytes: int) -> None:
         self._stream, self._max_bytes = stream, max_bytes
-        self._wants_cut = False
+        self.wants_cut = False
         self._error: Exception | None = None  # The reason why the buffer cannot be saved.
         self.cut: _Cut | None = None
         self.seconds = 0.0  # The CPU time that packing the buffer has taken the last time.
@@ -93,7 +96,7 @@ class ShuffledStream:
         """Returns the stream's state, or None if more samples must be read first. Call it between two batches."""
         if self._error:
             raise self._error
-        cut, self._wants_cut = self.cut, True
+        cut, self.wants_cut = self.cut, True
         if cut is None:
             return None
         state = inner = self._stream.state_dict()
@@ -104,7 +107,7 @@ class ShuffledStream:
         outputs = int(inner["type"].rpartition(cut.label)[2])
         inner.clear()
         inner.update(cut.source_state)
-        self.cut, self._wants_cut = None, False
+        self.cut, self.wants_cut = None, False
         return {"stream": state, "content": cut.content, "outputs": outputs, "next_digest": cut.next_digest}
 
     def restore(self, state: dict[str, Any]) -> None:
@@ -124,11 +127,9 @@ class ShuffledStream:
 
         stream._prepare_ex_iterable_for_iteration = prepare
 
-    def cut_if_wanted(self, stage: Any, frame: Any, outputs: int) -> _Cut | None:
-        """Saves the state of `stage`, which is running in `frame` and has given `outputs` samples or tables so far."""
-        if self.cut or self._error or not self._wants_cut:
-            return None
-        if "indices_iterator" in frame.f_code.co_varnames and outputs % _INDICES_PER_DRAW:
+    def cut_if_wanted(self, stage: Any, frame: Any) -> _Cut | None:
+        """Saves the state of `stage`, which is running in `frame`."""
+        if self.cut or self._error or not self.wants_cut:
             return None
         began = time.thread_time()
         try:
@@ -142,30 +143,59 @@ class ShuffledStream:
         return self.cut
 
 
-class _Source:
-    """Stands in for the source of a shuffle stage. It first gives the `buffer` that was saved, if there is one."""
+class _Observer:
+    """Runs the library's `method` on a copy of a shuffle stage, and stands in for that copy's source."""
 
-    def __init__(self, stage: Any, buffer: Iterable[Any], next_digest: str) -> None:
-        self._stage, self._buffer, self._next_digest = stage, buffer, next_digest
-        self.outputs = 0
+    def __init__(self, stage: Any, method: Callable[[Any], Iterator[Any]]) -> None:
+        self._stage, self._method = stage, method
+        self._draws_ahead = "indices_iterator" in method.__code__.co_varnames
+        # Releases that do not draw ahead pass on a few large tables, so each is a run.
+        has_large_tables = method.__name__ == "_iter_arrow" and not self._draws_ahead
+        self._run = 1 if has_large_tables else max(1, min(stage.buffer_size // 4, _MAX_RUN))
+        self._buffer: list[Any] = []  # The saved buffer, which the copy gets before the source's samples.
+        self._next_digest = ""  # The digest that the source's first sample must have.
+        self._counts_outputs = False
 
-    def __iter__(self) -> Iterator[Any]:
-        return self._feed(iter(self._stage.ex_iterable))
+    def output_runs(self) -> Iterator[Any]:
+        twin, skipped = copy.copy(self._stage), 0
+        twin.ex_iterable = self
+        if stream := _stream_being_read():
+            if stream.loaded:
+                twin.generator = copy.deepcopy(twin.generator)
+                twin.generator.bit_generator.state, self._buffer = unpack(stream.loaded["content"])
+                self._next_digest, skipped = stream.loaded["next_digest"], stream.loaded["outputs"]
+            stream.loaded = stream.cut = None
+        outputs = itertools.islice(self._method(twin), skipped, None)
+        while True:
+            stream = _stream_being_read()
+            self._counts_outputs = stream is not None and stream.wants_cut
+            if (item := next(outputs, None)) is None:
+                return
+            if stream and (cut := stream.cut):
+                cut.outputs += 1
+                self._stage._state_dict["type"] = f"{cut.source_state.get('type')}{cut.label}{cut.outputs}"
+            length, self._counts_outputs = 1 if self._counts_outputs else self._run, False
+            yield itertools.chain([item], itertools.islice(outputs, length - 1))
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._stage.ex_iterable, name)
 
+    def __iter__(self) -> Iterator[Any]:
+        return itertools.chain.from_iterable(self._input_runs(iter(self._stage.ex_iterable)))
+
     @property
     def iter_arrow(self) -> Any:
         tables = self._stage.ex_iterable.iter_arrow
-        return tables and (lambda: self._feed(tables()))
+        return tables and (lambda: itertools.chain.from_iterable(self._input_runs(tables())))
 
-    def _feed(self, items: Iterator[Any]) -> Iterator[Any]:
-        yield from enumerate(self._buffer)
-        self._buffer = ()
+    def _input_runs(self, items: Iterator[Any]) -> Iterator[Any]:
+        # A stage that draws its indices ahead has none left over between runs of these lengths.
+        is_filled = bool(self._buffer) or not self._draws_ahead
+        yield enumerate(self._buffer) if is_filled else itertools.islice(items, self._stage.buffer_size)
+        length, self._buffer = _INDICES_PER_DRAW if self._draws_ahead else self._run, []
         while True:
-            stream = getattr(_reading, "stream", None)
-            cut = stream and stream.cut_if_wanted(self._stage, sys._getframe(1), self.outputs)
+            stream = _stream_being_read() if self._counts_outputs else None
+            cut = stream.cut_if_wanted(self._stage, sys._getframe(1)) if stream else None
             item = next(items, None)
             if cut:
                 cut.next_digest = _digest(item)
@@ -174,27 +204,15 @@ class _Source:
             if item is None:
                 return
             self._next_digest = ""
-            yield item
+            yield itertools.chain([item], itertools.islice(items, length - 1))
 
 
 def _shuffle(stage: Any, method: Callable[[Any], Iterator[Any]]) -> Iterator[Any]:
-    """Runs the library's `method` on a copy of `stage`, whose source is observed."""
-    twin, source, skipped = copy.copy(stage), _Source(stage, (), ""), 0
-    if stream := getattr(_reading, "stream", None):
-        loaded, stream.loaded, stream.cut = stream.loaded, None, None
-        if loaded:
-            twin.generator = copy.deepcopy(stage.generator)
-            twin.generator.bit_generator.state, buffer = unpack(loaded["content"])
-            source, skipped = _Source(stage, buffer, loaded["next_digest"]), loaded["outputs"]
-            del buffer, loaded
-    twin.ex_iterable = source
-    for item in method(twin):
-        source.outputs += 1
-        if cut := getattr(getattr(_reading, "stream", None), "cut", None):
-            cut.outputs += 1
-            stage._state_dict["type"] = f"{cut.source_state.get('type')}{cut.label}{cut.outputs}"
-        if source.outputs > skipped:
-            yield item
+    return itertools.chain.from_iterable(_Observer(stage, method).output_runs())
+
+
+def _stream_being_read() -> ShuffledStream | None:
+    return vars(_reading).get("stream")
 
 
 def _digest(item: Any) -> str:
