@@ -276,6 +276,7 @@ WITH_WORKERS = {
     "workers": lambda: shuffled(num_workers=2),
     "persistent workers in a prefetcher": lambda: Prefetcher(shuffled(**PERSISTENT)),
     "persistent workers with a stream": lambda: DataLoader(Stream(), 4, **PERSISTENT),
+    "persistent workers with a stateful stream": lambda: DataLoader(StatefulStream(), 4, **PERSISTENT),
     "torchdata's workers": lambda: shuffled(StatefulDataLoader, **PERSISTENT),
 }
 TWO = {"num_workers": 2}

@@ -1,4 +1,5 @@
 """Loaders and loops that a resume cannot repeat, and their healthy relatives. training_cases.py runs them."""
+import contextlib
 import functools
 import itertools
 import random
@@ -11,9 +12,10 @@ import torch
 from ddlaunch import Batches, Training
 from ddlaunch.pytorch import check
 from ddlaunch.pytorch.data import outside_position, workers
+from ddlaunch.pytorch.data.bare import HiddenBatches
 from ddlaunch.pytorch.data.loader import Loader
 from ddlaunch.pytorch.training import loaders
-from loop_harness import Noisy, case, lines, run, train, verdicts
+from loop_harness import Noisy, case, exact, lines, run, train, verdicts
 from torch.utils.data import DataLoader
 
 ROWS = torch.arange(48.0).reshape(24, 2) / 48
@@ -179,6 +181,44 @@ def what_certainly_cannot_be_replayed_is_refused_and_is_named_as_the_cause():
 @case
 def a_loader_whose_order_depends_on_its_workers_gets_a_warning():
     assert "in_order=True" in run(steps(lambda: shuffled(num_workers=2, in_order=False)))[2]
+
+
+with contextlib.suppress(ImportError):
+    from torchdata.stateful_dataloader import StatefulDataLoader
+
+    def over_a_bare_loader(model, optimizer):
+        loader = StatefulDataLoader(Noisy(), 2, shuffle=True, **PERSISTENT)
+        training = Training("", model=model, optimizer=optimizer, loader=loader)
+        for epoch in range(training.step // len(loader), 2):
+            for batch in loader:
+                train(model, optimizer, batch, epoch)
+                training.step_done()
+        training.finish()
+        assert type(loader) is StatefulDataLoader
+
+    exact(7)(over_a_bare_loader)
+
+    @case
+    def a_bare_loader_may_be_accelerates():
+        from accelerate.data_loader import prepare_data_loader
+
+        def loop(model, optimizer):
+            loader = prepare_data_loader(DataLoader(Noisy(), 2, num_workers=1), use_stateful_dataloader=True)
+            training = Training("", model=model, optimizer=optimizer, loader=loader)
+            for batch in loader:
+                train(model, optimizer, batch)
+                training.step_done()
+            training.finish()
+
+        expected, points, _ = run(loop)
+        assert run(loop, points[1])[0] == expected[points[1].logged:]
+
+    @case
+    def a_bare_loader_opens_its_own_state_and_allows_a_pass_in_a_pass():
+        old, loader = (StatefulDataLoader(range(6), num_workers=1) for _ in range(2))
+        next(iter(old))
+        HiddenBatches(loader).load_state_dict(old.state_dict())
+        assert [(int(batch), len(list(loader))) for batch in loader] == [(number, 6) for number in range(1, 6)]
 
 
 @case

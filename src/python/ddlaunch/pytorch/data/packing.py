@@ -11,6 +11,7 @@ import torch
 
 from .loader import is_a
 
+MAX_BYTES = 256 << 20  # The limit for the states of all of a loader's workers, since each snapshot holds them.
 _CLASSES = {"collections": ("OrderedDict", "deque"), "builtins": ("complex",), "decimal": ("Decimal",),
             "datetime": ("date", "datetime", "time", "timedelta", "timezone")}
 

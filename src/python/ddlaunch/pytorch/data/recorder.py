@@ -13,7 +13,7 @@ from typing import Any, TypedDict
 
 from . import random_state, reachable
 from .loader import has_state, is_of_datasets
-from .packing import pack, unpack
+from .packing import MAX_BYTES, pack, unpack
 from .shuffle_buffer import ShuffledStream, shuffles_in
 
 # The marks of all workers together take at most this share of the time. So a resume loads only the batches of
@@ -21,7 +21,6 @@ from .shuffle_buffer import ShuffledStream, shuffles_in
 _TIME_SHARE = 0.002
 # These estimates give the time of the first mark. Later marks are timed by what the previous one has cost.
 _SECONDS_PER_MARK, _SECONDS_PER_BUFFERED_SAMPLE = 200e-6, 2e-6
-_MAX_BYTES = 256 << 20  # The limit for one round of marks, since each snapshot holds one.
 
 
 class Mark(TypedDict, total=False):
@@ -63,7 +62,7 @@ class Recorder:
         self._roots = {"dataset": fetcher.dataset, "collate_fn": fetcher.collate_fn, "worker_init_fn": init_fn}
         self._wanted = task.mark if task.mark and (task.mark["number"] > task.number or "state" in task.mark) else None
         self._filler: list[Any] = []  # This holds the batch that is repeated in place of those before the mark.
-        self._max_bytes = _MAX_BYTES // task.workers
+        self._max_bytes = MAX_BYTES // task.workers
         shuffles = shuffles_in(self._dataset)
         self._shuffled = ShuffledStream(self._dataset, self._max_bytes) if shuffles else None
         self._first_numbers = self._numbers(reachable.objects_below(self._roots))

@@ -8,6 +8,7 @@ This drops the prefetched batches of an unfinished pass, just as the start of th
 """
 from __future__ import annotations
 
+import contextlib
 import inspect
 import pickle
 import sys
@@ -18,7 +19,8 @@ from typing import Any
 from torch.utils.data import IterDataPipe, get_worker_info
 
 from . import random_state
-from .loader import Generators, Loader, parts_of
+from .loader import Generators, Loader, has_state, is_of_datasets, parts_of
+from .packing import MAX_BYTES, pack, unpack
 
 # PyTorch's private module for loader workers, or None if a release has moved it.
 worker: Any = sys.modules.get("torch.utils.data._utils.worker")
@@ -120,9 +122,18 @@ def _generators() -> Generators:
 
 
 def _capture() -> dict[str, Any]:
-    return {**random_state.capture(), "generators": _generators().capture()}
+    info: Any = get_worker_info()
+    state = {**random_state.capture(), "generators": _generators().capture()}
+    # A stream of `datasets` begins each pass anew, but would continue the previous pass from a loaded state.
+    if has_state(info.dataset) and not is_of_datasets(info.dataset):
+        with contextlib.suppress(Exception):  # A resume then finds other batches, and says so.
+            state["dataset"] = pack(info.dataset.state_dict(), MAX_BYTES // info.num_workers)
+    return state
 
 
 def _restore(state: dict[str, Any]) -> None:
+    info: Any = get_worker_info()
+    if "dataset" in state:
+        info.dataset.load_state_dict(unpack(state["dataset"]))
     random_state.restore(state)
     _generators().restore(state["generators"])

@@ -7,6 +7,7 @@ import torch
 
 from ..._lines import warn_once
 from ..data import random_state
+from ..data.bare import state_owner
 from .dummy_steps import DummySteps
 from .flattening import FlatState
 from .holder import LAYOUT, Holder, InPlace, Section
@@ -55,7 +56,7 @@ class Stateful(Holder):
             self.section, self.is_inspected = Section.VARYING, False
 
     def capture(self) -> dict[str, Any]:
-        return {"": self.value.state_dict()}
+        return {"": state_owner(self.value).state_dict()}
 
     def capture_before_training(self) -> dict[str, Any]:
         try:
@@ -70,7 +71,7 @@ class Stateful(Holder):
         return fits
 
     def load(self, entries: dict[str, Any]) -> None:
-        self.value.load_state_dict(entries[""])
+        state_owner(self.value).load_state_dict(entries[""])
 
     def load_resized(self, entries: dict[str, Any]) -> None:
         self.value.load_resized(entries[""])

@@ -12,9 +12,10 @@ from torch.utils.data import DataLoader
 
 from ..._lines import say, warn_once
 from ..check import ResumeCheck
-from ..data import outside_position, random_state
+from ..data import outside_position, own_state, random_state
+from ..data.bare import HiddenBatches
 from ..data.batches import Batches
-from ..data.loader import length_of
+from ..data.loader import Loader, length_of
 from ..data.persistent import PersistentWorkers, find_unnamed
 from ..data.read_ahead import READS_AHEAD
 from ..fields import Fields
@@ -73,8 +74,10 @@ class Loaders:
     def __init__(self, objects: dict[str, Any], state: NamedState, check: ResumeCheck) -> None:
         named = {id(one): one for one in _flattened(objects)}.values()
         bare = [one for one in named if is_a(one, "torchdata.stateful_dataloader", "StatefulDataLoader")]
-        self._bare = list(map(_BareLoader, bare))
-        self._batches: list[Any] = [*self._bare, *(one for one in named if isinstance(one, Batches))]
+        complete = [one for one in bare if own_state.is_complete(Loader(one))]
+        self._bare = list(map(_BareLoader, complete))
+        self._hidden = [HiddenBatches(one) for one in bare if one not in complete]
+        self._batches: list[Any] = [*self._bare, *self._hidden, *(one for one in named if isinstance(one, Batches))]
         self._generators, self._device, self._check = state.generators, state.device, check
         # These functions restore the random state that was loaded. The list is cleared after the first step.
         self._restorers: list[Callable[[], None]] = []
@@ -142,6 +145,8 @@ class Loaders:
     def detach(self) -> None:
         for batches in self._batches:
             batches.on_continue = batches._on_first_fetch = None
+        for hidden in self._hidden:
+            hidden.detach()
 
     def _may_hold_a_batch(self) -> bool:
         """Returns whether the Training was given a value in which the program could keep a batch in another form."""
