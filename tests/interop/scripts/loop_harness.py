@@ -128,6 +128,9 @@ class Library:
             part.read_memory(position, [(targets[number], math.prod(shape) * piece.element_bytes)])
         return 0
 
+    def ddl_is_inexact_allowed():
+        return False
+
     def ddl_refuses_set_up():
         return True
 

@@ -41,7 +41,7 @@ def shuffles_in(stream: Any) -> list[Any]:
     """Returns the stages of `stream` that have a shuffle buffer. The list is empty if it is not of `datasets`."""
     stages, found = [getattr(stream, "_ex_iterable", None)] if is_of_datasets(stream) else [], []
     while stages:
-        stage = stages.pop()
+        stage: Any = stages.pop()
         if type(stage).__name__ == _SHUFFLE:
             found.append(stage)
         stages += getattr(stage, "ex_iterables", [])
