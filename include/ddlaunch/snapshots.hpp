@@ -220,9 +220,9 @@ public:
     // Waits until the last snapshot is complete (returns true) or has failed (returns false). The destructor also waits
     // for this, but for at most 2 s.
     bool wait();
-    // Marks the training as finished. All ranks must call it. If the job then succeeds, its snapshots are removed, and
-    // later launches learn that the training has finished. If the job fails, the next launch resumes. After this call,
-    // a lack of further steps is not treated as a stalled job.
+    // Marks the training as finished. All ranks must call it. If this process then exits with 0 and the job succeeds,
+    // its snapshots are removed, and later launches learn that the training has finished. Otherwise the next launch
+    // resumes. After this call, a lack of further steps is not treated as a stalled job.
     void finish();
 
 private:
