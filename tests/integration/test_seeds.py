@@ -12,7 +12,7 @@ from harness.waiting import wait_until
 
 pytestmark = pytest.mark.release_only  # a build with sanitizers has no Python package
 
-# Training calls on_training() when it opens, and needs PyTorch for the rest.
+# This opens a training as Training does, but without PyTorch. interop/test_unseeded_scripts.py has the real class.
 DRAWS = """
 import json, os, random, numpy
 drawn = [random.random(), numpy.random.rand(), numpy.random.default_rng().random()]
@@ -87,6 +87,13 @@ def test_a_seeded_script_is_unchanged(script, order):
     job.launch().expect(0)
     assert results(job) == [[[random.Random(2 ** 70).random(), 0.5845141492495678]]] * 2
     assert results(job, "has_drawn") == [["0"]] * 2
+
+
+def test_a_training_that_the_launcher_cannot_see_warns_of_its_sets(script):
+    job = script(DRAWS)
+    job.write("main.py", "import train")
+    assert "PYTHONHASHSEED" not in job.launch().expect(0).err
+    assert job.launch(program=["main.py"]).expect(0).err.count("PYTHONHASHSEED") == 1
 
 
 def test_a_node_that_takes_over_a_rank_draws_its_values(script, cluster):

@@ -10,14 +10,17 @@ script may have seeded or used a generator already. Such a generator is left alo
 from __future__ import annotations
 
 import os
+import re
 import sys
 from collections.abc import Callable
 from typing import Any
 
 from ._after_import import after_import
-from ._notes import LIST, PUT, ask_agent
+from ._notes import LIST, PUT, WARN, ask_agent
+from ._program_files import own_modules, source_of
 
 _BASE_NOTE, _REQUEST_PREFIX = "seed-base", "seed-of/"  # These keys must equal those in wire/seed_notes.hpp.
+_SETS_NOTE = "warned-of-sets"
 _MASK_32, _MASK_64 = (1 << 32) - 1, (1 << 64) - 1
 _TWISTER_WORDS = 624  # All three generators are Mersenne Twisters.
 _TWISTER_FIRST_WORD = 1 << 31  # A twister that was seeded from an array begins with this word.
@@ -78,10 +81,24 @@ def on_training() -> str:
     if not _seed:
         return ""
     note_draws()
-    _seed.has_training = True
     if os.environ.get("RANK", "0") == "0":
         ask_agent(PUT, _BASE_NOTE, str(_seed.base))
+        if not _seed.has_training:
+            _warn_of_sets()
+    _seed.has_training = True
     return f"{_seed.value} {_seed.offset} {int(_seed.has_drawn)}"
+
+
+def _warn_of_sets() -> None:
+    """The launcher fixes the order of sets only if it can see that the program has a training (trainer_hook.cpp)."""
+    if os.environ.get("PYTHONHASHSEED", "random") != "random" or ask_agent(LIST, _SETS_NOTE):
+        return
+    for path in own_modules().values():
+        if re.search(r"\b(list|tuple|enumerate|in)[ (]set\(", source_of(path)):
+            ask_agent(PUT, _SETS_NOTE, "warned")
+            ask_agent(WARN, text=f"snapshots: {os.path.basename(path)} goes through a set, and a set of strings has "
+                                 "another order after a resume; sort it, or pass --env=PYTHONHASHSEED=0")
+            return
 
 
 def _start_random(random: Any, seed: _ProcessSeed) -> Callable[[], bool] | None:

@@ -39,7 +39,7 @@ bool is_ft_launcher_job(const plan::LaunchPlan& plan, const plan::HostFacts& hos
 }
 
 // Whether the text of the Python script or module names the class Training. The launcher cannot know more before the
-// interpreter starts, and a wrong answer changes only the order of sets.
+// interpreter starts, so python/ddlaunch/_seed.py warns of the trainings that this search misses.
 bool names_training(const plan::Program& program) {
     constexpr std::uintmax_t kMaxScriptBytes = 1U << 20U;
     std::string module = program.target;
