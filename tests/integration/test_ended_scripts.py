@@ -2,7 +2,7 @@
 import json
 
 import pytest
-from harness.fixtures import PYTHON
+from harness.fixtures import PYTHON, python_package
 from harness.launching import agent
 from harness.waiting import TIME_SCALE
 
@@ -38,7 +38,7 @@ def start(run, ddlaunch, tmp_path):
     ("kept = Segfault(); raise ValueError", DIRECT, RESTARTED),
     pytest.param(f"signal.signal(signal.SIGINT, signal.SIG_DFL); time.sleep({TIME_SCALE}); Segfault()", DIRECT,
                  RESTARTED, marks=pytest.mark.tier("release")),
-    pytest.param(f"try: 1 / 0\nexcept Exception: traceback.print_exc()\ntime.sleep({2 * TIME_SCALE}); kept = Segfault()",
+    pytest.param(f"try: 1 / 0\nexcept Exception: traceback.print_exc()\ntime.sleep({2 * TIME_SCALE}); k = Segfault()",
                  DIRECT, ENDED, marks=pytest.mark.tier("release")),
 ], ids=["silent", "wrapped", "in the script", "in a wrapped script", "after a traceback", "no handler", "caught error"])
 def test_a_crash(start, code, program, status):
@@ -68,6 +68,25 @@ else:
 ], ids=["thread", "exit handler", "after a traceback", "in the script"])
 def test_a_hang(start, code, status):
     start(code, f"--hang-timeout={TIME_SCALE}").expect(status, 30)
+
+
+@pytest.mark.release_only  # the shared library is built without sanitizers
+@pytest.mark.tier("release")
+def test_a_missed_limit_after_the_script_is_a_hang_that_stops_no_other_rank(start, tmp_path):
+    start(f"""
+sys.path.append("{python_package()}")
+import ddlaunch
+if os.environ["RANK"] == "1":
+    os.symlink(f"/proc/{{os.getpid()}}", "hanger")
+    ddlaunch.expect_heartbeats({TIME_SCALE})
+    threading.Thread(target=queue.Queue().get).start()
+else:
+    while not os.path.lexists("hanger") or os.path.exists("hanger"): time.sleep(0.01)
+    time.sleep(0.3)
+    open("uploaded", "w").close()
+""", workers=2).expect(ENDED, 30)
+    (death,) = json.loads((tmp_path / "result.json").read_text())["deaths"]
+    assert death["kind"] == "hung" and (tmp_path / "uploaded").exists()
 
 
 @pytest.mark.release_only  # a build with sanitizers has no shim

@@ -39,6 +39,14 @@ def test_ranks_variables_and_folder(hosts, tmp_path):
     two.assert_nothing_left()
 
 
+@pytest.mark.tier("release")
+def test_a_child_that_runs_on_keeps_no_remote_shell_open(hosts, tmp_path):
+    upload = "(until [ -e over ]; do sleep 0.05; done; echo out && echo err >&2 && touch uploaded$RANK) &"
+    hosts().start("--no-python", "sh", "-c", upload).expect(0, 60)
+    (tmp_path / "over").touch()
+    wait_until(lambda: len(list(tmp_path.glob("uploaded*"))) == 4, "all uploads finish", 20)
+
+
 def test_placeholders_are_filled_in_on_the_hosts(hosts, tmp_path):
     (tmp_path / "extra.env").write_text("A=${ddlaunch.RANK}\n")
     done = hosts().start("--env-file=extra.env", "--env=B=${ddlaunch.GROUP_RANK}", "--no-python", "sh", "-c",

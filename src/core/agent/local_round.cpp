@@ -15,6 +15,9 @@ wire::DeathKind kind_of_end(const WorkerEnded& event) {
     if (!event.signalled) {
         return wire::DeathKind::kExited;
     }
+    if (event.after_script && event.status == SIGKILL) {  // The agent has killed it for missing a time limit.
+        return wire::DeathKind::kHung;
+    }
     return event.out_of_memory ? wire::DeathKind::kOutOfMemory : wire::DeathKind::kSignalled;
 }
 

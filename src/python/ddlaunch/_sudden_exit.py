@@ -12,7 +12,7 @@ from typing import NoReturn
 from ._library import library
 
 
-@functools.lru_cache(maxsize=None)
+@functools.lru_cache(maxsize=1)
 def watch() -> None:
     """Wraps os._exit(). Only the first call has an effect."""
     exit_at_once = os._exit
