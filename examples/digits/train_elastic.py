@@ -64,7 +64,7 @@ def train(current):
     saved_epochs = load_own_checkpoint(network, optimizer)
     model = DistributedDataParallel(network)
 
-    # Loads the newest snapshot into the named state, unless the checkpoint is newer.
+    # Loads the newest snapshot into the named state, unless the checkpoint is far ahead.
     training = ddlaunch.Training("digits-snapshots", step=saved_epochs * steps_in_epoch,
                                  model=model, optimizer=optimizer, epoch_loss=0.0)
     if training.step > 0 and current.world.rank == 0:

@@ -35,11 +35,11 @@ class CheckpointsAndSnapshots(CheckpointManager):
         self.states["dataloader"].fixed_size_cause = "the position of torchtitan's loader"
 
     def load(self, step=-1):
-        """Loads torchtitan's own checkpoint, and then a snapshot if that is newer."""
+        """Loads torchtitan's own checkpoint, and then a snapshot unless that checkpoint is far ahead."""
         has_loaded = super().load(step)
         checkpoint_step = self.states["train_state"].state_dict()["step"]
         self._training = ddlaunch.Training(step=checkpoint_step, **self._options, **self._named)
-        return has_loaded or self._training.resumed
+        return has_loaded or self._training.step > 0
 
     def save(self, curr_step, last_step=False):
         has_saved = super().save(curr_step, last_step)

@@ -39,7 +39,8 @@ struct TrainingOptions {
     double stall_budget = 0;
     // How often a snapshot is written to disk. SnapshotOptions has the details of stall_budget and disk_interval.
     std::chrono::seconds disk_interval{300};
-    // The step of a checkpoint that the program has loaded itself. An older snapshot is not loaded.
+    // The step of a checkpoint that the program has loaded itself. It wins over a snapshot only if it is more than that
+    // snapshot's interval ahead.
     std::uint64_t first_step = 0;
     // Copy the state while the next step computes. The program must then call wait_copied() in each step.
     bool overlap = false;
@@ -75,8 +76,9 @@ public:
 
     // Counts a completed step, and takes a snapshot if one is due. Call it after the step's last change to the state.
     // To check that a resume is exact, the two calls after a snapshot or a resume read a sample of the state, for which
-    // they wait for the device. The second call after a resume waits for the other ranks, and under --strict throws
-    // CheckpointError if the steps differ from the original run's. Other calls cost a few nanoseconds.
+    // they wait for the device. The second call after a resume waits for the other ranks. If the steps differ
+    // from the original run's, it may restart the job, or end it and throw CheckpointError. Other calls cost a few
+    // nanoseconds.
     void step_done();
 
     // Optionally records an input of this step, such as the batch. If the steps after a resume differ from the original

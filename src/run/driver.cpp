@@ -648,8 +648,8 @@ core::Report Driver::judge_flags(core::Report report) {
     if (!has_worker_failed(over)) {
         say_of_flags(flag_wait_.on_job_end(program_signs(), over.exit_code != 0));
     }
-    if (std::string error = flag_wait_.strict_error(); over.exit_code == 0 && !error.empty()) {
-        over.exit_code = core::kExitUsage;
+    if (std::string error = flag_wait_.refusal(); over.exit_code == 0 && !error.empty()) {
+        over.exit_code = core::kExitDontRetry;
         over.origin = wire::ExitOrigin::kLauncher;
         over.why = std::move(error);
     }

@@ -65,7 +65,7 @@ def job(tmp_path, ddlaunch, run):
 
 
 def test_the_first_snapshot_whose_resume_differs_stays_until_it_is_discarded(job):
-    job.launch("", "--max-restarts=2")
+    job.launch("", "--max-restarts=2", "--allow-inexact")
     first = job.pass_snapshot()
     assert not parts_on_disk(job.directory)
     job.order("die")
@@ -98,7 +98,7 @@ def test_a_strict_job_preserves_it_on_each_disk_and_later_writes_leave_it(job, c
     (job.folder / "end").unlink()
     job.order("mended", "often")
     job.launch_on(hosts, "", workers=[1, 1])
-    assert "was exact" in job.verdict(step) and "some ranks" not in job.verdict(step)
+    assert "was exact" in job.verdict(step) and "ranks" not in job.verdict(step)
     job.wait_until(lambda: len(parts_on_disk(job.folder / "disk-h0")) > 2)
     job.end()
     for disk in job.folder.glob("disk-*"):
@@ -117,7 +117,7 @@ def test_ranks_get_their_notes_from_the_disks_of_other_nodes(job, cluster):
     one.rename(other.parent / one.name)
     other.rename(one.parent / other.name)
     job.launch_on(hosts, "", workers=[1, 1])
-    assert "was exact" in job.verdict(step) and "some ranks" not in job.verdict(step)
+    assert "was exact" in job.verdict(step) and "ranks" not in job.verdict(step)
 
 
 def test_the_other_ranks_give_the_verdict_after_a_node_is_lost(job, cluster):
@@ -125,9 +125,9 @@ def test_the_other_ranks_give_the_verdict_after_a_node_is_lost(job, cluster):
     step = job.pass_snapshot()
     job.add_spare(3)
     job.lose(0)
-    assert job.verdict(step).endswith(f"--resume={step}")
+    assert "state was lost" in job.verdict(step) and f"--resume={step}" in job.verdict(step)
     del job.agents[0]
-    job.end()
+    job.end(NOT_RETRIED)
     assert "complete, preserved" in job.manage("list")
 
 

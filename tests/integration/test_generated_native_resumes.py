@@ -10,7 +10,8 @@ from harness.verdicts import check_verdicts
 
 def resumed(run, ddlaunch, name, seeds, env):
     program = Path(ddlaunch).parent / "tests/integration" / name
-    command = agent(ddlaunch, ["--no-python", program, str(seeds)], "--max-restarts=0", workers_here=1)
+    command = agent(ddlaunch, ["--no-python", program, str(seeds)], "--max-restarts=0", "--allow-inexact",
+                    workers_here=1)
     run(command, env=env).expect(0, 60 * seeds)
     return run(command, env=env).expect(0, 60 * seeds)
 

@@ -43,6 +43,8 @@ def launch(run, ddlaunch, tmp_path):
     def start(steps, *flags, ranks=2, variant="", code=FAILED, arguments=(), first_step=0, **variables):
         env = {"STEPS": str(steps), "EXIT": str(code), "DDLAUNCH_TEST_VARIANT": variant,
                "DDLAUNCH_TEST_FIRST_STEP": str(first_step)}
+        # Most tests get their snapshot from a finished training, which they then give more steps.
+        env["DDL_ALLOW_INEXACT"] = "0" if "--strict" in flags else "1"
         command = agent(ddlaunch, ["--no-python", program, *arguments], *flags, workers_here=ranks)
         return run(command if ranks else [program], env={**env, **variables})
 
@@ -223,7 +225,7 @@ def test_a_debugged_program_starts_from_a_snapshot_and_writes_nothing(launch, tm
 def test_c_goes_on_with_other_columns(run, ddlaunch):
     program = Path(ddlaunch).absolute().parent / "tests/integration/training_c_probe"
     run(agent(ddlaunch, ["--no-python", program, 3], workers_here=2)).expect(FAILED, 60)
-    process = run(agent(ddlaunch, ["--no-python", program, 6], workers_here=3)).expect(FAILED, 60)
+    process = run(agent(ddlaunch, ["--no-python", program, 6], "--allow-inexact", workers_here=3)).expect(FAILED, 60)
     assert sorted(process.out.splitlines()) == [f"{rank} begins at 3 after {own}" for rank, own in enumerate([3, 3, 0])]
     assert process.err.count(TRAINS_ON) == 1, process.err
 

@@ -26,6 +26,7 @@ def steps_of(processes):
 @on_nccl("installed")
 def test_three_nodes_then_two_then_four(gpus, cluster, ddlaunch, tmp_path, mark):
     hosts, example, env = cluster(4), gpus.program("examples/nccl_training"), gpus.environment(exchange=True)
+    env = {**env, "DDL_ALLOW_INEXACT": "1"}  # for the read-only directory
     (tmp_path / "snapshots").mkdir()
     for host in hosts:
         mount(host, "-t", "tmpfs", "-o", "ro", "none", tmp_path / "snapshots")

@@ -17,8 +17,8 @@ CASES = {
     "another training's count only when asked for or written again": """
 foreign = {"20": 2, "10": 1}
 assert start(Remarks(foreign), foreign) == Fallback(None)
-assert start(Remarks(foreign), {"20": 2, "10": 3}) == Fallback("10", 8)
-assert start(Remarks(foreign), foreign, wants_newest=True) == Fallback("20", 18)""",
+assert start(Remarks(foreign), {"20": 2, "10": 3}) == Fallback("10", 10)
+assert start(Remarks(foreign), foreign, wants_newest=True) == Fallback("20", 20)""",
     "a half-written one is passed over": """
 present = {"30": 2, "10": 1}
 assert is_newest("./30", present) and not is_newest("10", present)
@@ -33,7 +33,7 @@ assert start(Remarks(), {"30": 1}, wants_newest=True) == Fallback(None)""",
     "a named one stands until the training has its own": """
 foreign = {"20": 2, "10": 1}
 assert start(Remarks(foreign), foreign, "10") == Fallback("10", 0)
-assert start(Remarks(foreign), {"20": 3, "10": 1}, "10") == Fallback("20", 18)""",
+assert start(Remarks(foreign), {"20": 3, "10": 1}, "10") == Fallback("20", 20)""",
     "those from after the call's end are another training's": """
 remarks, present = Remarks(notes={"ended_at": 1}), {"20": 2, "10": 1}
 update(remarks, present, is_used_by_others=False, goes_back=False, repeats_stop=False)

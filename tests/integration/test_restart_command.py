@@ -54,11 +54,11 @@ def test_new_processes_repeat_two_steps_and_each_resume_gets_its_own_verdict(sta
     assert [event["event"] for event in status["history"]] == ["steered", "round_stopping", "resume"] * 2
 
 
-@pytest.mark.parametrize("flags", [[], ["--strict"]], ids=["finished", "strict"])
-def test_a_difference_is_reported_although_the_job_ends(start, probe, flags):
+@pytest.mark.parametrize(("flags", "code", "rounds"), [([], 67, 3), (["--strict"], 67, 2), (["--allow-inexact"], 0, 2)])
+def test_a_difference_is_reported_although_the_job_ends(start, probe, flags, code, rounds):
     job, ask = start([probe, "forgets", "short"], *flags)
     assert "differs" in ask("restart").expect(DIFFERED).out
-    assert (job.wait() != 0) == bool(flags)
+    assert len(steps(job.expect(code), "begins")) == 2 * rounds
 
 
 def test_a_hung_program_without_snapshots_is_freed(start):
@@ -98,7 +98,7 @@ def test_several_nodes(cluster, ddlaunch, probe, caller):
     for one in agents:
         wait_for_steps(one)
     hosts[caller].run([ddlaunch, "restart", f"h0:{PORT}"]).expect(DIFFERED)
-    assert [len(steps(one.expect(0), "begins")) for one in agents] == [4, 4]
+    assert [len(steps(one.expect(67), "begins")) for one in agents] == [6, 6]
 
 
 def test_a_program_of_that_name_is_launched(run, ddlaunch, tmp_path):

@@ -96,7 +96,11 @@ def test_a_disk_that_takes_nothing(probes, host, options, reason):
     probes.directory.mkdir()
     mount(host, "-t", "tmpfs", "-o", options, "none", probes.directory)
     script = "probe = Probe(disk_interval=1, own=500_000)\nprobe.resume()\nprobe.train()"
-    launcher = probes.launch(script, "--max-restarts=1", start=host.run)
+    flags = []
+    if options == "ro":
+        flags = ["--allow-inexact"]
+        assert flags[0] in probes.launch(script, "--max-restarts=1", start=host.run).expect(67, 60).err
+    launcher = probes.launch(script, "--max-restarts=1", *flags, start=host.run)
     wait_until(lambda: probes.lines_with(reason, "snapshots", "of step"), probes.describe, 60)
     os.kill(probes.next_round(2, "resumed")[0]["pid"], signal.SIGKILL)
     ((source, _),) = found(probes.next_round(2, "resumed"))

@@ -82,9 +82,9 @@ def test_a_flag_that_the_program_does_not_use(probes, tmp_path):
     assert flag not in probes.launch("Probe().resume()", flag, "--strict", ranks=1).expect(0).err
 
 
-def test_strict_fails_a_job_that_has_not_gone_back(probes):
-    probes.launch("", "--resume=200", ranks=1).expect(0)
-    probes.launch("", "--resume=200", "--strict", ranks=1).expect(2)
+def test_a_job_that_has_not_gone_back_is_no_success(probes):
+    assert "--allow-inexact" in probes.launch("", "--resume=200", ranks=1).expect(67).err
+    probes.launch("", "--resume=200", "--allow-inexact", ranks=1).expect(0)
 
 
 @pytest.mark.parametrize("later, count", [("KeyError", 1), ("OSError", 0)])

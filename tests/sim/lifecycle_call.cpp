@@ -96,16 +96,15 @@ state::ResumeTask OpenCall::plan_resume(std::uint64_t checkpoint_step) {
     for (const std::size_t host : job_.hosts) {
         offers.push_back(offer_of(host));
     }
-    state::ResumeRules rules{
-        .directory = place_.first,
-        .at_least = state::Lifecycle::oldest_step(checkpoint_step, state::Lifecycle::CheckpointKind::kExact),
-        .any_world_size = true,
-        .next = {.generation = job_.generation,
-                 .nonce = job_.dice.word(),
-                 .world_size = offers.size(),
-                 .key = place_.second,
-                 .lineage = wire::LineageId{job_.dice.word()}},
-        .has_own_checkpoint = checkpoint_step > 0};
+    state::ResumeRules rules{.directory = place_.first,
+                             .at_least = checkpoint_step,
+                             .any_world_size = true,
+                             .next = {.generation = job_.generation,
+                                      .nonce = job_.dice.word(),
+                                      .world_size = offers.size(),
+                                      .key = place_.second,
+                                      .lineage = wire::LineageId{job_.dice.word()}},
+                             .has_own_checkpoint = checkpoint_step > 0};
     lead_->tracker().restrict(rules);
     Hosts unasked = job_.spares();
     const auto ask_spares = [this, &unasked](state::SpareNeed /*need*/) {

@@ -37,8 +37,8 @@ DDL_API ddl_status ddl_check_set_tensors(ddl_snapshots* snapshots, const ddl_che
 DDL_API int ddl_check_wants(ddl_snapshots* snapshots, ddl_check_point point);
 /* Reports that the training has reached `point`. `addresses` and `bytes` give the dense memory of each tensor from
  * ddl_check_set_tensors(). They are NULL if the tensors are not wanted or cannot be read. At the second step after a
- * resume, the call waits for all ranks and reports the result of the check. Under --strict, a difference is an
- * error. */
+ * resume, the call waits for all ranks and reports the result of the check. It may then restart the job,
+ * or end the job and fail. */
 DDL_API ddl_status ddl_check_reach(ddl_snapshots* snapshots, ddl_check_point point, const uint64_t* addresses,
                                    const uint64_t* bytes);
 /* Records an input of this step. `name` is a phrase, such as "the learning rate". If `type` is "TEXT", the check's
@@ -49,12 +49,31 @@ DDL_API ddl_status ddl_check_observe(ddl_snapshots* snapshots, const char* name,
                                      size_t bytes);
 /* Records a reason (`clause`) why the resume may not be exact. The check then never reports it as exact. */
 DDL_API void ddl_check_doubt(ddl_snapshots* snapshots, const char* clause);
+/* Records a doubt about state that is certainly lost. It ends the job at the verdict, unless the user allows that. */
+DDL_API void ddl_check_loss(ddl_snapshots* snapshots, const char* clause);
 /* Sets the text that the check's report gives as the likely cause if the steps differ and no state is known to be
  * lost. */
 DDL_API void ddl_check_suggest_cause(ddl_snapshots* snapshots, const char* clause);
 /* Reports the result of the resume check, unless that has been done already. All ranks call it when the training
  * ends. */
 DDL_API ddl_status ddl_check_conclude(ddl_snapshots* snapshots);
+
+/* Rank 0 calls this before the resume, for each file or package whose change could explain steps that differ. */
+DDL_API void ddl_check_describe(ddl_snapshots* snapshots, int is_library, const char* name, const char* content);
+/* Reports, before the resume, the step of a checkpoint that the program has loaded itself. */
+DDL_API void ddl_check_own_checkpoint(ddl_snapshots* snapshots, uint64_t step);
+/* Reports that `step` steps are done. Call it in every step. */
+DDL_API void ddl_check_step(ddl_snapshots* snapshots, uint64_t step);
+/* Reports how a loop knows its position. `has_own_position` says that it has begun without asking for it.
+ * `may_count_from_zero` says that it has never asked, and that no named loader limits its steps. */
+DDL_API void ddl_check_loop(ddl_snapshots* snapshots, int has_own_position, int may_count_from_zero);
+/* All ranks call this when a loop has ended at `step`, before its last snapshot. It may restart or end the job. */
+DDL_API ddl_status ddl_check_loop_end(ddl_snapshots* snapshots, uint64_t step);
+/* Reports a step of a loop. If its training had finished before the resume, the call ends the job and fails. */
+DDL_API ddl_status ddl_check_step_after_finish(ddl_snapshots* snapshots);
+/* Reports that the resumed loop is at a wrong position. If the training has a snapshot, the call ends the job and
+ * fails, unless the user allows that. */
+DDL_API ddl_status ddl_check_wrong_position(ddl_snapshots* snapshots, const char* what, const char* remedy);
 
 #ifdef __cplusplus
 }

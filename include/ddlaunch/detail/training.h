@@ -65,11 +65,6 @@ DDL_API ddl_status ddl_snapshots_choose(ddl_snapshots* snapshots, ddl_training_c
 
 /* The following types and ddl_lifecycle_*() calls wrap the class Lifecycle, which decides how a training starts, stops
  * and finishes. src/state/training/lifecycle.hpp documents the arguments and results. All ranks make these calls. */
-typedef enum ddl_checkpoint_kind {
-    DDL_CHECKPOINT_EXACT = 0,
-    DDL_CHECKPOINT_INEXACT = 1,
-    DDL_CHECKPOINT_PARTIAL = 2
-} ddl_checkpoint_kind;
 typedef struct ddl_lifecycle_order {
     int loads;
     int is_finished;
@@ -77,10 +72,8 @@ typedef struct ddl_lifecycle_order {
     int takes_snapshot;
     int allows_new_state;
 } ddl_lifecycle_order;
-DDL_API uint64_t ddl_lifecycle_oldest_step(uint64_t checkpoint_step, ddl_checkpoint_kind kind);
 DDL_API ddl_status ddl_lifecycle_start(ddl_snapshots* snapshots, int is_last_snapshot, int64_t checkpoint_lead,
                                        ddl_lifecycle_order* order);
-DDL_API void ddl_lifecycle_step(ddl_snapshots* snapshots);
 DDL_API int ddl_lifecycle_wants_last_snapshot(ddl_snapshots* snapshots);
 DDL_API void ddl_lifecycle_leave(ddl_snapshots* snapshots);
 /* Returns 1 if the program left this training unfinished in an earlier run, in which case the caller should stop at the

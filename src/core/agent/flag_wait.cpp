@@ -37,7 +37,7 @@ FlagWait::FlagWait(const plan::LaunchPlan& plan) {
                           "the program has not looked for snapshots. A trainer needs --snapshots, and the program's "
                           "own --resume goes behind its name"});
         flags_.back().warns_after_stop = parse_integer(choice).has_value();
-        flags_.back().is_required = parse_integer(choice) && given_value(plan, "--strict") == "on";
+        flags_.back().is_required = parse_integer(choice) && given_value(plan, "--allow-inexact") != "on";
     }
     const plan::Supervision& supervision = plan.supervision;
     if (supervision.ends_at && supervision.end_notice > Duration::zero() &&
@@ -68,9 +68,13 @@ std::vector<Say> FlagWait::on_job_end(const ProgramSigns& signs, bool was_cut_sh
     return look(signs, std::nullopt);
 }
 
-std::string FlagWait::strict_error() const {
+std::string FlagWait::refusal() const {
     const auto unused = std::ranges::find(flags_, true, &WaitingFlag::is_required);
-    return unused != flags_.end() ? "--strict: the program has not used " + unused->name : "";
+    if (unused == flags_.end()) {
+        return "";
+    }
+    return concat({"the program has not used ", unused->name,
+                   ", so it has not gone back to that step; to accept that, ", "pass --allow-inexact"});
 }
 
 std::vector<Say> FlagWait::look(const ProgramSigns& signs, std::optional<Duration> elapsed) {

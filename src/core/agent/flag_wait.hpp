@@ -41,9 +41,9 @@ public:
     // Returns the warnings for flags that had no effect during the whole job. The caller skips this if a worker has
     // failed, because the program may not have reached its training.
     [[nodiscard]] std::vector<Say> on_job_end(const ProgramSigns& signs, bool was_cut_short = false);
-    // After on_job_end(), returns why --strict fails the job, or "" if it does not. Only a --resume=STEP that the
+    // After on_job_end(), returns why the job does not count as a success, or "". Only a --resume=STEP that the
     // program never used fails the job, because the job has then computed something other than what was asked for.
-    [[nodiscard]] std::string strict_error() const;
+    [[nodiscard]] std::string refusal() const;
 
 private:
     struct WaitingFlag {

@@ -56,13 +56,14 @@ std::optional<ResumeWait::Outcome> ResumeWait::on_resumes(const control::Resumes
     if (has(wire::ResumeCheck::kDiffered)) {
         return Outcome{ExitCode::kDiffered, verdict_lines(resumes.notes)};
     }
-    if (new_rounds_ > 1) {
+    // Steps that differ lead to a second resume, which gives the verdict.
+    if (new_rounds_ > 2) {
         return Outcome{ExitCode::kUnknown, {"the new workers have ended without a verdict; see ddlaunch status"}};
     }
     const bool is_checked = !resumes.notes.empty() && !has(wire::ResumeCheck::kUnchecked);
     const bool expects_no_more =
         resumes.exit_code ? resumes.exit_code == 0 : !resumes.takes_snapshots || steps_seen_ >= kStepsWithoutVerdict;
-    if (is_checked || (new_rounds_ == 1 && expects_no_more)) {
+    if (is_checked || (new_rounds_ > 0 && expects_no_more)) {
         return Outcome{ExitCode::kRestarted, verdict_lines(resumes.notes)};
     }
     if (resumes.exit_code) {

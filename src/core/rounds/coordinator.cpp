@@ -819,7 +819,7 @@ void Coordinator::advance() {
     }
     if (const auto* round = in<Running>()) {
         if (const std::optional<std::string> why = round->restart.due(job_.now, round->checkpoint)) {
-            stop_round(StopReason::kMembership, *why, false, 0, !round->checkpoint.is_under_way());
+            stop_round(StopReason::kMembership, *why, false, 0, round->restart.is_announced(round->checkpoint));
         }
     }
     if (is<Stopping>() && job_.roster.counts().ending_workers == 0) {

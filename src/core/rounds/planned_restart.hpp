@@ -22,6 +22,7 @@ public:
     void request_at_once(Instant now, std::string why) {
         limit_ = now;
         why_ = std::move(why);
+        is_by_worker_ = true;
     }
     void on_report(Job& job, Checkpoint& checkpoint, const wire::StepReport& report);
 
@@ -29,6 +30,10 @@ public:
     [[nodiscard]] std::optional<std::string> due(Instant now, const Checkpoint& checkpoint) const;
     [[nodiscard]] bool is_requested() const {
         return limit_.has_value();
+    }
+    // Whether the user has been told the reason already, in the answer to `ddlaunch restart`.
+    [[nodiscard]] bool is_announced(const Checkpoint& checkpoint) const {
+        return !is_by_worker_ && !checkpoint.is_under_way();
     }
     [[nodiscard]] std::optional<Instant> next_deadline() const {
         return limit_;
@@ -38,6 +43,7 @@ private:
     std::string why_;
     std::optional<Instant> limit_;
     bool expects_steps_ = false;
+    bool is_by_worker_ = false;
 };
 
 }  // namespace ddl::core

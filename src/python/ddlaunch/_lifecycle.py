@@ -4,7 +4,6 @@ The decisions are made in the library so that all languages follow the same rule
 """
 from __future__ import annotations
 
-import enum
 import hashlib
 import os
 import sys
@@ -14,14 +13,8 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from . import _program_files, _program_variables
-from ._library import RawLifecycleOrder, library, unsigned
+from ._library import RawLifecycleOrder, library
 from ._snapshots import Fact, Snapshots, _check
-
-
-class CheckpointKind(enum.IntEnum):
-    """How completely the program's own checkpoint restores a training. Mirrors the C enum ddl_checkpoint_kind."""
-
-    EXACT, INEXACT, PARTIAL = range(3)
 
 
 class Lifecycle:
@@ -47,9 +40,6 @@ class Lifecycle:
         if os.environ.get("RANK", "0") == "0":
             _describe_variables(self._snapshots, _program_files.own_modules())
 
-    def on_step(self) -> None:
-        library.ddl_lifecycle_step(self._snapshots._handle)
-
     def wants_last_snapshot(self) -> bool:
         return bool(library.ddl_lifecycle_wants_last_snapshot(self._snapshots._handle))
 
@@ -58,11 +48,6 @@ class Lifecycle:
 
     def leave(self) -> None:
         library.ddl_lifecycle_leave(self._snapshots._handle)
-
-
-def oldest_step(step: int, kind: CheckpointKind) -> int:
-    """Returns the lowest step that a snapshot must have to be preferred to the program's own checkpoint at `step`."""
-    return int(library.ddl_lifecycle_oldest_step(unsigned("the step", step), kind))
 
 
 def digest(*values: Any) -> str:

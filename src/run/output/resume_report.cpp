@@ -49,8 +49,7 @@ ReportLines resume_report(const std::vector<wire::ResumeNote>& resumes, const st
             const auto verdict = std::ranges::find(unseen, resume.detail, &UserMessage::line);
             warnings.push_back(
                 {{.message = verdict != unseen.end() ? *verdict : reminder_of(resume), .level = LogLevel::kWarning}});
-        }
-        if (has_worker_failed && resume.resumes >= 2) {
+        } else if (has_worker_failed && resume.resumes >= 2) {
             ways_back.push_back(way_back(resume, command));
         }
     }

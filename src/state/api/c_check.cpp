@@ -6,6 +6,7 @@
 namespace c = ddl::worker::c;
 using ddl::state::CheckedTensor;
 using ddl::state::SamplePoint;
+using ddl::state::SetupPart;
 
 extern "C" {
 
@@ -46,12 +47,49 @@ void ddl_check_doubt(ddl_snapshots* snapshots, const char* clause) {
     c::status_of(snapshots, [&] { snapshots->training->check().add_doubt(clause); });
 }
 
+void ddl_check_loss(ddl_snapshots* snapshots, const char* clause) {
+    c::status_of(snapshots, [&] { snapshots->training->check().add_loss(clause); });
+}
+
 void ddl_check_suggest_cause(ddl_snapshots* snapshots, const char* clause) {
     c::status_of(snapshots, [&] { snapshots->training->check().suggest_cause(clause); });
 }
 
 ddl_status ddl_check_conclude(ddl_snapshots* snapshots) {
     return c::status_of(snapshots, [&] { snapshots->training->conclude_check(); });
+}
+
+void ddl_check_describe(ddl_snapshots* snapshots, int is_library, const char* name, const char* content) {
+    const SetupPart part = is_library != 0 ? SetupPart::kLibraries : SetupPart::kProgram;
+    c::status_of(snapshots, [&] { snapshots->training->check().notes().describe(setup_item(part, name, content)); });
+}
+
+void ddl_check_own_checkpoint(ddl_snapshots* snapshots, uint64_t step) {
+    c::status_of(snapshots, [&] { snapshots->training->set_checkpoint_step(step); });
+}
+
+void ddl_check_step(ddl_snapshots* snapshots, uint64_t step) {
+    c::status_of(snapshots, [&] { snapshots->training->check().notes().on_step(step); });
+}
+
+void ddl_check_loop(ddl_snapshots* snapshots, int has_own_position, int may_count_from_zero) {
+    c::status_of(snapshots, [&] {
+        snapshots->training->check().notes().set_own_position(has_own_position != 0);
+        snapshots->training->guard().set_step_unread(may_count_from_zero != 0);
+    });
+}
+
+ddl_status ddl_check_loop_end(ddl_snapshots* snapshots, uint64_t step) {
+    return c::status_of(snapshots, [&] { snapshots->training->guard().on_loop_end(step); });
+}
+
+ddl_status ddl_check_step_after_finish(ddl_snapshots* snapshots) {
+    return c::status_of(snapshots, [&] { snapshots->training->on_step(); });
+}
+
+ddl_status ddl_check_wrong_position(ddl_snapshots* snapshots, const char* what, const char* remedy) {
+    return c::status_of(snapshots,
+                        [&] { snapshots->training->guard().on_wrong_position({.what = what, .remedy = remedy}); });
 }
 
 }  // extern "C"

@@ -102,10 +102,6 @@ ddl_status ddl_snapshots_choose(ddl_snapshots* snapshots, ddl_training_choice* c
     });
 }
 
-uint64_t ddl_lifecycle_oldest_step(uint64_t checkpoint_step, ddl_checkpoint_kind kind) {
-    return Lifecycle::oldest_step(checkpoint_step, static_cast<Lifecycle::CheckpointKind>(kind));
-}
-
 ddl_status ddl_lifecycle_start(ddl_snapshots* snapshots, int is_last_snapshot, int64_t checkpoint_lead,
                                ddl_lifecycle_order* order) {
     return c::status_of(snapshots, [&] {
@@ -113,10 +109,6 @@ ddl_status ddl_lifecycle_start(ddl_snapshots* snapshots, int is_last_snapshot, i
         const Lifecycle::Start start = snapshots->training->start({is_last_snapshot != 0, checkpoint_lead});
         *order = {start.loads, start.is_finished, start.is_checked, start.takes_snapshot, start.allows_new_state};
     });
-}
-
-void ddl_lifecycle_step(ddl_snapshots* snapshots) {
-    c::status_of(snapshots, [&] { snapshots->training->on_step(); });
 }
 
 int ddl_lifecycle_wants_last_snapshot(ddl_snapshots* snapshots) {

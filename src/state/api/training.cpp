@@ -1,6 +1,7 @@
 #include "ddlaunch/training.hpp"
 
 #include <array>
+#include <atomic>
 #include <optional>
 #include <stdexcept>
 #include <utility>
@@ -74,7 +75,8 @@ struct __attribute__((visibility("hidden"))) Training::State {
     }
 
     void resume(const TrainingOptions& options) {
-        const auto newest = training->resume(options.first_step, options.timeout);
+        training->set_checkpoint_step(options.first_step);
+        const auto newest = training->resume(0, options.timeout);
         const state::Lifecycle::Start start = training->start({newest && is_last_snapshot(*newest, world.rank)});
         if (start.loads) {
             load_named_state(named, *training, *newest, start);
@@ -107,6 +109,16 @@ struct __attribute__((visibility("hidden"))) Training::State {
         training->reach(point, tensors_to_check(listing));
     }
 
+    // Tells the check whether the loop has asked for its step. Only a call before the first step shows that the loop
+    // takes its position from there.
+    void report_position() {
+        training->guard().set_step_unread(!has_read_step);
+        if (!std::exchange(has_stepped, true)) {
+            has_own_position = !has_read_step;
+        }
+        training->check().notes().set_own_position(has_own_position);
+    }
+
     // Reports, once, which files on the command line the program writes to. This is done at the first snapshot, because
     // the program may open a file such as its log only after the resume.
     void report_outputs() {
@@ -130,6 +142,9 @@ struct __attribute__((visibility("hidden"))) Training::State {
     std::size_t observed_in_step = 0;
     std::size_t observed_in_last_step = 0;
     bool has_reported_outputs = false;
+    std::atomic<bool> has_read_step = false;
+    bool has_stepped = false;
+    bool has_own_position = false;
     bool is_closed = false;  // whether finish() has been called on this object
 };
 
@@ -151,6 +166,7 @@ Training& Training::operator=(Training&& other) noexcept = default;
 Training::~Training() = default;
 
 std::uint64_t Training::step() const noexcept {
+    state_->has_read_step.store(true, std::memory_order_relaxed);
     return state_->step;
 }
 
@@ -178,6 +194,8 @@ void Training::step_done() {
     state.training->on_step();
     ++state.step;
     state::count_first_step();
+    state.report_position();
+    state.training->check().notes().on_step(state.step);
     state.observed_in_last_step = std::exchange(state.observed_in_step, 0);
     state.reach(state::SamplePoint::kStep);
     state.training->allow_stop();
@@ -224,6 +242,8 @@ void Training::finish() {
     state.engine.wait_copied();
     state.training->allow_stop();
     state.training->conclude_check();
+    state.training->guard().set_step_unread(!state.has_read_step);
+    state.training->guard().on_loop_end(state.step);
     if (state.training->lifecycle().wants_last_snapshot()) {
         state.report_outputs();
         state.writer.take_last(*state.training, state.step);

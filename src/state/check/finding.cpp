@@ -2,10 +2,12 @@
 
 #include <algorithm>
 #include <map>
+#include <set>
 #include <utility>
 
 #include "base/concat.hpp"
 #include "state/check/comparison.hpp"
+#include "state/check/float_format.hpp"
 
 namespace ddl::state {
 namespace {
@@ -40,8 +42,12 @@ public:
         const std::string lost = joined_clauses(doubts_, ", and ", unloaded_);
         // The verdict mentions a changed LATENT value, such as the random state, only if no state is known to be lost.
         // Otherwise the lost state has probably caused that change, and is the more useful thing to report.
-        return {kind, describe(kind), kind == Finding::Kind::kDifferent ? cause() : "",
-                lost.empty() && do_steps_agree ? latent_ : lost};
+        return {
+            .kind = kind,
+            .steps = describe(kind),
+            .cause = kind == Finding::Kind::kDifferent ? cause() : "",
+            .doubts = lost.empty() && do_steps_agree ? latent_ : lost,
+            .has_lost_replica = is_unloaded_replicated_ && (!has_compared_state_ || kind == Finding::Kind::kDifferent)};
     }
 
 private:
@@ -146,6 +152,7 @@ private:
         const std::vector<SamplePair>& pairs = pairs_[Moment::kSnapshot];
         if (const auto found = std::ranges::find_if_not(pairs, have_same_bits); found != pairs.end()) {
             const TensorLabel& label = found->repeated->label;
+            is_unloaded_replicated_ = label.is_replicated;
             unloaded_ = concat({"`", label.name, "` ",
                                 label.is_replicated ? "is named as replicated, but was not equal on all ranks"
                                                     : "did not come back as it was saved"});
@@ -201,14 +208,52 @@ private:
     std::string doubts_;
     // The number of whole steps that were compared.
     int steps_ = 0;
+    bool is_unloaded_replicated_ = false;
     bool has_compared_state_ = false;
     bool has_state_changed_ = false;
 };
 
+// Whether the runs agree once their counters and lists are left out, and have changed some weights. A counter is a
+// single integer, and a list is a tensor whose size differs between the runs.
+bool do_weights_agree(ResumeEvidence evidence) {
+    std::map<std::pair<Moment, std::uint64_t>, std::uint64_t> earlier_sizes;
+    for (const Sample& sample : evidence.earlier) {
+        earlier_sizes[{sample.moment, sample.id}] = sample.tensor_bytes;
+    }
+    std::set<std::uint64_t> left_out;
+    bool has_weights = false;
+    for (const Sample& sample : evidence.repeated) {
+        if (sample.moment == Moment::kFirstInputs || sample.moment == Moment::kSecondInputs) {
+            continue;
+        }
+        const auto earlier = earlier_sizes.find({sample.moment, sample.id});
+        const bool is_single = sample.tensor_bytes <= sizeof(std::uint64_t);
+        if ((is_single && sample.label.type.find_first_of("IU") == 0) ||
+            (earlier != earlier_sizes.end() && earlier->second != sample.tensor_bytes)) {
+            left_out.insert(sample.id);
+        } else {
+            has_weights = has_weights || (!is_single && FloatFormat::of(sample.label.type));
+        }
+    }
+    for (std::vector<Sample>* const samples : {&evidence.earlier, &evidence.repeated}) {
+        std::erase_if(*samples, [&left_out](const Sample& sample) { return left_out.contains(sample.id); });
+    }
+    const Finding::Kind kind = RepeatedSteps(evidence).finding().kind;
+    return has_weights && (kind == Finding::Kind::kExact || kind == Finding::Kind::kRounding);
+}
+
 }  // namespace
 
 Finding judge_resume(const ResumeEvidence& evidence) {
-    return RepeatedSteps(evidence).finding();
+    Finding finding = RepeatedSteps(evidence).finding();
+    finding.is_harmless = finding.kind == Finding::Kind::kDifferent && do_weights_agree(evidence);
+    finding.has_lost_replica = finding.has_lost_replica && !finding.is_harmless;
+    return finding;
+}
+
+bool do_resumes_agree(std::vector<Sample> first, std::vector<Sample> second) {
+    const ResumeEvidence evidence{std::move(first), std::move(second)};
+    return RepeatedSteps(evidence).finding().kind <= Finding::Kind::kRounding || do_weights_agree(evidence);
 }
 
 std::string remedy_of(Finding::Kind kind) {

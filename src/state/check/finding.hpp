@@ -33,17 +33,15 @@ struct Finding {
     std::string cause{};            // For kDifferent, the likely cause of the difference.
     // Describes the state that is known or suspected not to have been restored. The text may come from another rank.
     std::string doubts{};
-};
-
-// Says whether the repeated steps of all ranks agreed with the earlier run. This shows whether a change since the
-// snapshot, such as another value of an environment variable, affects the training.
-enum class StepAgreement : std::uint8_t {
-    kNone,         // The steps differ, or some rank had nothing to compare.
-    kApproximate,  // The steps agree, but rounding noise or unsaved state could hide a small effect.
-    kExact,
+    // For kDifferent, whether only counters and the lengths of lists differ, while the weights agree.
+    bool is_harmless = false;
+    // Whether a tensor that is named as replicated has got another rank's value, and no step shows that to be harmless.
+    bool has_lost_replica = false;
 };
 
 [[nodiscard]] Finding judge_resume(const ResumeEvidence& evidence);
+// Whether two resumes from the same snapshot have computed the same weights, up to rounding.
+[[nodiscard]] bool do_resumes_agree(std::vector<Sample> first, std::vector<Sample> second);
 
 // Returns the text that completes the sentence "the resume from step N ...", such as "was exact: ...".
 [[nodiscard]] std::string predicate_of(const Finding& finding);

@@ -6,6 +6,7 @@
 
 #include "base/concat.hpp"
 #include "ddlaunch/collectives.hpp"
+#include "state/check/notes.hpp"
 #include "worker/nccl/result_watch.hpp"
 
 namespace ddl::state {
@@ -24,12 +25,24 @@ Verdict verdict_of(Finding::Kind kind, bool has_doubts, std::string line) {
         verdict.message.outcome = "later results may be wrong";
     } else if (kind == Kind::kExact && !has_doubts) {
         verdict.kind = wire::ResumeCheck::kExact;
-        verdict.steps = StepAgreement::kExact;
-    } else if (kind != Kind::kNoEvidence && kind != Kind::kUndecided) {
-        verdict.kind = kind == Kind::kRounding && !has_doubts ? wire::ResumeCheck::kRounding : verdict.kind;
-        verdict.steps = StepAgreement::kApproximate;
+    } else if (kind == Kind::kRounding && !has_doubts) {
+        verdict.kind = wire::ResumeCheck::kRounding;
     }
     return verdict;
+}
+
+// Returns this rank's vote in a reduction with kMax that selects the lowest rank for which `is_candidate` is true.
+int vote_for_lowest(const ddlaunch::World& world, bool is_candidate) {
+    return is_candidate ? world.world_size - world.rank : 0;
+}
+
+// Returns the `text` of the rank that has won such a vote, or "" if there was no candidate. All ranks must call it.
+std::string text_of_winner(const ddlaunch::World& world, int vote, std::string text) {
+    if (vote == 0) {
+        return "";
+    }
+    ddlaunch::broadcast(text, world.world_size - vote);
+    return text;
 }
 
 void append_samples(std::vector<Sample>& to, std::vector<Sample> samples, Moment moment) {
@@ -40,12 +53,16 @@ void append_samples(std::vector<Sample>& to, std::vector<Sample> samples, Moment
 
 }  // namespace
 
-void ResumeCheck::on_snapshot_found(const LoadedSnapshot& snapshot) {
-    resumed_step_ = snapshot.step();
-    resumed_world_size_ = snapshot.world_size();
+void ResumeCheck::on_snapshot_found(const wire::SnapshotId& snapshot) {
+    resumed_step_ = snapshot.step;
+    resumed_world_size_ = static_cast<int>(snapshot.world_size);
+    notes_.read(snapshot);
 }
 
-void ResumeCheck::on_snapshot_begun() {
+void ResumeCheck::on_snapshot_begun(std::uint64_t step) {
+    if (engine_.session().uses_pieces) {
+        first_notes_ = notes_.on_snapshot(step);
+    }
     steps_since_snapshot_ = 0;
     unsent_.clear();
     notes_update_ = true;
@@ -54,7 +71,7 @@ void ResumeCheck::on_snapshot_begun() {
 bool ResumeCheck::wants(SamplePoint point) const {
     switch (point) {
         case SamplePoint::kStep:
-            return steps_since_snapshot_ < kCheckedSteps || !evidence_.earlier.empty();
+            return steps_since_snapshot_ < kCheckedSteps || (is_open() && has_earlier_steps_);
         case SamplePoint::kUpdate:
             return notes_update_ ||
                    (steps_since_resume_ == 0 && has_earlier(Moment::kFirstUpdate) && !has_earlier(Moment::kFirstStep));
@@ -107,11 +124,18 @@ void ResumeCheck::add_doubt(std::string clause) {
     }
 }
 
+void ResumeCheck::add_loss(std::string clause) {
+    if (loss_.empty()) {
+        loss_ = clause;
+    }
+    add_doubt(std::move(clause));
+}
+
 void ResumeCheck::send_notes() {
-    if (!unsent_.empty()) {
+    if (!unsent_.empty() || !first_notes_.empty()) {
         const CheckClock::time_point began = CheckClock::now();
         append_samples(unsent_, std::exchange(at_snapshot_, {}), Moment::kSnapshot);
-        engine_.observe(encode_note(std::exchange(unsent_, {})));
+        notes_.add(std::exchange(first_notes_, {}) + encode_note(std::exchange(unsent_, {})));
         engine_.add_check_time(CheckClock::now() - began);
     }
 }
@@ -119,28 +143,45 @@ void ResumeCheck::send_notes() {
 // The verdict is the worst finding of any rank, and among equal findings that of the lowest rank. If that rank has no
 // doubts of its own, the verdict includes the doubts of the lowest rank that has some.
 Verdict ResumeCheck::agree_on_verdict() {
+    using Kind = Finding::Kind;
     const ddlaunch::World& world = engine_.session().world;
-    // This number is greatest on rank 0, so that a reduction with kMax selects the lowest rank.
-    const int ranks_from_here = world.world_size - world.rank;
     Finding finding = close();
-    const std::array<int, 3> own{static_cast<int>(finding.kind) * world.world_size + ranks_from_here - 1,
-                                 finding.doubts.empty() ? 0 : ranks_from_here,
-                                 finding.kind == Finding::Kind::kNoEvidence};
-    const auto [worst, doubting, has_gaps] = ddlaunch::all_reduce(own, ddlaunch::Reduction::kMax);
-    if (doubting != 0) {
-        std::string doubts = concat({"on rank ", std::to_string(world.rank), " ", finding.doubts});
-        ddlaunch::broadcast(doubts, world.world_size - doubting);
-        if (finding.doubts.empty()) {
-            finding.doubts = std::move(doubts);
-        }
+    const std::string loss = loss_.empty() && finding.has_lost_replica ? finding.doubts : loss_;
+    const std::array<int, 6> own{static_cast<int>(finding.kind) * world.world_size + vote_for_lowest(world, true) - 1,
+                                 vote_for_lowest(world, !finding.doubts.empty()),
+                                 vote_for_lowest(world, !loss.empty()),
+                                 finding.kind == Kind::kNoEvidence,
+                                 finding.kind == Kind::kDifferent && !finding.is_harmless,
+                                 static_cast<int>(compare_with_earlier_resume(finding))};
+    const auto [worst, doubting, losing, has_gaps, matters, earlier_resume] =
+        ddlaunch::all_reduce(own, ddlaunch::Reduction::kMax);
+    const auto kind = static_cast<Kind>(worst / world.world_size);
+    const std::string doubts =
+        text_of_winner(world, doubting, concat({"on rank ", std::to_string(world.rank), " ", finding.doubts}));
+    if (finding.doubts.empty()) {
+        finding.doubts = doubts;
     }
-    Verdict verdict = verdict_of(static_cast<Finding::Kind>(worst / world.world_size), doubting != 0, line_of(finding));
-    ddlaunch::broadcast(verdict.message.what, world.world_size - 1 - worst % world.world_size);
-    if (verdict.steps != StepAgreement::kNone && has_gaps != 0) {
-        verdict.message.outcome = "some ranks had nothing to compare";
-        verdict.steps = StepAgreement::kNone;
+    if (has_gaps != 0 && (kind == Kind::kExact || kind == Kind::kRounding)) {
+        finding.steps += " on all ranks that had recorded them";
     }
+    Verdict verdict =
+        verdict_of(kind, doubting != 0, text_of_winner(world, worst % world.world_size + 1, line_of(finding)));
+    verdict.loss = text_of_winner(world, losing, loss);
+    verdict.facts = {.do_steps_differ = kind == Kind::kDifferent,
+                     .is_difference_harmless = matters == 0,
+                     .is_state_lost = losing != 0,
+                     .earlier_resume = static_cast<EarlierResume>(earlier_resume),
+                     .change = kind == Kind::kDifferent ? agree_on_change() : SetupPart::kNone};
     return verdict;
+}
+
+// A process that has survived the restart may still hold state that a new process lacks, so its resume is no evidence.
+void ResumeCheck::note_for_second_resume() {
+    if (engine_.session().world.state_source < 0) {
+        notes_.add(note_of(kResumeSamplesMagic, evidence_.repeated));
+        // The note is sent without waiting. The answer to this request shows that the agent has it.
+        static_cast<void>(engine_.observed());
+    }
 }
 
 Verdict ResumeCheck::verdict_of_this_rank() {
@@ -162,10 +203,12 @@ void ResumeCheck::begin(std::span<const CheckedTensor> state) {
         return;
     }
     engine_.protect_loaded(true);
-    const std::string notes = engine_.observed();
+    const std::string& notes = notes_.found();
     evidence_.earlier = decode_notes(notes);
     evidence_.repeated = sample(state);
-    if (evidence_.earlier.empty() && !notes.empty()) {
+    has_earlier_steps_ =
+        std::ranges::any_of(evidence_.earlier, [](const Sample& one) { return one.moment != Moment::kSnapshot; });
+    if (evidence_.earlier.empty() && !notes.empty() && bodies_of_notes(kStepsMagic, notes).empty()) {
         evidence_.obstacle = "the notes on its steps are damaged, or come from an older release";
     } else if (has_earlier(Moment::kFirstStep) || has_earlier(Moment::kFirstUpdate)) {
         evidence_.obstacle = "no step was repeated with tensors that could be read";
@@ -208,7 +251,30 @@ bool ResumeCheck::has_earlier(Moment moment) const {
 
 Finding ResumeCheck::close() {
     steps_since_resume_.reset();
-    return judge_resume(std::exchange(evidence_, {}));
+    return judge_resume(evidence_);
+}
+
+// A rank whose own steps agree with the original run needs no earlier resume, and leaves the answer to the others.
+EarlierResume ResumeCheck::compare_with_earlier_resume(const Finding& finding) const {
+    auto resumes = notes_in<std::vector<Sample>>(kResumeSamplesMagic, notes_.found());
+    if (resumes.empty() || engine_.session().world.state_source >= 0) {
+        return finding.kind == Finding::Kind::kDifferent ? EarlierResume::kAbsent : EarlierResume::kAgrees;
+    }
+    const bool do_agree = do_resumes_agree(std::move(resumes.back()), evidence_.repeated);
+    return do_agree ? EarlierResume::kAgrees : EarlierResume::kDisagrees;
+}
+
+// A rank whose notes were lost with its former node compares itself with the earlier setup of another rank.
+SetupPart ResumeCheck::agree_on_change() {
+    const ddlaunch::World& world = engine_.session().world;
+    RunSetup earlier = notes_.found_setup();
+    const int vote = ddlaunch::all_reduce(vote_for_lowest(world, !earlier.empty()), ddlaunch::Reduction::kMax);
+    const std::string of_other_rank = text_of_winner(world, vote, wire::encode_fields(earlier));
+    if (earlier.empty()) {
+        earlier = wire::decode_fields<RunSetup>(of_other_rank).value_or(RunSetup());
+    }
+    const auto change = static_cast<int>(changed_part(earlier, notes_.setup()));
+    return static_cast<SetupPart>(ddlaunch::all_reduce(change, ddlaunch::Reduction::kMax));
 }
 
 std::string ResumeCheck::line_of(const Finding& finding) const {

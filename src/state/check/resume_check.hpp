@@ -15,7 +15,8 @@
 
 #include "base/message.hpp"
 #include "state/check/finding.hpp"
-#include "state/engine/engine.hpp"
+#include "state/check/response.hpp"
+#include "state/check/snapshot_notes.hpp"
 #include "wire/job_note.hpp"
 
 namespace ddl::state {
@@ -27,9 +28,12 @@ enum class SamplePoint : std::uint8_t { kResume, kSnapshot, kUpdate, kStep };
 // The outcome of the check. agree_on_verdict() returns the same verdict on all ranks.
 struct Verdict {
     wire::ResumeCheck kind = wire::ResumeCheck::kUnchecked;
-    StepAgreement steps = StepAgreement::kNone;
     UserMessage message{};
     LogLevel level = LogLevel::kInfo;
+    // What the ranks have found. The members that describe the launch have their default values.
+    ResumeFacts facts{};
+    // If `facts.is_state_lost`, a clause that names the lost state.
+    std::string loss{};
 };
 
 class ResumeCheck {
@@ -39,9 +43,12 @@ public:
     explicit ResumeCheck(SnapshotEngine& engine) : engine_(engine) {
     }
 
+    [[nodiscard]] SnapshotNotes& notes() {
+        return notes_;
+    }
     // Notes which snapshot is being resumed. The check itself begins when reach() is called with kResume.
-    void on_snapshot_found(const LoadedSnapshot& snapshot);
-    void on_snapshot_begun();
+    void on_snapshot_found(const wire::SnapshotId& snapshot);
+    void on_snapshot_begun(std::uint64_t step);
 
     // Whether reach() would read the state at this point. The caller must call reach() after every step, but may pass
     // no tensors if this returns false.
@@ -49,6 +56,8 @@ public:
     void reach(SamplePoint point, std::span<const CheckedTensor> state);
     void observe(std::span<const CheckedTensor> value);
     void add_doubt(std::string clause);
+    // Records a doubt about state that is certainly lost, and that the training changes.
+    void add_loss(std::string clause);
     void suggest_cause(std::string clause) {
         evidence_.suggested_cause = std::move(clause);
     }
@@ -63,6 +72,8 @@ public:
     }
     // Ends the check, and combines the findings of all ranks. It is a collective call, so all ranks must make it.
     [[nodiscard]] Verdict agree_on_verdict();
+    // After the verdict, leaves this resume's samples with the agent, for a second resume to compare its own with.
+    void note_for_second_resume();
     // Ends the check with this rank's finding alone. It is for a program that leaves before the ranks can agree.
     [[nodiscard]] Verdict verdict_of_this_rank();
 
@@ -72,16 +83,20 @@ private:
     void record(std::vector<Sample> samples, Moment in_first_step, std::optional<Moment> in_second_step);
     [[nodiscard]] bool has_earlier(Moment moment) const;
     [[nodiscard]] Finding close();
+    [[nodiscard]] EarlierResume compare_with_earlier_resume(const Finding& finding) const;
+    [[nodiscard]] SetupPart agree_on_change();
     [[nodiscard]] std::string line_of(const Finding& finding) const;
 
     SnapshotEngine& engine_;
+    SnapshotNotes notes_{engine_};
     std::vector<std::uint64_t> observed_ids_;  // The id of each value that observe() has sampled in this step.
 
-    // The next four members concern the last snapshot that this process has taken.
+    // The next five members concern the last snapshot that this process has taken.
     int steps_since_snapshot_ = kCheckedSteps;
     // Whether the next optimiser update is sampled. That sample is needed if the job stops before the step ends.
     bool notes_update_ = false;
-    // The samples taken at the snapshot. They are sent with the first later samples, since they are useless alone.
+    // The notes and the samples from the moment of the snapshot, and the later samples, until they are sent.
+    std::string first_notes_;
     std::vector<Sample> at_snapshot_;
     std::vector<Sample> unsent_;
 
@@ -90,6 +105,8 @@ private:
     int resumed_world_size_ = 0;
     std::optional<int> steps_since_resume_;
     ResumeEvidence evidence_;
+    bool has_earlier_steps_ = false;  // Whether the earlier run has sampled anything after the snapshot.
+    std::string loss_;                // The first clause that add_loss() was given.
 };
 
 }  // namespace ddl::state

@@ -6,14 +6,12 @@
 #include <numeric>
 #include <utility>
 
-#include "base/concat.hpp"
+#include "state/check/notes.hpp"
 #include "state/format/checksum.hpp"
-#include "wire/word_codec.hpp"
 
 namespace ddl::state {
 namespace {
 
-constexpr std::string_view kSampleNoteMagic = "DDLCHEK1";
 constexpr std::size_t kBlockBytes = 32;
 constexpr std::size_t kBlocksOfAllTensors = 1024;
 constexpr std::size_t kMaxBlocksOnHost = 256;
@@ -77,25 +75,15 @@ std::vector<Sample> take_samples(std::span<const CheckedTensor> tensors, DeviceM
 }
 
 std::string encode_note(std::vector<Sample> samples) {
-    const std::string body = wire::encode_fields(std::move(samples));
-    return concat({kSampleNoteMagic, wire::encode_words({body.size(), checksum_of(body)}), body});
+    return note_of(kSamplesMagic, std::move(samples));
 }
 
 std::vector<Sample> decode_notes(std::string_view bytes) {
-    constexpr std::size_t kHeadBytes = 3 * wire::kWordBytes;
     std::vector<Sample> samples;
-    for (;;) {
-        bytes.remove_prefix(std::min(bytes.find(kSampleNoteMagic), bytes.size()));
-        if (bytes.size() < kHeadBytes) {
-            return samples;
-        }
-        const std::string_view body = bytes.substr(kHeadBytes, wire::word_at(bytes, 1));
-        auto decoded = wire::decode_fields<std::vector<Sample>>(body);
-        if (decoded && checksum_of(body) == wire::word_at(bytes, 2)) {
-            std::ranges::move(*decoded, std::back_inserter(samples));
-        }
-        bytes.remove_prefix(kHeadBytes + body.size());
+    for (std::vector<Sample>& note : notes_in<std::vector<Sample>>(kSamplesMagic, bytes)) {
+        std::ranges::move(note, std::back_inserter(samples));
     }
+    return samples;
 }
 
 }  // namespace ddl::state

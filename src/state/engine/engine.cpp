@@ -9,6 +9,7 @@
 #include "ddlaunch/report.hpp"
 #include "state/engine/check_notes.hpp"
 #include "state/engine/finish.hpp"
+#include "state/engine/refusal.hpp"
 #include "state/memory/device_memory.hpp"
 #include "worker/agent_link.hpp"
 #include "worker/planned_stop.hpp"
@@ -126,6 +127,10 @@ bool SnapshotEngine::due(std::uint64_t step) noexcept {
             warn_of_snapshots("none is due before resume() has been called");
         }
         return false;
+    }
+    // The interfaces with named state count their steps themselves, since they may ask for each micro-batch.
+    if (!session_.uses_pieces) {
+        count_first_step();
     }
     if (loading_) {
         mark_loaded();

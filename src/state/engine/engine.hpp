@@ -77,6 +77,10 @@ public:
 
     // The following methods take one snapshot.
     [[nodiscard]] bool due(std::uint64_t step) noexcept;
+    // Makes the next call of due() return true. All ranks must call it at the same step.
+    void make_due() noexcept {
+        is_due_at_once_ = true;
+    }
     // Begins a snapshot. It calls `prepare` if snapshots are enabled, and does not count that time as a cost of the
     // snapshot.
     void begin(std::uint64_t step, const std::function<void()>& prepare);

@@ -200,7 +200,7 @@ public:
         if (is_first_resume) {
             return awaits_parts ? SpareNeed::kAbsentNodes : SpareNeed::kFirstResume;
         }
-        const bool goes_back = std::max(common_.chosen.step, rules_.at_least) < job_.step;
+        const bool goes_back = std::max(common_.chosen.step, rules_.own_step()) < job_.step;
         const bool lacks_its_result = rules_.has_ended && common_.chosen && common_.chosen.lineage != job_.training;
         return awaits_parts || goes_back || lacks_its_result ? SpareNeed::kMissingParts : SpareNeed::kNone;
     }
@@ -284,7 +284,8 @@ private:
     }
 
     [[nodiscard]] bool is_wanted(const SnapshotId& id) const {
-        return id.step >= rules_.at_least && (rules_.exact_step ? id.step == *rules_.exact_step : !is_abandoned(id));
+        return rules_.exact_step ? id.step == *rules_.exact_step && id.step >= rules_.own_step()
+                                 : id.step >= rules_.at_least && !is_abandoned(id);
     }
 
     [[nodiscard]] bool fits(const SnapshotId& id) const {
@@ -433,7 +434,7 @@ private:
             refuse_missing_parts(absent);
         } else if (rules_.exact_step && !common_.chosen) {
             refuse_exact_step();
-        } else if (std::max(common_.chosen.step, rules_.at_least) < job_.step) {
+        } else if (std::max(common_.chosen.step, rules_.own_step()) < job_.step) {
             say({"this job had reached a snapshot of step ", std::to_string(job_.step), ", and has to go back"});
             common_.misses_parts = std::ranges::none_of(catalogue_, [this](const auto& entry) {
                 const auto& [id, copies] = entry;
@@ -445,7 +446,7 @@ private:
 
     // Returns whether the program has a checkpoint of its own, from which it can continue if no snapshot is loaded.
     [[nodiscard]] bool can_do_without_snapshot() const {
-        return !rules_.exact_step && (rules_.at_least > 0 || rules_.has_own_checkpoint);
+        return !rules_.exact_step && (rules_.own_step() > 0 || rules_.has_own_checkpoint);
     }
 
     [[nodiscard]] bool is_start_anew_unwanted() const {
@@ -550,8 +551,8 @@ private:
 
     void refuse_exact_step() {
         std::string reason = warnings_.empty() ? "no node has a snapshot of that step" : warnings_.back();
-        if (*rules_.exact_step < rules_.at_least) {
-            reason = concat({"the program has loaded its own checkpoint of step ", std::to_string(rules_.at_least),
+        if (*rules_.exact_step < rules_.own_step()) {
+            reason = concat({"the program has loaded its own checkpoint of step ", std::to_string(rules_.own_step()),
                              "; move the checkpoints after that step away"});
         }
         common_.error = concat({"--resume=", std::to_string(*rules_.exact_step), ": ", reason});
@@ -560,7 +561,7 @@ private:
     // Warns if a complete snapshot with a higher step is skipped because the user or the program has rolled back from
     // it.
     void name_further_snapshot() {
-        const std::uint64_t start = std::max(common_.chosen.step, rules_.at_least);
+        const std::uint64_t start = std::max(common_.chosen.step, rules_.own_step());
         std::uint64_t furthest = start;
         for (const auto& [id, copies] : catalogue_) {
             if (has_gone_back(common_.chosen, id) || is_abandoned(id) || can_load(id, copies)) {
@@ -680,8 +681,8 @@ private:
             return concat({"resuming from ", snapshot_text(common_.chosen), " in ",
                            reads_disk ? std::string_view(rules_.directory) : "memory"});
         }
-        if (rules_.at_least > 0 && (!catalogue_.empty() || job_.step > 0)) {
-            return concat({"the program's own checkpoint of step ", std::to_string(rules_.at_least),
+        if (rules_.own_step() > 0 && (!catalogue_.empty() || job_.step > 0)) {
+            return concat({"the program's own checkpoint of step ", std::to_string(rules_.own_step()),
                            " or later is the newest usable state"});
         }
         return warnings_.empty() ? "" : "no snapshot is loaded: the program starts from its own checkpoint, or anew";

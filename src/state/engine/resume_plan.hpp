@@ -103,6 +103,13 @@ struct ResumeRules {
     bool is_new_training = false;
     // The offers of the spare nodes. Only their contacts and their lists of parts are used.
     std::vector<ResumeOffer> spares{};
+    // The step of the program's own checkpoint, if an older snapshot may still be preferred to it (Lifecycle).
+    std::uint64_t checkpoint_step = 0;
+
+    // Returns the step from which the program can go on without a snapshot.
+    [[nodiscard]] std::uint64_t own_step() const {
+        return at_least > checkpoint_step ? at_least : checkpoint_step;
+    }
 };
 
 [[nodiscard]] bool loads_at_any_size(const wire::SnapshotId& id, const ResumeRules& rules);

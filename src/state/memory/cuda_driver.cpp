@@ -42,6 +42,7 @@ bool find_calls(CudaDriver& driver) {
     void* const library = ::dlopen("libcuda.so.1", RTLD_LAZY | RTLD_NOLOAD);
     // This function is optional, because only the fallback after a failed asynchronous copy uses it.
     find_call(library, "cuMemcpyDtoH_v2", driver.to_host_blocking);
+    find_call(library, "cuDeviceGetName", driver.get_name);
     return find_call(library, "cuPointerGetAttributes", driver.get_attributes) &&
            find_call(library, "cuDeviceGet", driver.get_device) &&
            find_call(library, "cuCtxGetCurrent", driver.get_current_context) &&

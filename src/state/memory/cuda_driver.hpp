@@ -55,6 +55,8 @@ struct CudaDriver {
     int (*to_host)(void* to, std::uintptr_t from, std::size_t size, void* stream) = nullptr;
     // This function is optional, and stays null if the driver lacks it.
     int (*to_host_blocking)(void* to, std::uintptr_t from, std::size_t size) = nullptr;
+    // This function is optional too.
+    int (*get_name)(char* name, int size, int device) = nullptr;
     int (*to_device)(std::uintptr_t to, const void* from, std::size_t size) = nullptr;
 };
 

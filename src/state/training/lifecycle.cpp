@@ -1,23 +1,23 @@
 #include "state/training/lifecycle.hpp"
 
-#include <algorithm>
-
 namespace ddl::state {
 
 TrainingTracker& Lifecycle::open(ChoiceRequest request, std::uint64_t generation, std::vector<TrainingNote> launch) {
     return tracker_.emplace(std::move(request), generation, std::move(launch));
 }
 
-std::uint64_t Lifecycle::oldest_step(std::uint64_t checkpoint_step, CheckpointKind kind) {
-    constexpr std::uint64_t kStepsWorthRepeating = 2;
-    if (kind == CheckpointKind::kInexact) {
-        return checkpoint_step - std::min(checkpoint_step, kStepsWorthRepeating);
-    }
-    return kind == CheckpointKind::kExact ? checkpoint_step : 0;
-}
-
 void Lifecycle::on_resumed(const Resume& resume) {
     resume_ = resume;
+}
+
+bool Lifecycle::prefer_checkpoint(std::int64_t lead) {
+    if (!resume_ || !resume_->has_snapshot || std::cmp_less_equal(lead, resume_->interval)) {
+        return false;
+    }
+    resume_->has_snapshot = false;
+    lines_.push_back(
+        {LogLevel::kInfo, {"continuing from the program's own checkpoint, which is newer than the snapshot"}});
+    return true;
 }
 
 Lifecycle::Start Lifecycle::start(const SnapshotFacts& snapshot) {
@@ -25,25 +25,14 @@ Lifecycle::Start Lifecycle::start(const SnapshotFacts& snapshot) {
         is_finished_ = is_resumed_ && snapshot.is_last;
         return {.loads = is_resumed_, .is_finished = is_finished_};
     }
-    is_resumed_ = resume_->has_snapshot && snapshot.checkpoint_lead <= 0;
+    prefer_checkpoint(snapshot.checkpoint_lead);
+    is_resumed_ = resume_->has_snapshot;
     is_finished_ = is_resumed_ && snapshot.is_last;
-    if (resume_->has_snapshot && !is_resumed_) {
-        lines_.push_back(
-            {LogLevel::kInfo, {"continuing from the program's own checkpoint, which is newer than the snapshot"}});
-    }
     return {.loads = is_resumed_,
             .is_finished = is_finished_,
             .is_checked = is_resumed_ && !is_finished_,
             .takes_snapshot = resume_->is_in_process && !is_resumed_,
             .allows_new_state = resume_->is_explicit};
-}
-
-void Lifecycle::on_step() {
-    if (std::exchange(is_finished_, false)) {
-        lines_.push_back({LogLevel::kWarning,
-                          {.what = "the training had finished before this resume, but its loop makes further steps",
-                           .remedy = "skip a loop that ends by `break` if `training.finished` is true"}});
-    }
 }
 
 void Lifecycle::on_snapshot_begun() {

@@ -17,26 +17,20 @@ namespace ddl::state {
 
 class Lifecycle {
 public:
-    // How well the program's own checkpoint restores a training.
-    enum class CheckpointKind : std::uint8_t {
-        kExact,
-        // The checkpoint lacks each rank's buffers or the data loader's random state, as a trainer's checkpoint does.
-        kInexact,
-        // The checkpoint lacks essential state, such as the optimiser's, so any snapshot is preferred to it.
-        kPartial,
-    };
     // The outcome of the search for a snapshot, and the conditions under which the training resumes.
     struct Resume {
         bool has_snapshot = false;
         bool is_explicit = false;  // the user has passed --resume=latest or a step
         // Whether the program runs under run_elastic, where its objects may survive from one round to the next.
         bool is_in_process = false;
+        // How many steps after the snapshot its run could have made without taking the next one.
+        std::uint64_t interval = 0;
     };
     // Facts about the loaded snapshot that the caller passes to start(), since only the caller can read its content.
     struct SnapshotFacts {
         // Whether the snapshot was taken at the end of the training.
         bool is_last = false;
-        // How far the program's own checkpoint is ahead of the snapshot, in any unit. Only the sign matters.
+        // How far the program's own checkpoint is ahead of the snapshot, in steps.
         std::int64_t checkpoint_lead = 0;
     };
     struct Start {
@@ -57,15 +51,19 @@ public:
         return tracker_ ? &*tracker_ : nullptr;
     }
 
-    // Returns the lowest step that a snapshot must have to be preferred to the program's own checkpoint.
-    [[nodiscard]] static std::uint64_t oldest_step(std::uint64_t checkpoint_step, CheckpointKind kind);
     // Reports the outcome of the resume. It is never called in a process that runs without a ddlaunch agent.
     void on_resumed(const Resume& resume);
     void on_read_only_start(bool has_snapshot) {
         is_resumed_ = has_snapshot;
     }
+    // Sets the snapshot aside if the program's own checkpoint is more than its interval ahead, and returns whether it
+    // did. A checkpoint that is less far ahead loses, because it holds less state and its resume cannot be checked.
+    bool prefer_checkpoint(std::int64_t lead);
     [[nodiscard]] Start start(const SnapshotFacts& snapshot);
-    void on_step();
+    // Returns true for the first step of a training that had finished before the resume.
+    [[nodiscard]] bool on_step() {
+        return std::exchange(is_finished_, false);
+    }
 
     // Postpones a planned stop of the job, so that the caller can sample the next step first. Normally the job stops
     // right after the snapshot that was taken for the stop.

@@ -1,15 +1,34 @@
 #include "state/training/open_training.hpp"
 
+#include <algorithm>
+#include <array>
 #include <cstdlib>
 #include <stdexcept>
 #include <utility>
 
 #include "ddlaunch/collectives.hpp"
-#include "ddlaunch/report.hpp"
+#include "state/check/folder_probe.hpp"
 #include "state/training/read_only_start.hpp"
 #include "worker/planned_stop.hpp"
 
 namespace ddl::state {
+namespace {
+
+// Adds the program's arguments, files and variables to the setup of this run. A file without a digest matches no other.
+void describe_program(const ChoiceRequest& call, SnapshotNotes& notes) {
+    const auto add = [&notes](const std::string& name, const std::string& value) {
+        notes.describe(setup_item(SetupPart::kProgram, name, value));
+    };
+    add("arguments", command_text(call.description.arguments));
+    for (const SourceFile& file : call.description.files) {
+        add("file " + file.path, file.digest.empty() ? std::to_string(random_word()) : file.digest);
+    }
+    for (const Variable& variable : call.origin.variables) {
+        add("variable " + variable.name, std::to_string(variable.value_digest));
+    }
+}
+
+}  // namespace
 
 OpenTraining::OpenTraining(const ddlaunch::World& world, const std::optional<ddlaunch::Round>& round,
                            const std::string& directory, const ddlaunch::SnapshotOptions& options)
@@ -53,7 +72,7 @@ std::unique_ptr<LoadedSnapshot> OpenTraining::resume(std::uint64_t at_least, ddl
     if (engine_.has_resumed()) {
         throw std::invalid_argument("snapshots: resume() has been called already");
     }
-    program_.has_loaded_checkpoint = program_.has_loaded_checkpoint || at_least > 0;
+    program_.has_loaded_checkpoint = program_.has_loaded_checkpoint || at_least > 0 || checkpoint_step_ > 0;
     choose(timeout);
     if (!start_) {
         auto snapshot = start_read_only(engine_);
@@ -63,7 +82,11 @@ std::unique_ptr<LoadedSnapshot> OpenTraining::resume(std::uint64_t at_least, ddl
     if (start_->is_finished()) {
         std::exit(EXIT_SUCCESS);
     }
+    if (is_first_on_node(engine_.session().world)) {
+        refuse_unwritable_folder(engine_.session().agent.directory());
+    }
     ResumeRules rules{engine_.session().agent.directory(), at_least};
+    rules.checkpoint_step = checkpoint_step_;
     rules.has_own_checkpoint = program_.has_loaded_checkpoint;
     if (const TrainingTracker* const tracker = lifecycle_.tracker()) {
         tracker->restrict(rules);
@@ -71,25 +94,61 @@ std::unique_ptr<LoadedSnapshot> OpenTraining::resume(std::uint64_t at_least, ddl
     const WaitLimit limit = engine_.limit_of(timeout);
     Resumed resumed = engine_.fetch(start_->series(), std::move(rules), resume_store_, limit);
     start_->commit(resumed.task, resume_store_);
-    lifecycle_.on_resumed({static_cast<bool>(resumed.task.chosen), start_->is_resume_explicit(), is_in_process_});
+    const wire::SnapshotId found = resumed.task.chosen;
+    const wire::SnapshotId next = resumed.task.next;
     auto snapshot = engine_.start(std::move(resumed), std::exchange(resume_store_, std::nullopt), limit);
-    if (snapshot) {
-        check_.on_snapshot_found(*snapshot);
+    if (engine_.session().uses_pieces) {
+        prepare_check(found, next);
+    }
+    if (!settle_resume(found) && snapshot) {
+        snapshot.reset();
+        engine_.mark_loaded();
     }
     return snapshot;
 }
 
+void OpenTraining::prepare_check(const wire::SnapshotId& found, const wire::SnapshotId& next) {
+    if (const TrainingTracker* const tracker = lifecycle_.tracker()) {
+        describe_program(tracker->request(), check_.notes());
+    }
+    check_.notes().share_setup();
+    if (found) {
+        check_.on_snapshot_found(found);
+    }
+    guard_.on_resumed({start_->series(), found, next.run, start_->is_resume_explicit(), is_launch_strict()});
+}
+
+// Tells the Lifecycle what the resume has found, and returns whether the snapshot wins over the program's checkpoint.
+// The ranks pool their notes, since some may have lost theirs.
+bool OpenTraining::settle_resume(const wire::SnapshotId& found) {
+    Lifecycle::Resume resume{static_cast<bool>(found), start_->is_resume_explicit(), is_in_process_};
+    std::uint64_t lead = 0;
+    if (found && engine_.session().uses_pieces) {
+        const StepsNote& steps = check_.notes().found_steps();
+        const bool is_ahead = engine_.session().world.rank == 0 && checkpoint_step_ > found.step;
+        const std::array<std::uint64_t, 3> own{is_ahead ? checkpoint_step_ - found.step : 0, steps.interval,
+                                               steps.has_own_position ? 0U : steps.steps_made};
+        const auto [ahead, interval, steps_with_our_position] = ddlaunch::all_reduce(own, ddlaunch::Reduction::kMax);
+        lead = std::min<std::uint64_t>(ahead, INT64_MAX);
+        // A loop that takes its position from its own checkpoint would skip steps after an older snapshot.
+        resume.interval = steps_with_our_position > 0 ? interval : 0;
+    }
+    lifecycle_.on_resumed(resume);
+    return !lifecycle_.prefer_checkpoint(static_cast<std::int64_t>(lead));
+}
+
 Lifecycle::Start OpenTraining::start(const Lifecycle::SnapshotFacts& snapshot) {
     const Lifecycle::Start order = lifecycle_.start(snapshot);
+    if (order.loads && start_) {
+        check_.notes().on_loaded();
+    }
     apply_effects();
     return order;
 }
 
 void OpenTraining::on_step() {
-    // The Lifecycle only needs to hear of a step if the training had finished. Other steps must cost only nanoseconds.
-    if (lifecycle_.is_finished()) {
-        lifecycle_.on_step();
-        apply_effects();
+    if (lifecycle_.on_step() && chosen() != nullptr) {
+        guard_.on_step_after_finish();
     }
 }
 
@@ -104,17 +163,7 @@ void OpenTraining::conclude_check() {
     if (!check_.is_open()) {
         return;
     }
-    Verdict verdict = check_.agree_on_verdict();
-    if (verdict.kind == wire::ResumeCheck::kDiffered) {
-        verdict.message.remedy = engine_.preserve_loaded();
-    }
-    engine_.protect_loaded(false);
-    report(verdict);
-    if (verdict.kind == wire::ResumeCheck::kDiffered && is_launch_strict()) {
-        ddlaunch::barrier();  // no rank may end the job before rank 0 has reported
-        ddlaunch::do_not_retry("--strict: " + verdict.message.line());
-        throw ddlaunch::CheckpointError("--strict: " + verdict.message.line());
-    }
+    guard_.conclude([this](const Verdict& verdict) { report(verdict); });
 }
 
 // Reports this rank's own verdict when the training is closed before the resume check has ended. The other ranks may
@@ -137,11 +186,12 @@ void OpenTraining::report(const Verdict& verdict) {
 }
 
 void OpenTraining::begin(std::uint64_t step) {
-    engine_.begin(step, [this] {
+    engine_.begin(step, [this, step] {
         if (TrainingStart* const start = chosen(); start != nullptr && start->lead() != nullptr) {
             start->lead()->retry_record();
         }
-        check_.on_snapshot_begun();
+        check_.on_snapshot_begun(step);
+        guard_.on_snapshot_begun(step);
         lifecycle_.on_snapshot_begun();
         apply_effects();
     });

@@ -10,7 +10,7 @@
 #include <optional>
 #include <string>
 
-#include "state/check/resume_check.hpp"
+#include "state/check/resume_guard.hpp"
 #include "state/engine/engine.hpp"
 #include "state/training/start.hpp"
 
@@ -39,6 +39,9 @@ public:
     [[nodiscard]] ResumeCheck& check() {
         return check_;
     }
+    [[nodiscard]] ResumeGuard& guard() {
+        return guard_;
+    }
     // Returns the facts about the program, which the caller must fill in before choose().
     [[nodiscard]] ProgramFacts& program() {
         return program_;
@@ -49,11 +52,16 @@ public:
     TrainingStart* choose(ddlaunch::Store::Timeout timeout);
     // Returns the result of choose(), or null if choose() has not been called or this process is a forked child.
     [[nodiscard]] TrainingStart* chosen();
+    // Reports, before resume(), the step of a checkpoint that the program has loaded. Only rank 0's step counts. Unlike
+    // `at_least`, it does not rule out a snapshot that is a little older.
+    void set_checkpoint_step(std::uint64_t step) {
+        checkpoint_step_ = step;
+    }
     [[nodiscard]] std::unique_ptr<LoadedSnapshot> resume(std::uint64_t at_least, ddlaunch::Store::Timeout timeout);
     [[nodiscard]] Lifecycle::Start start(const Lifecycle::SnapshotFacts& snapshot);
     void on_step();
     // reach() passes the state to the resume check, and calls conclude_check() once enough steps have been repeated.
-    // conclude_check() reports the verdict. Under --strict, it throws CheckpointError if the steps have differed.
+    // conclude_check() reports the verdict. It may restart the job, or end it and throw CheckpointError.
     void reach(SamplePoint point, std::span<const CheckedTensor> state);
     void conclude_check();
     void begin(std::uint64_t step);
@@ -67,10 +75,13 @@ private:
                  const std::string& directory, const ddlaunch::SnapshotOptions& options);
 
     void apply_effects();
+    void prepare_check(const wire::SnapshotId& found, const wire::SnapshotId& next);
+    [[nodiscard]] bool settle_resume(const wire::SnapshotId& found);
     void abandon_check();
     void report(const Verdict& verdict);
 
     const bool is_in_process_;  // Whether the program runs under run_elastic, which restarts it within the process.
+    std::uint64_t checkpoint_step_ = 0;
     Lifecycle lifecycle_;
     ProgramFacts program_;
     // This is declared before `engine_` so that it is destroyed later, because the engine's copying thread calls into
@@ -79,6 +90,7 @@ private:
     std::optional<ddlaunch::Store> resume_store_;
     SnapshotEngine engine_;
     ResumeCheck check_{engine_};
+    ResumeGuard guard_{engine_, check_};
 };
 
 }  // namespace ddl::state

@@ -59,8 +59,8 @@ class Snapshots:
     def mark_loaded(self):
         pass
 
-    def resume(self, at_least):
-        return self.newest if self.newest and self.newest.step >= at_least else None
+    def resume(self):
+        return self.newest if self.newest and self.newest.step >= _check.library.checkpoint_step else None
 
     def due(self, _step):
         return True
@@ -83,16 +83,12 @@ class Lifecycle:
 
     def __init__(self, _snapshots):
         self.is_finished = False
+        _check.library.lifecycle = self
 
     def start(self, is_last_snapshot, checkpoint_lead):
         loads = checkpoint_lead <= 0
         self.is_finished = loads and is_last_snapshot
         return RawLifecycleOrder(loads, self.is_finished, loads and not self.is_finished, False, self.allows_new_state)
-
-    def on_step(self):
-        if self.is_finished:
-            lines.append("a step after the end")
-        self.is_finished = False
 
     def wants_last_snapshot(self):
         return not self.is_finished
@@ -155,6 +151,18 @@ class Check:
     def ddl_count_first_step(self):
         return True
 
+    def ddl_check_own_checkpoint(self, _handle, step):
+        self.checkpoint_step = step
+
+    def ddl_check_step_after_finish(self, _handle):
+        lines.append("a step after the end")
+        self.lifecycle.is_finished = False
+        return 0
+
+    def ddl_check_wrong_position(self, _handle, what, remedy):
+        lines.append(f"{what.decode()}; {remedy.decode()}\n")
+        return 0
+
     def ddl_check_set_tensors(self, _handle, table, _count):
         self.names = table[1::3]
         return 0
@@ -168,6 +176,9 @@ class Check:
 
     def ddl_check_doubt(self, _handle, clause):
         self.doubts.append(clause.decode())
+
+    ddl_check_loss = ddl_check_doubt
+    ddl_check_describe = ddl_check_step = ddl_check_loop = ddl_check_loop_end = lambda *_: 0
 
     def ddl_check_suggest_cause(self, _handle, clause):
         self.suggested_cause = clause.decode()

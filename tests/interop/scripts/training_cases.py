@@ -489,6 +489,42 @@ def workers_that_draw_other_numbers_are_seen_without_a_second_step():
 
 
 @case
+def only_a_range_that_begins_anew_is_refused():
+    def from_zero(model, optimizer):
+        training = Training("", model=model, optimizer=optimizer)
+        for _step in range(4):
+            train(model, optimizer, ROWS)
+            training.step_done()
+
+    def epochs_from_zero(model, optimizer):
+        data = Batches(DataLoader(ROWS, len(ROWS) // 2))
+        training = Training("", model=model, optimizer=optimizer, data=data)
+        for _epoch in range(4):
+            for batch in data:
+                train(model, optimizer, batch)
+                training.step_done()
+
+    def the_rest(model, optimizer):
+        training = Training("", model=model, optimizer=optimizer)
+        for _step in range(4 - training.step):
+            train(model, optimizer, ROWS)
+            training.step_done()
+
+    def until_convergence(model, optimizer):
+        training = Training("", model=model, optimizer=optimizer, updates=0)
+        for _step in range(1000):
+            train(model, optimizer, ROWS)
+            training.updates += 1
+            training.step_done()
+            if training.updates == 4:
+                break
+
+    for loop in (from_zero, epochs_from_zero, the_rest, until_convergence):
+        said = run(loop, run(loop)[1][2])[2]
+        assert ("counts from the beginning" in said) == loop.__name__.endswith("zero"), (loop.__name__, said)
+
+
+@case
 def steps_after_a_resume_from_the_end_are_reported():
     def loop(model, optimizer):
         training = Training("", model=model, optimizer=optimizer)

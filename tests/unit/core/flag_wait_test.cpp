@@ -31,7 +31,22 @@ TEST(FlagWait, WarnsOnceAfterTenMinutesInSpiteOfRestarts) {
     EXPECT_THAT(line_at_minute(wait, 10), ::testing::HasSubstr("no effect yet"));
     EXPECT_EQ(line_at_minute(wait, 11), "");
     EXPECT_TRUE(wait.on_job_end({}).empty());
-    EXPECT_EQ(wait.strict_error(), "");
+    EXPECT_EQ(wait.refusal(), "");
+}
+
+TEST(FlagWait, AStepThatNothingHasUsedFailsTheJobUnlessThatIsAllowed) {
+    plan::LaunchPlan launch;
+    launch.chooses_snapshot = true;
+    launch.given_flags.push_back({"--resume", "200", ""});
+    const auto refusal_after = [&launch](const ProgramSigns& signs) {
+        FlagWait wait = begun_wait(launch);
+        static_cast<void>(wait.on_job_end(signs));
+        return wait.refusal();
+    };
+    EXPECT_THAT(refusal_after({}), ::testing::HasSubstr("--allow-inexact"));
+    EXPECT_EQ(refusal_after({.uses_snapshots = true}), "");
+    launch.given_flags.push_back({"--allow-inexact", "on", ""});
+    EXPECT_EQ(refusal_after({}), "");
 }
 
 TEST(FlagWait, ALateResumeTakesTheWarningBack) {

@@ -65,6 +65,29 @@ ResumeEvidence with_model(const Floats& deviations, float step_size = 1) {
     return evidence;
 }
 
+TEST(CheckFinding, ACounterOrAListIsHarmlessOnlyIfTheWeightsAgree) {
+    for (const bool do_weights_agree : {true, false}) {
+        ResumeEvidence evidence = do_weights_agree ? with_weights() : with_weights({5, 5, 5});
+        add(evidence, "counter", {1}, {2}, "I32");
+        add(evidence, "losses", {1, 2, 3, 4}, {4});
+        const Finding finding = judge_resume(evidence);
+        EXPECT_EQ(finding.kind, Kind::kDifferent);
+        EXPECT_EQ(finding.is_harmless, do_weights_agree);
+        EXPECT_EQ(do_resumes_agree(evidence.earlier, evidence.repeated), do_weights_agree);
+    }
+}
+
+TEST(CheckFinding, AReplicaThatDifferedIsLostUnlessTheStepsShowNoEffect) {
+    const TensorLabel label{"rate", "rate", "F32", true};
+    for (const auto& [evidence, is_lost] :
+         {std::pair(ResumeEvidence(), true), {with_weights({5, 5, 5}), true}, {with_weights(), false}}) {
+        ResumeEvidence with_replica = evidence;
+        with_replica.earlier.push_back(sample_of({1, 1, 1}, Moment::kSnapshot, label));
+        with_replica.repeated.push_back(sample_of({2, 2, 2}, Moment::kSnapshot, label));
+        EXPECT_EQ(judge_resume(with_replica).has_lost_replica, is_lost);
+    }
+}
+
 TEST(CheckSample, HasEachElementOfASmallTensorAndABoundedPartOfALargeOne) {
     for (std::size_t size = 0; size < 2049; size += 1 + size / 16) {
         Floats values(size);

@@ -19,23 +19,15 @@ TEST(TrainingLifecycle, WithoutAnAgentNothingIsLoadedOrTaken) {
     EXPECT_TRUE(lifecycle.is_finished());
 }
 
-TEST(TrainingLifecycle, ASnapshotIsLoadedAndCheckedUnlessTheCheckpointIsAhead) {
-    for (const int lead : {-1, 0, 1}) {
-        Lifecycle lifecycle = lifecycle_after({.has_snapshot = true});
+TEST(TrainingLifecycle, ASnapshotIsLoadedAndCheckedUnlessTheCheckpointIsMoreThanAnIntervalAhead) {
+    for (const int lead : {-1, 0, 1, 20, 21}) {
+        Lifecycle lifecycle = lifecycle_after({.has_snapshot = true, .interval = 20});
         const Lifecycle::Start start = lifecycle.start({.checkpoint_lead = lead});
-        EXPECT_EQ(start.loads, lead <= 0);
+        EXPECT_EQ(start.loads, lead <= 20);
         EXPECT_EQ(start.is_checked, start.loads);
         EXPECT_EQ(lifecycle.is_resumed(), start.loads);
         EXPECT_EQ(lifecycle.take_lines().empty(), start.loads);
     }
-}
-
-TEST(TrainingLifecycle, APoorerCheckpointLosesToAnOlderSnapshot) {
-    using enum Lifecycle::CheckpointKind;
-    EXPECT_EQ(Lifecycle::oldest_step(100, kExact), 100U);
-    EXPECT_EQ(Lifecycle::oldest_step(100, kInexact), 98U);
-    EXPECT_EQ(Lifecycle::oldest_step(1, kInexact), 0U);
-    EXPECT_EQ(Lifecycle::oldest_step(100, kPartial), 0U);
 }
 
 TEST(TrainingLifecycle, OnlyAFreshStartInProcessTakesASnapshotFirst) {
@@ -55,9 +47,8 @@ TEST(TrainingLifecycle, ALastSnapshotFinishesTheCallUntilItMakesAStep) {
     EXPECT_TRUE(start.loads && start.is_finished);
     EXPECT_FALSE(start.is_checked);
     EXPECT_FALSE(lifecycle.wants_last_snapshot());
-    lifecycle.on_step();
-    lifecycle.on_step();
-    EXPECT_EQ(lifecycle.take_lines().size(), 1U);
+    EXPECT_TRUE(lifecycle.on_step());
+    EXPECT_FALSE(lifecycle.on_step());
     EXPECT_TRUE(lifecycle.wants_last_snapshot());
     lifecycle.on_finish();
     EXPECT_FALSE(lifecycle.wants_last_snapshot());

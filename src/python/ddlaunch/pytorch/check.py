@@ -11,15 +11,17 @@ import contextlib
 import ctypes
 import enum
 import itertools
+import os
 import time
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
-from .._library import library
+from .._library import library, unsigned
 from .._lines import warn
 from .._snapshots import Snapshots, _check
 from .data import random_state
 from .data.fingerprint import Fingerprint
+from .run_setup import setup_items
 from .state import NamedState, live
 from .state.flattening import FlatState
 from .state.holder import Holder
@@ -62,7 +64,8 @@ def warn_of_overruled_rates(saved: list[float] | None, configured: list[float]) 
 class ResumeCheck:
     """Reports a training's steps and tensors to the library, which checks that a resume repeats the original steps.
 
-    All ranks call between_steps() before the first step and after each step, and conclude() at the end.
+    All ranks construct it before the resume. They call between_steps() before the first step and after each step, and
+    conclude() at the end. At the verdict, those calls may restart the job, or end it and raise Error.
     """
 
     def __init__(self, snapshots: Snapshots) -> None:
@@ -84,6 +87,35 @@ class ResumeCheck:
         # The fewest optimizer updates that any step has had. The update with this number is treated as a step's last.
         # It is 0 until a step with an update has been seen.
         self._last_update = 0
+        self._steps_to_verdict = 0
+        for item in setup_items() if os.environ.get("RANK", "0") == "0" and snapshots.enabled else ():
+            library.ddl_check_describe(snapshots._handle, item.is_library, _encoded(item.name), _encoded(item.content))
+
+    @property
+    def awaits_verdict(self) -> bool:
+        """Whether the steps after a resume are being repeated. A snapshot would keep a second resume from them."""
+        return self._steps_to_verdict > 0 and not self._is_concluded
+
+    def on_own_checkpoint(self, step: int) -> None:
+        """Reports, before the resume, the step of the checkpoint from which the program could go on by itself."""
+        library.ddl_check_own_checkpoint(self._snapshots._handle, unsigned("the step", step))
+
+    def on_step(self, step: int) -> None:
+        """Reports that `step` steps are done. Call it in every step."""
+        library.ddl_check_step(self._snapshots._handle, step)
+
+    def set_loop(self, has_own_position: bool, may_count_from_zero: bool) -> None:
+        library.ddl_check_loop(self._snapshots._handle, has_own_position, may_count_from_zero)
+
+    def on_loop_end(self, step: int) -> None:
+        _check(library.ddl_check_loop_end(self._snapshots._handle, step))
+
+    def on_step_after_finish(self) -> None:
+        _check(library.ddl_check_step_after_finish(self._snapshots._handle))
+
+    def refuse_position(self, what: str, remedy: str) -> None:
+        """Ends the job if the training has a snapshot. Without one, or under --allow-inexact, it only warns."""
+        _check(library.ddl_check_wrong_position(self._snapshots._handle, _encoded(what), _encoded(remedy)))
 
     def watch(self, state: NamedState | None, holders: list[Holder]) -> None:
         self._state, self._holders = state, holders
@@ -104,8 +136,11 @@ class ResumeCheck:
         library.ddl_check_doubt(self._snapshots._handle, _encoded(clause))
 
     def lose(self, clause: str) -> None:
-        """Records that the resume has certainly lost state that the training changes, such as a module or a loader."""
-        self.doubt(clause)
+        """Records that the resume has certainly lost state that the training changes, such as a module or a loader.
+
+        The verdict then ends the job, unless the user allows the loss.
+        """
+        library.ddl_check_loss(self._snapshots._handle, _encoded(clause))
 
     def suggest_cause(self, clause: str) -> None:
         """Records `clause` as a likely cause, to be printed if the repeated steps differ from the original run.
@@ -120,10 +155,11 @@ class ResumeCheck:
         if point is Point.RESUME:
             for clause in self._losses():
                 self.doubt(clause)
-            self._steps_left = CHECKED_STEPS
+            self._steps_left = self._steps_to_verdict = CHECKED_STEPS
             self._reach(point)
         elif point is Point.STEP:
             self._is_in_first_steps = self._is_in_first_steps and bool(library.ddl_count_first_step())
+            self._steps_to_verdict = max(self._steps_to_verdict - 1, 0)
             self._last_update = min(updates, self._last_update or updates)
             if self._steps_left:
                 self._observe_step()

@@ -11,14 +11,12 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
-from ..._lifecycle import CheckpointKind, oldest_step
 from ..._lines import warn, warn_once
 
 
 class OwnCheckpoint(NamedTuple):
     step: int
     is_whole: bool  # Whether the checkpoint has the usual training state. If False, it loads but lacks some state.
-    is_exact: bool = False  # Whether the checkpoint has everything that a snapshot of its step would have.
 
 
 @dataclass
@@ -39,7 +37,7 @@ class Remarks:
 @dataclass
 class Fallback:
     checkpoint: str | None  # The checkpoint to load if no snapshot is used.
-    at_least: int = 0  # A snapshot is preferred to the checkpoint only if its step is at least this.
+    step: int = 0  # The checkpoint's step, or 0 if every snapshot is preferred to it.
 
 
 def warn_if_unreadable(folder: str) -> None:
@@ -102,23 +100,14 @@ def choose(remarks: Remarks, present: dict[str, int], named: str | None, wants_n
             continue
         if found := inspect(path, remarks):
             _pass_over(unreadable)
-            return Fallback(path, oldest_step(found.step, _kind_of(found, has_ended="ended_at" in remarks.notes)))
+            # The checkpoint of a call that has ended lacks that call's final results.
+            return Fallback(path, found.step if found.is_whole and "ended_at" not in remarks.notes else 0)
         unreadable.append(path)
     if wants_newest and (len(unreadable) > 1 or any(foreign.get(path) == present[path] for path in unreadable)):
         remarks.foreign = foreign  # Restore the list, so that a restart makes the same choice.
         return Fallback(unreadable[0])
     _pass_over(unreadable)
     return Fallback(None if wants_newest else named)
-
-
-def _kind_of(checkpoint: OwnCheckpoint, has_ended: bool) -> CheckpointKind:
-    """Classifies a checkpoint by how much of the training's state it has.
-
-    If the call had ended, any inexact checkpoint counts as partial, since it lacks the call's final results.
-    """
-    if checkpoint.is_exact:
-        return CheckpointKind.EXACT
-    return CheckpointKind.INEXACT if checkpoint.is_whole and not has_ended else CheckpointKind.PARTIAL
 
 
 def _pass_over(paths: list[str]) -> None:

@@ -16,6 +16,7 @@ from ..._lines import say
 from ..._pieces import use_pieces
 from ..._snapshots import Fact, Snapshot
 from .. import stored_formats
+from ..check import ResumeCheck
 from ..fresh_state import of_global_generators
 from ..state.permits import Permits
 from ..state.tensors import shape_of
@@ -86,16 +87,19 @@ class Opening:
         self._list_checkpoints, choice = call.list_checkpoints, None
         if own_rank() == 0:
             start = self._choose_start(call, named)
-            choice = self._remarks and self._remarks.notes, start.checkpoint, start.at_least
+            choice = self._remarks and self._remarks.notes, start.checkpoint, start.step
         else:
             self.snapshots._choose(ARRIVAL_SECONDS)
-        self.notes, self.checkpoint, self._at_least = broadcast(choice, 0, ARRIVAL_SECONDS)
+        self.notes, self.checkpoint, self._checkpoint_step = broadcast(choice, 0, ARRIVAL_SECONDS)
         # Whether ddlaunch has chosen another checkpoint than the one that the script asks for.
         self.is_continued = self.checkpoint != named
 
-    def resume(self) -> Snapshot | None:
+    def resume(self, check: ResumeCheck) -> Snapshot | None:
         """Returns the snapshot to start from. If that is None, the training starts from `self.checkpoint`, if any."""
-        snapshot = self.snapshots.resume(self._at_least)
+        check.on_own_checkpoint(self._checkpoint_step)
+        # A call that is going to train on cannot do so from the final snapshot of a stopped call.
+        at_least = 0 if "ended_at" in self.notes else self.notes.get("stop_snapshot", -1) + 1
+        snapshot = self.snapshots.resume(at_least)
         if not snapshot and self.checkpoint and self.is_continued:
             say(f"resuming from {self.checkpoint}; a resume from a checkpoint cannot be checked")
         self.stop = self.notes.get("stop") if "ended_at" in self.notes else None
@@ -157,10 +161,6 @@ class Opening:
         own_checkpoints.update(remarks, present, choice.is_directory_used_by_others, choice.goes_back, repeats_stop)
         wants_newest = call.wants_newest or own_checkpoints.is_newest(named, present)
         start = own_checkpoints.choose(remarks, present, named, wants_newest, call.inspect)
-        # The call is going to train on. That is not possible from the final snapshot of a stopped call, so require a
-        # later step.
-        if "ended_at" not in remarks.notes:
-            start.at_least = max(start.at_least, remarks.notes.get("stop_snapshot", -1) + 1)
         remarks.world_size, self._remarks = job_size(), remarks
         self._save_remarks(remarks)
         return start

@@ -93,7 +93,7 @@ class TrainerSession:
         self._snapshots, self.is_required = opening.snapshots, options is not None
         self.check = check.ResumeCheck(self._snapshots)
         self._until_detached = contextlib.ExitStack()
-        self._snapshot = snapshot = opening.resume()  # complete_resume() releases this reference to the snapshot.
+        self._snapshot = snapshot = opening.resume(self.check)  # complete_resume() releases this reference.
         self.has_snapshot, self.permits = bool(snapshot), call.permits
         self._converted: OldSnapshot | None = None
         self.step, self.old_world_size = (snapshot.step, snapshot.world_size) if snapshot else (0, job_size())
@@ -283,6 +283,8 @@ class TrainerSession:
         if not is_new or not self.is_active:
             return False
         self.between_steps(has_saved=force)
+        self.check.on_step(step)
+        force = force and not self.check.awaits_verdict
         if not (self._state.is_due(step) or (force and self._snapshots.enabled)):
             self.check.observe_inputs(inputs)
             return False

@@ -33,7 +33,7 @@ class Training:
     Objects, tensors, arrays, generators, dicts and lists are loaded in place. Numbers, strings and None cannot be, so
     the program reads and assigns them as attributes, as it may any named value. The random state is restored too.
 
-    If the program has loaded its own checkpoint, pass that checkpoint's `step`; an older snapshot is then ignored. A
+    If the program has loaded its own checkpoint, pass that checkpoint's `step`; it wins if it is far ahead. A
     restart normally recognizes the training by its arguments and files; if `identity` is given, it uses that name
     instead. With frozen_weights="check", snapshots hold only checksums of frozen parameters. Under run_elastic, `place`
     is the present Round, which is also the default. `stall_budget` and `disk_interval` mean the same as for Snapshots.
@@ -94,6 +94,8 @@ class Training:
     @property
     def step(self) -> int:
         """The number of completed steps, including those before a resume."""
+        if self._loop:
+            self._loop.on_step_read()
         return self._step
 
     @property

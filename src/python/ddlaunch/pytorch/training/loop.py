@@ -20,6 +20,7 @@ from ..state import NamedState, Unsupported
 from ..state.discovery import needs_a_holder
 from ..state.objects import AssignedValues
 from .loaders import Loaders
+from .position import LoopPosition
 from .session import Options, Resume, Session
 from .timing import Timing
 
@@ -55,6 +56,7 @@ class NamedLoop:
         inner = {name: one for name, one in members.items() if name not in objects}
         self._loaders = Loaders({**objects, **inner, ".assigned": self._assigned.value}, state, self._session.check)
         self._timing = Timing(self._session, self._loaders)
+        self._position = LoopPosition(self._session.check, self._loaders._batches)
         self._options, self._pid = options, os.getpid()
         self._last_taken = -1  # The step number in the name of the last snapshot that this process has taken, or -1.
         self._loaded_step = 0  # The step number in the name of the snapshot that was loaded.
@@ -119,9 +121,15 @@ class NamedLoop:
         else:
             self._assigned.value[name] = value
 
+    def on_step_read(self) -> None:
+        if not self._is_closed:
+            self._position.on_step_read()
+
     def on_step_done(self, step: int) -> None:
         self._check_that_a_step_fits()
         session = self._session
+        session.check.on_step(step)
+        self._position.on_step_done()
         if self._checkpoint_step:
             self._report_own_checkpoint(step - 1)
         self._loaders.on_step_done()
@@ -135,6 +143,7 @@ class NamedLoop:
         NamedLoop._finished_step = step
         self._session.check.conclude()
         self._timing.finish()
+        self._session.check.on_loop_end(step)
         # The training had finished before the restart. The code before the loop has run again, so undo its random
         # draws.
         if self._is_finished:
@@ -154,7 +163,7 @@ class NamedLoop:
         self._session.detach()
         self._session.snapshots.close()
         # Drop the references to the program's state, so that the program can free its model.
-        del self._session, self._loaders, self._timing, self._objects, self._plain, self._assigned
+        del self._session, self._loaders, self._timing, self._position, self._objects, self._plain, self._assigned
         if self._is_finished or isinstance(self._options.place, Round):
             atexit.unregister(self._say_that_snapshots_stay)
 
@@ -166,6 +175,7 @@ class NamedLoop:
     def _load(self, start: Resume, is_elastic: bool) -> None:
         self._loaded_step = start.snapshot.step
         self._session.load(start)
+        self._position.on_loaded(start.values.get("counter"))
         plain = [one for one in self._session.state.holders if isinstance(one, NamedObject)]
         others = [*self._assigned.value.values(), *(one for holder in plain for one in holder.saved_members())]
         self._session.state.generators += filter(random_state.is_generator, others)
@@ -184,16 +194,21 @@ class NamedLoop:
     def _report_own_checkpoint(self, first_step: int) -> None:
         """Prints one line after the first step, if the program has resumed from its own checkpoint and not a snapshot.
 
-        The line is a warning if the loop has not been given the checkpoint's epoch or step.
+        If the loop has not been given the checkpoint's epoch or step, and so repeats steps, the job may end instead.
         """
         step, self._checkpoint_step = self._checkpoint_step, 0
         if self._loaders.repeats_epochs:
             further = "" if first_step else ", and its step as Training(..., step=N)"
-            warn(f"the program goes on from its own checkpoint of step {step}, but batches.epoch begins at 0, so the "
-                 f"loop repeats its epochs; pass the checkpoint's epoch as Batches(loader, epoch=N){further}")
+            self._session.check.refuse_position(
+                f"the program goes on from its own checkpoint of step {step}, but batches.epoch begins at 0, so the "
+                "loop repeats its epochs", f"pass the checkpoint's epoch as Batches(loader, epoch=N){further}")
         elif not first_step:
-            warn(f"the optimiser has made {step} steps, but training.step begins at 0; give Training the step of the "
-                 "program's checkpoint as step=N, or step=0")
+            what = f"the optimiser has made {step} steps, but training.step begins at 0"
+            remedy = "give Training the step of the program's checkpoint as step=N, or step=0"
+            if self._position.has_read_step:
+                self._session.check.refuse_position(what, remedy)
+            else:
+                warn(f"{what}; {remedy}")
         else:
             say("only what the program's checkpoint holds has come back; if it lacks the random state or other state, "
                 "the results will differ from those of an uninterrupted run")
@@ -207,7 +222,7 @@ class NamedLoop:
         self._session.refuse_uneven_steps()
         if self._is_finished:
             self._is_finished = False
-            self._session.lifecycle.on_step()
+            self._session.check.on_step_after_finish()
 
     def _take(self, label: int, step: int, expects_step: bool) -> None:
         """Takes a snapshot at `step`. `label` is the step number in its name, and must differ from the previous one's.
@@ -217,6 +232,7 @@ class NamedLoop:
         self._last_taken = label
         watch = self._session.optimizer_watch
         values = {"step": step, "is_finished": self._is_finished, "sees_steps": watch.sees_steps,
+                  "counter": None if self._is_finished else self._position.capture(),
                   "stride": self._timing.stride, "copies_differ": self._session.state.do_copies_differ,
                   "gradients": self._timing.gradients.capture()}
         if self._timing.gradients.are_lost:

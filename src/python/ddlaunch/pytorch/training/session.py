@@ -13,7 +13,7 @@ from typing import Any
 
 from ..._elastic import Round
 from ..._library import RawLifecycleOrder
-from ..._lifecycle import CheckpointKind, Lifecycle, oldest_step, open_training
+from ..._lifecycle import Lifecycle, open_training
 from ..._pieces import Misfit, agree_on_fit
 from ..._snapshots import Snapshot
 from ..._world import World
@@ -87,7 +87,8 @@ class Session:
 
         `checkpoint_step` is the step of the checkpoint that the program has loaded, or 0 if it has loaded none.
         """
-        snapshot = self.snapshots.resume(oldest_step(checkpoint_step, CheckpointKind.EXACT))
+        self.check.on_own_checkpoint(checkpoint_step)
+        snapshot = self.snapshots.resume()
         self._old_loops.on_resumed(has_snapshot=bool(snapshot))
         if not snapshot:
             return None

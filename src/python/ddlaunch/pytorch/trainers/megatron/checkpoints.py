@@ -53,4 +53,4 @@ def _list_checkpoints(folder: str) -> dict[str, int]:
 
 def _inspect(path: str, _remarks: Remarks) -> OwnCheckpoint:
     is_whole = not (setting("no_save_optim") or setting("no_save_rng"))
-    return OwnCheckpoint(int(path.rpartition("_")[2]), is_whole, is_exact=is_whole)
+    return OwnCheckpoint(int(path.rpartition("_")[2]), is_whole)

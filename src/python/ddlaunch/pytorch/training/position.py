@@ -1,0 +1,127 @@
+"""Finds out where a Training's loop takes its position from, and whether it counts from 0 again after a resume.
+
+A loop over `range()` shows that in its first step: its variable is lower than it was at the snapshot, although the end
+of the range is the same. The library tests all other loops at their end (src/state/check/response.hpp).
+"""
+from __future__ import annotations
+
+import ast
+import contextlib
+import linecache
+import sys
+import traceback
+from types import CodeType, FrameType
+from typing import Any, NamedTuple
+
+from ..check import ResumeCheck
+from ..data.batches import Batches
+
+
+class _CountingLoop(NamedTuple):
+    """A loop that can end only when its variable has run through a range."""
+
+    code: CodeType
+    variable: str
+    end: int
+
+
+class LoopPosition:
+    """Watches one Training's loop. Construct it in the Training's constructor."""
+
+    def __init__(self, check: ResumeCheck, loaders: list[Any]) -> None:
+        self._check, self._loaders = check, loaders
+        # A loop around the Training's construction, such as one over folds, is not the training's loop.
+        self._lines_of_construction = {frame.f_code: frame.f_lineno for frame in _stack()}
+        self._loop: _CountingLoop | None = None
+        self._saved: tuple[str, int, int] | None = None
+        self._has_stepped = self._has_own_position = self.has_read_step = False
+
+    def on_loaded(self, saved: tuple[str, int, int] | None) -> None:
+        """`saved` is what capture() returned for the snapshot."""
+        self._saved = saved
+
+    def on_step_read(self) -> None:
+        if not self.has_read_step:
+            self.has_read_step = True
+            self._report()
+
+    def on_step_done(self) -> None:
+        if self._has_stepped:
+            return
+        self._has_stepped = True
+        has_read_epoch = any("epoch" in one._known for one in self._loaders if isinstance(one, Batches))
+        self._has_own_position = not self.has_read_step and not has_read_epoch
+        self._report()
+        with contextlib.suppress(Exception):  # The source may be missing or edited, and the range's end may raise.
+            self._loop = self._find_loop()
+        now = self.capture()
+        if now and self._saved and now[:2] == tuple(self._saved[:2]) and now[2] < self._saved[2]:
+            variable, _, value = now
+            self._check.refuse_position(
+                f"the loop counts from the beginning again: `{variable}` is {value}, and was {self._saved[2]} at the "
+                "snapshot", "let its range() begin at training.step or batches.epoch, and pass --resume=latest")
+
+    def capture(self) -> tuple[str, int, int] | None:
+        """Returns the name of the loop's variable, the end of its range, and its value. Call it in step_done()."""
+        for frame in _stack() if self._loop else ():
+            if self._loop and frame.f_code is self._loop.code:
+                value = {**frame.f_globals, **frame.f_locals}.get(self._loop.variable)
+                return (self._loop.variable, self._loop.end, value) if type(value) is int else None
+        return None
+
+    def _report(self) -> None:
+        self._check.set_loop(self._has_own_position, may_count_from_zero=not self.has_read_step and not self._loaders)
+
+    def _find_loop(self) -> _CountingLoop | None:
+        """Returns the outermost loop around this step, if that is a counting loop."""
+        for frame in reversed(_stack()):
+            construction = self._lines_of_construction.get(frame.f_code, 0)
+            if construction == frame.f_lineno:
+                continue
+            source = "".join(linecache.getlines(frame.f_code.co_filename))
+            if not source:
+                return None
+            # ast.walk() yields a loop before the loops inside it.
+            for node in ast.walk(ast.parse(source)):
+                if not isinstance(node, (ast.For, ast.While)) or node.lineno < frame.f_code.co_firstlineno:
+                    continue
+                lines = range(node.lineno, (node.end_lineno or 0) + 1)
+                if frame.f_lineno in lines and construction not in lines:
+                    return _as_counting_loop(node, frame)
+        return None
+
+
+def _stack() -> list[FrameType]:
+    """Returns the calling frames outside this package, innermost first."""
+    frames = [frame for frame, _ in traceback.walk_stack(sys._getframe())]
+    return [frame for frame in frames if not frame.f_globals.get("__name__", "").startswith("ddlaunch.")]
+
+
+def _as_counting_loop(loop: ast.For | ast.While, frame: FrameType) -> _CountingLoop | None:
+    if not isinstance(loop, ast.For) or not isinstance(loop.target, ast.Name):
+        return None
+    inside = [node for statement in loop.body for node in ast.walk(statement)]
+    assigned = {node.id for node in inside if isinstance(node, ast.Name) and isinstance(node.ctx, ast.Store)}
+    leaves_early = any(isinstance(node, (ast.Break, ast.Return, ast.Raise)) for node in inside)
+    end = _end_of_range(loop.iter)
+    if leaves_early or {"exit", "finish"} & _called(inside) or loop.target.id in assigned or end is None:
+        return None
+    if _called(list(ast.walk(end))) - {"len", "int"}:  # Another call could have side effects.
+        return None
+    value = eval(compile(ast.Expression(end), "", "eval"), {**frame.f_globals, **frame.f_locals})
+    return _CountingLoop(frame.f_code, loop.target.id, int(value))
+
+
+def _end_of_range(iterable: ast.expr) -> ast.expr | None:
+    """Returns END of `range(END)` or `range(START, END)`, also inside a progress bar."""
+    if not isinstance(iterable, ast.Call) or not iterable.args:
+        return None
+    if _called([iterable]) == {"tqdm"}:
+        return _end_of_range(iterable.args[0])
+    return iterable.args[-1] if _called([iterable]) <= {"range", "trange"} and len(iterable.args) <= 2 else None
+
+
+def _called(nodes: list[Any]) -> set[str]:
+    """Returns the last part of the name of each function that one of the nodes calls."""
+    functions = [node.func for node in nodes if isinstance(node, ast.Call)]
+    return {getattr(one, "attr", None) or getattr(one, "id", "") for one in functions}
