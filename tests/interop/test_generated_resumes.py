@@ -20,7 +20,7 @@ def judge(run, ddlaunch, trainer_python):
     def play(device, seeds, variables, script=SCRIPT, check=check_verdicts):
         seeds = int(os.environ.get("DDLAUNCH_SEEDS", seeds))
         arguments = [device, os.environ.get("DDLAUNCH_FAULT_FIRST", "0"), str(seeds)]
-        command = agent(ddlaunch, [script, *arguments], "--max-restarts=0", workers_here=1)
+        command = agent(ddlaunch, [script, *arguments], "--max-restarts=0", "--allow-inexact", workers_here=1)
         env = {"PYTHONPATH": python_package(), "PYTHON_EXEC": trainer_python, "OMP_NUM_THREADS": "1", **variables}
         check(run(command, env=env).expect(0, 60 + 60 * seeds))
 
@@ -49,7 +49,8 @@ def test_ranks_that_differ_in_their_state_and_their_updates_resume_exactly(run, 
     script = SCRIPT.with_name("generated_rank_resumes.py")
     env = {"PYTHONPATH": python_package(), "PYTHON_EXEC": trainer_python, "OMP_NUM_THREADS": "1",
            "GLOO_SOCKET_IFNAME": "lo"}
-    job = run(agent(ddlaunch, [script, first, str(seeds)], "--max-restarts=0", workers_here=2), env=env)
+    flags = "--max-restarts=0", "--allow-inexact"  # A restart to test a loop's end would play all cases again.
+    job = run(agent(ddlaunch, [script, first, str(seeds)], *flags, workers_here=2), env=env)
     cases = [json.loads(line) for line in job.expect(0, 60 + 4 * seeds).out.splitlines()]
     verdicts = re.findall(r"the resume from step \d+ (.*)", job.err)
     assert len(cases) == len(verdicts) == seeds and "warning" not in job.err, job.err

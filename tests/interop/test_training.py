@@ -87,7 +87,8 @@ def test_a_resume_after_a_planned_stop_reports_lost_data_and_strict_fails(run, d
     first.wait(60)
     strict = run([ddlaunch, "--strict", "--max-restarts=3", "train.py"], env=env).expect(67, 120)
     assert len(strict.out.split()) == 2 and "`model.weight`" in strict.err
-    job = run([ddlaunch, "--redirects=3", "--log-dir=logs", "--result-file=result", "train.py"], env=env).expect(0, 120)
+    flags = "--allow-inexact", "--redirects=3", "--log-dir=logs", "--result-file=result"
+    job = run([ddlaunch, *flags, "train.py"], env=env).expect(0, 120)
     (resume,) = json.loads((tmp_path / "result").read_text())["resumes"]
     assert (resume["check"], resume["step"]) == ("differed", len(first.out.split()))
     assert job.err.count(resume["text"]) == 1 and f"step {resume['step']} differs" in job.err.splitlines()[-1]
