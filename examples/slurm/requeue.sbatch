@@ -36,8 +36,6 @@ max_unsaved=3 # runs in a row whose snapshots do not reach the disk
 
 # One task of an array has the job id of the whole array, so that id would requeue all tasks.
 job=${SLURM_ARRAY_JOB_ID:-$SLURM_JOB_ID}${SLURM_ARRAY_TASK_ID:+_$SLURM_ARRAY_TASK_ID}
-# A task that waits for its requeue has not ended, so no other task may continue its training.
-[[ $SLURM_ARRAY_TASK_ID ]] && export DDLAUNCH_SEPARATE_ARRAY_TASKS=1
 result=$PWD/ddlaunch-$job.json
 first_run_file=$PWD/ddlaunch-$job.requeues # holds the number of the run that followed the last planned stop
 saved_file=$PWD/ddlaunch-$job.saved # holds the counts of check_snapshots, and the last step on disk

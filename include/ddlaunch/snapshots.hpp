@@ -66,7 +66,7 @@ private:
 // All ranks must pass the same options.
 struct SnapshotOptions {
     // Any text that identifies the training. Snapshots with a different identity are neither loaded nor changed. If the
-    // text is empty, the directory identifies the training, and a launch with different arguments gets a warning.
+    // text is empty, the program's arguments and its executable identify the training (docs/reference/trainings.md).
     std::string identity;
     // The fraction of the training's time that snapshots may cost. The cost is the time for which they block the
     // training, plus the network time that their copies take from it. With 0, the library chooses the interval that

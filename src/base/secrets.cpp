@@ -250,6 +250,17 @@ std::vector<std::string> without_secrets(std::vector<std::string> arguments, con
     return arguments;
 }
 
+bool is_credential(std::string_view name, std::string_view value) {
+    constexpr std::size_t kShortestKey = 20;
+    const std::string words = delimited_words(name);
+    const bool is_named_so =
+        has_mark(words, {"_secret_", "password", "passwd", "passphrase", "apikey_", "api_key_", "access_key_"}) ||
+        ends_with_mark(words, {"_hf_token_", "_hub_token_", "_api_token_", "_auth_token_", "_access_token_"}) ||
+        (words.ends_with("_token_") && consists_of(words.substr(0, words.size() - 6), "_"));
+    const bool is_long_word = value.size() >= kShortestKey && consists_of(value, kNameLetters);
+    return (surely_names_secret(name) && (is_named_so || is_long_word)) || looks_like_key(value);
+}
+
 std::vector<std::string> secrets_among(const std::vector<std::string>& arguments) {
     std::vector<std::string> secrets;
     const auto add = [&secrets](std::string_view secret, bool is_sure) {

@@ -25,6 +25,9 @@ using SecretReplacer = std::function<std::string(std::string_view name, std::str
 [[nodiscard]] std::vector<std::string> without_secrets(std::vector<std::string> arguments,
                                                        const SecretReplacer& replace = {});
 
+// Whether the value is so surely a password or a key that it cannot be a setting of a training.
+[[nodiscard]] bool is_credential(std::string_view name, std::string_view value);
+
 // Returns the secrets among these arguments and NAME=value pairs that are worth looking for in an error, the longest
 // first. An ordinary word, such as the value in `--label_key loss`, is left out.
 [[nodiscard]] std::vector<std::string> secrets_among(const std::vector<std::string>& arguments);

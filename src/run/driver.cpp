@@ -686,6 +686,7 @@ void Driver::perform(const core::Report& effect) {
                          .account = over.account},
                         over.exit_code == 0 ? LogLevel::kInfo : LogLevel::kError);
     reported_exit_code_ = exit.code;
+    snapshots_.on_job_over(effect.over);
     has_job_succeeded_ = effect.over.exit_code == 0 && effect.over.origin == wire::ExitOrigin::kSuccess;
     hooks_.note_end(exit.code, over.why, node_.coordinates() && !over.without_quorum);
     farewell_.settled = !over.without_quorum;

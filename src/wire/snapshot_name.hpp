@@ -85,6 +85,8 @@ inline constexpr std::uint64_t kMaxFailedLoads = 2;
 inline constexpr std::string_view kRecordSuffix = ".record";
 // The record file gets this suffix in place of kRecordSuffix when the training has finished and its job has succeeded.
 inline constexpr std::string_view kFinishedSuffix = ".finished";
+// An empty file with this suffix says that Ctrl-C or the program's own error has ended the training's last launch.
+inline constexpr std::string_view kAbortedSuffix = ".aborted";
 // In the name of an owner file, this suffix is followed by the launch's id and a random number.
 inline constexpr std::string_view kOwnerSuffix = ".owner";
 // The owner appends this line to its owner file when its job is being stopped.

@@ -11,7 +11,7 @@ CASES = [pytest.param(name, marks=pytest.mark.tier("full" if history.needs_hosts
 
 @pytest.fixture(scope="module")
 def program(ddlaunch):
-    return Program([Path(ddlaunch).absolute().parent / "tests/integration/history_program"], shows_data=False)
+    return Program([Path(ddlaunch).absolute().parent / "tests/integration/history_program"])
 
 
 @pytest.mark.parametrize("history", CASES)

@@ -12,8 +12,9 @@ TRAIN = """
 import os
 import ddlaunch
 from ddlaunch.pytorch.trainers.folder import Folder
-os.chdir(os.environ.get("NODE", "."))
-output = os.environ.get("OUTPUT", "out")
+steering = dict(os.environb)  # These variables steer the test, and are no settings of the training.
+os.chdir(steering.get(b"NODE", b"."))
+output = steering.get(b"OUTPUT", b"out").decode()
 found = sorted(os.listdir(output)) if os.path.exists(output) else []
 ddlaunch.barrier()
 folder = Folder(output, None, 60)
@@ -24,11 +25,11 @@ snapshots.mark_loaded()
 os.write(1, " ".join([str(step), *found]).encode() + b"\\n")
 def save():
     open(f"{output}/model", "w").close()
-exec(os.environ.get("FIRST", ""))
+exec(steering.get(b"FIRST", ""))
 folder.on_step(has_saved=False)
 snapshots.take(step + 10, b"state")
 snapshots.wait()
-exec(os.environ.get("THEN", ""))
+exec(steering.get(b"THEN", ""))
 """
 
 
@@ -67,12 +68,12 @@ def test_an_empty_folder_stays_empty_and_one_with_content_carries_the_snapshots(
 
 
 @pytest.mark.parametrize(("first", "change", "line"), [
-    ("", "rm -r out", "0"), ("", "rm -r out; mkdir out", "0"), ("", "rm -r out; mkdir out; touch out/log", "0 log"),
+    ("", "rm -r out", "10"), ("", "rm -r out; mkdir out; touch out/log", "10 log"), ("", "rm -r .out.snapshots", "0"),
     ("save()", "rm -r out", "0"), ("save()", "rm -r out/*", "0"), ("save()", "rm -r out/_snapshots", "0 model"),
     ("", "chmod 755 out", "10"), ("", "touch out/log", "10 log"), ("", "touch out/log; rm out/log", "10"),
     ("", "cd ..; mv top old; cp -a old top", "10"), ("", "mv .out.snapshots out/_snapshots", "10 _snapshots"),
     ("", "mkdir out/_snapshots; mv .out.snapshots/*.record out/_snapshots", "10 _snapshots")])
-def test_only_a_removal_starts_anew(launch, top, first, change, line):
+def test_only_a_removal_of_the_snapshots_starts_anew(launch, top, first, change, line):
     launch(FIRST=first)
     subprocess.run(["sh", "-ec", change], cwd=top, check=True)
     assert launch() == [line]

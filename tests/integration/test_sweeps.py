@@ -37,9 +37,6 @@ def launch(run, ddlaunch, tmp_path):
         return run(command if ranks else [program], env={"STEPS": "300", "LOG": "hunter2", **variables})
 
     first = start(PAUSE="30000", SLURM_JOB_ID="8")
-    wait_until(lambda: "step 10" in first.out, "the training runs")
-    first.signal(signal.SIGUSR1)  # on a slow disk, the stop alone leaves no snapshot with steps after it
-    wait_until(lambda: any(tmp_path.glob("snapshots/*.check0")), "a snapshot and its next steps are on disk")
     stop_in_step(first, 60)
     return start
 
@@ -50,28 +47,19 @@ def test_each_setting_gets_its_own_result_and_the_old_files_stay(launch, tmp_pat
     job = launch(SEED="7").expect(0)
     assert "SEED" in job.err and told(job, "result") == told(launch(ranks=0, SEED="7").expect(0), "result")
 
-    assert told(launch("--max-restarts=2", RATE="5", SIGNAL="9").expect(137), "begins") > 0
-    stop_in_step(launch(RATE="5", LOG="stop", PAUSE="300000"), "")
-    assert "RATE" in launch("--max-restarts=2", RATE="6").expect(REFUSED).err
-    assert told(launch(RATE="6").expect(0), "result") == told(launch(ranks=0, RATE="6").expect(0), "result")
-    assert "LOG" in launch(LOG="finishes at once", STEPS="1").expect(REFUSED).err
+    for name in ("RATE", "LOG"):
+        job = launch("--max-restarts=2", **{name: "12345"}).expect(REFUSED)
+        assert name in job.err and "12345" not in job.err and not job.out
     assert before.items() <= files_in(tmp_path).items()
 
     job = launch(TZ="UTC", SLURM_JOB_NAME="other").expect(0)
     assert told(job, "begins") >= 60 and "variable" not in job.err
 
 
-def test_a_harmless_change_continues_after_a_stop(launch, tmp_path):
-    job = launch("--strict", LOG="swordfish").expect(0)
-    assert told(job, "begins") > 0 and "LOG" in job.err and "swordfish" not in job.err
-    assert [Path(name).suffix for name in files_in(tmp_path)] == [".finished"]
+def test_the_user_may_accept_a_change(launch):
+    job = launch("--resume=latest", LOG="swordfish").expect(0)
+    assert told(job, "begins") >= 60 and "LOG" in job.err and "swordfish" not in job.err
     assert told(job, "result") == told(launch(ranks=0).expect(0), "result")
-
-
-def test_at_another_world_size_the_user_chooses(launch):
-    job = launch(ranks=1, LOG="other").expect(REFUSED)
-    flag = re.search(r"--resume=\d+", job.err)[0]
-    assert not job.out and told(launch(flag, ranks=1, LOG="other").expect(0), "begins") >= 60
 
 
 def test_a_requeue_continues_in_spite_of_a_change(launch):
@@ -88,6 +76,8 @@ import ddlaunch
 from ddlaunch._lifecycle import open_training
 late = getenv("COM" + "puted".upper()), os.environ.pop("POPPED"), "FLAG" in os.environ, os.environ["RANK"]
 copies = dict(os.environ), {**os.environ}, os.environ.copy(), list(os.environ.items()), shutil.get_terminal_size()
+copy = copies[0]
+copy.get("FROM_COPY"), getenv("HF_TOKEN"), getenv("REDIS_HOST")
 os.environ["WRITTEN"] = os.environ["AFTER_COPY"]
 snapshots = open_training("snapshots", None, "the model")
 print(bool(snapshots.resume()), getenv("IN_LOOP"))
@@ -105,6 +95,6 @@ def test_python_counts_the_reads_of_its_own_code(run, ddlaunch, tmp_path, flag):
     run(command, env=env).expect(0)
     (record,) = tmp_path.glob("snapshots/*.record")
     assert set(re.findall(r"\nname=(.*)", record.read_text())) == {
-        "EARLY", "THROUGH_HELPER", "EARLY_FLAG", "IMPORTED", "COMPUTED", "POPPED", "FLAG", "AFTER_COPY"}
+        "EARLY", "THROUGH_HELPER", "EARLY_FLAG", "IMPORTED", "COMPUTED", "POPPED", "FLAG", "AFTER_COPY", "FROM_COPY"}
     assert run(command, env={**env, "IN_LOOP": "1"}).expect(0).out == "True 1\n"
-    assert run(command, env={**env, "POPPED": "2"}).expect(0).out == "False None\n"
+    assert "POPPED" in run(command, env={**env, "POPPED": "2"}).expect(REFUSED).err

@@ -25,7 +25,7 @@ def test_its_description_of_the_machine_has_what_a_report_from_a_gpu_needs(run, 
     (tmp_path / "venv/bin").mkdir()
     (tmp_path / "venv/bin/python").symlink_to("/bin/true")
     settings = dict.fromkeys(["PYTORCH_CUDA_ALLOC_CONF", "CUDA_DEVICE_MAX_CONNECTIONS", "NVTE_FLASH_ATTN",
-                              "FI_PROVIDER", "DDLAUNCH_SEPARATE_ARRAY_TASKS"], "1")
+                              "FI_PROVIDER", "DDLAUNCH_STRICT"], "1")
     secrets = dict.fromkeys(["DDLAUNCH_TOKEN", "DDLAUNCH_CHECKPOINT_KEY"], "hush")
     variables = {**settings, **secrets, "PYTHON_EXEC": str(tmp_path / "venv/bin/python")}
     out = run([ddlaunch, "env"], env=variables).expect(0, 60).out

@@ -23,18 +23,19 @@ import os, sys, time
 import ddlaunch, net
 from ddlaunch._lifecycle import open_training
 open("settings.yaml").close()
-directory = "snapshots" + os.environ["TORCHELASTIC_RESTART_COUNT"] * ("NEW_FOLDERS" in os.environ)
+steering = dict(os.environb)  # These variables steer the test, and are no settings of the training.
+directory = "snapshots" + os.environ["TORCHELASTIC_RESTART_COUNT"] * (b"NEW_FOLDERS" in steering)
 snapshots = open_training(directory, None, "the model")
 newest = snapshots.resume()
-step, seed = (newest.step, bytes(newest.own.data)) if newest else (0, os.environ.get("SEED", "1").encode())
+step, seed = (newest.step, bytes(newest.own.data)) if newest else (0, steering.get(b"SEED", b"1"))
 snapshots.mark_loaded()
-assert step < int(os.environ.get("NAN_AT", 1000)), "the loss is NaN"
+assert step < int(steering.get(b"NAN_AT", 1000)), "the loss is NaN"
 snapshots.take(step + 10, seed)
 snapshots.wait()
 with open("losses.json", "a") as file:
     print(step, file=file)
 print(step, seed.decode(), flush=True)
-exec(os.environ.get("THEN", ""))
+exec(steering.get(b"THEN", ""))
 """
 
 
@@ -69,12 +70,13 @@ def project(tmp_path, ddlaunch, run):
 
 
 @pytest.mark.parametrize("name", ["train.py", "net.py", "settings.yaml", "more.txt"])
-def test_an_edit_starts_anew_and_the_line_gives_the_way_on(project, name):
+def test_an_edit_is_refused_and_the_line_gives_the_way_on(project, name):
     assert project.launch() + project.launch(arguments=["--more=more.txt", "--local-rank=0", "losses.json"]) == [0, 10]
     with open(project.folder / name, "a") as file:
         file.write("# edited\n")
     before = project.files()
-    assert project.launch() == [0] and name in project.job.err and "--resume=20" in project.job.err
+    assert project.launch(status=67) == [] and name in project.job.err and project.files() == before
+    assert project.launch("--resume=never") == [0] and "--resume=20" in project.job.err
     assert before.items() <= project.files().items()
     assert project.launch("--resume=20") + project.launch() == [20, 30]
 
@@ -86,7 +88,7 @@ def test_code_counts_however_and_whenever_it_is_loaded(project, net, then):
     (project.folder / "late.py").touch()
     assert project.launch(THEN=then) + project.launch() == [0, 10]
     (project.folder / "late.py").write_text("# edited")
-    assert project.launch() == [0] and "late.py has changed" in project.job.err
+    assert project.launch(status=67) == [] and "late.py has changed" in project.job.err
 
 
 def test_the_suggested_command_works_in_a_folder_with_an_odd_name(tmp_path, ddlaunch, run):
@@ -101,7 +103,8 @@ def test_the_suggested_command_works_in_a_folder_with_an_odd_name(tmp_path, ddla
 
 def test_a_file_that_is_saved_while_the_job_starts_counts_as_changed(project):
     (project.folder / "net.py").write_text("import os, time\ntime.sleep(0.1)\nos.system('echo > net.py')")
-    assert project.launch() + project.launch() + project.launch() == [0, 0, 10]
+    assert project.launch() + project.launch(status=67) == [0]
+    assert project.launch("--resume=latest") + project.launch() == [10, 20]
 
 
 def test_a_restart_continues_in_spite_of_an_edit_and_a_new_folder(project):
@@ -125,8 +128,43 @@ def test_the_schedulers_variables_tell_a_requeue_and_the_tasks_of_an_array(proje
     (project.folder / "net.py").write_text("edited = True")
     assert project.launch(**task, SLURM_RESTART_COUNT="1") == [10]
     assert project.launch(SLURM_JOB_ID="9", SLURM_ARRAY_TASK_ID="2", arguments=["2"]) == [0]
-    assert project.launch(SLURM_JOB_ID="10", SLURM_ARRAY_TASK_ID="3") == [20]
-    assert "task 1" in project.job.err and "task 3" in project.job.err
+    assert project.launch("--resume=latest", SLURM_JOB_ID="10", SLURM_ARRAY_TASK_ID="3") == [20]
+    assert project.launch(SLURM_JOB_ID="11", SLURM_ARRAY_TASK_ID="4") == [0]
+
+
+@pytest.mark.parametrize("end, is_replaced", [("sys.exit(1)", True), ("os.kill(os.getppid(), 2); time.sleep(60)", True),
+                                              ("os.kill(os.getppid(), 15); time.sleep(60)", False),
+                                              ("os.kill(os.getpid(), 9)", False)])
+def test_an_edit_starts_anew_only_after_ctrl_c_or_the_programs_own_error(project, end, is_replaced):
+    project.start("--preload=off", THEN=end).wait(60)
+    (project.folder / "net.py").write_text("# edited")
+    assert project.launch(status=0 if is_replaced else 67) == [0] * is_replaced
+
+
+UNSEEDED = """
+import random, sys
+from ddlaunch._lifecycle import open_training
+def train(data):
+    snapshots = open_training("snapshots", None, "", lambda: {"data": str(data)})
+    print(newest.step if (newest := snapshots.resume()) else 0, flush=True)
+    snapshots.take(10, b"")
+    snapshots.wait()
+"""
+
+
+def test_an_unseeded_script_is_compared_once_it_has_the_seed_of_its_training(project):
+    (project.folder / "train.py").write_text(UNSEEDED + "train([random.random(), open('data').read()])")
+    (project.folder / "data").write_text("first")
+    assert project.launch() + project.launch() == [0, 10]
+    (project.folder / "data").write_text("replaced")
+    assert project.launch(status=67) == [] and "its data" in project.job.err
+
+
+@pytest.mark.parametrize("call, step", [("train(os.getpid())", 10), ("for _ in range(1): train(os.getpid())", 0)])
+def test_a_restart_with_other_data_continues_only_a_call_that_cannot_be_repeated(project, call, step):
+    (project.folder / "train.py").write_text(
+        f"import os{UNSEEDED}{call}\nsys.exit(os.environ['TORCHELASTIC_RESTART_COUNT'] == '0')")
+    assert project.launch("--max-restarts=1") == [0, step] and "its data" in project.job.err
 
 
 def test_a_finished_training_is_remembered_and_ends_a_chain(project):
@@ -157,6 +195,26 @@ def test_a_node_that_has_missed_the_end_does_not_bring_the_training_back(tmp_pat
     assert [launch(), launch()] == [{0}, {10}]
 
 
+@pytest.mark.parametrize("is_edited", [False, True])
+def test_a_late_nodes_records_are_held_to_the_same_rule(tmp_path, ddlaunch, run, loopback_port, is_edited):
+    nodes = []
+    for folder in (tmp_path / "new", tmp_path / "former"):
+        folder.mkdir()
+        nodes.append(Project(folder, ddlaunch, functools.partial(run, cwd=folder)))
+        (folder / "train.py").write_text(TRAIN.replace("step + 10", "step + int(steering.get(b'STEPS', 1))"))
+    new, former = nodes
+    assert former.launch(STEPS="500") == [0]
+    (new.folder / "net.py").write_text("# edited" * is_edited)
+    wait = "while not step: time.sleep(0.1); snapshots.take(2, seed); snapshots.wait()"
+    command = [ddlaunch, "--nnodes=1:1", f"--rdzv-endpoint=127.0.0.1:{loopback_port}", "--rdzv-backend=c10d",
+               "--rdzv-id=late", f"--python={PYTHON}", "train.py", "--more=more.txt", "losses.json"]
+    env = {"PYTHONPATH": python_package(), "PYTHONDONTWRITEBYTECODE": "1", "THEN": wait}
+    job = new.run(command, env=env)
+    job.wait_for_text("0 1", 60, "out")
+    former.run(command, env=env)
+    assert job.expect(67 if is_edited else 0, 60).out == "0 1\n" + "500 1\n" * (not is_edited)
+
+
 def test_a_cpp_program_ends_at_once_after_its_training_has_finished(run, ddlaunch):
     command = [ddlaunch, "--nproc-per-node=2", "--max-restarts=2", "--restart-backoff=0", "--resume=latest",
                os.path.join(os.path.dirname(ddlaunch), "tests/integration/snapshot_probe")]
@@ -178,6 +236,7 @@ def test_snapshots_that_the_user_has_gone_back_from_stay_abandoned(project):
     assert [step for _ in range(3) for step in project.launch()] == [0, 10, 20]
     before = project.files()
     project.launch("--resume=10", "--max-restarts=1", status=1, NAN_AT="0")
+    next(project.directory.glob("*.aborted")).unlink()
     assert project.files() == before, "a launch without a snapshot has not gone back for good"
     assert project.launch("--resume=10") == [10]
     assert "abandoned" in project.command("list", "snapshots").out
@@ -215,9 +274,7 @@ def test_a_living_owner_keeps_its_training_and_a_killed_one_does_not(project, ho
     owner.wait_for_text("10 1", 60, "out")
     project.launch("--resume=latest", on=there, status=67)
     project.command("discard", "snapshots", status=2)
-    assert project.start(on=there, SEED="2").expect(0, 60).out == "0 2\n"
-    (twin,) = [path.stem for path in project.directory.glob("*.record") if "has_twin=1" in path.read_text()]
-    project.command("discard", "snapshots", twin)
+    assert project.launch(on=there, status=67) == [] and "--resume=never" in project.job.err
     for pid in children(owner.pid):  # as if its host had died, so nobody removes the owner file
         os.kill(pid, signal.SIGKILL if "ddl-owner" in Path(f"/proc/{pid}/comm").read_text() else 0)
     owner.signal(signal.SIGKILL)
@@ -278,9 +335,9 @@ def test_jobs_that_start_at_once_never_share_a_training(project):
     project.launch()
     wait = "while not os.path.exists('go'): time.sleep(0.01)"
     jobs = [project.start(THEN=wait) for _ in range(4)]
-    wait_until(lambda: all(job.out for job in jobs), "all have begun", 60)
+    wait_until(lambda: all(job.out or not job.running for job in jobs), "all have begun or are refused", 60)
     (project.folder / "go").touch()
-    assert sorted(job.expect(0, 60).out for job in jobs) == 3 * ["0 1\n"] + ["10 1\n"]
+    assert sorted(job.expect(0 if job.out else 67, 60).out for job in jobs) == 3 * [""] + ["10 1\n"]
 
 
 def test_an_owner_that_was_taken_for_dead_writes_nothing_more(project):

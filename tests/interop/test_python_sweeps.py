@@ -12,10 +12,10 @@ SCRIPT = Path(__file__).resolve().parent / "scripts" / "swept_training.py"
 
 
 @pytest.mark.parametrize("kind", ["loop", in_release("trainer"), in_release("lightning")])
-def test_only_a_harmless_change_continues(run, ddlaunch, trainer_python, kind):
-    def launch(**variables):
+def test_a_seed_makes_another_training_and_a_change_that_does_not_show_is_refused(run, ddlaunch, trainer_python, kind):
+    def launch(*flags, **variables):
         env = {"PYTHONPATH": python_package(), "PYTHON_EXEC": trainer_python, "HF_HUB_OFFLINE": "1", **variables}
-        return run([ddlaunch, "--standalone", SCRIPT, kind], env=env)
+        return run([ddlaunch, "--standalone", *flags, SCRIPT, kind], env=env)
 
     def first_step(job, steps=5):
         wait_until(lambda: job.out.count("step ") >= steps, "the steps", 120)
@@ -25,11 +25,9 @@ def test_only_a_harmless_change_continues(run, ddlaunch, trainer_python, kind):
 
     first_step(launch(), steps=60)
     assert first_step(launch(SEED="1")) == 0
-    if kind != "loop":  # a trainer builds its optimizer after the choice
-        assert "DECAY" in launch(DECAY="0.1").expect(67, 120).err
-        assert "GAMMA" in launch(GAMMA="0.9").expect(67, 120).err
-        assert first_step(launch(DECAY="0.1")) == 0
-    job = launch(LOG="other")
+    assert "LOG" in launch(LOG="other").expect(67, 120).err
+    assert first_step(launch()) > 0
+    job = launch("--resume=latest", LOG="other")
     assert first_step(job) > 0 and "LOG" in job.err, job.err
 
 

@@ -197,6 +197,11 @@ void OpenCall::leave() {
     apply_effects();
 }
 
+void OpenCall::close() {
+    lead_->tracker().on_close();
+    lead_->save();
+}
+
 void OpenCall::exit_after_leave() {
     job_.put_note(job_.hosts.front(), exit_note_key(series_), "");
 }

@@ -24,6 +24,7 @@ public:
     void commit_snapshot(const SnapshotContent& content);
     void finish();
     void leave();
+    void close();
     void exit_after_leave();  // The process ends by itself, and is not killed.
     void apply_effects();
 

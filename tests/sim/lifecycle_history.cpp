@@ -12,10 +12,12 @@ using Mode = state::ResumeMode::Kind;
 using std::to_string;
 
 constexpr std::uint64_t kPointsOfCall = 16;  // about so many points at which a kill can come
-constexpr std::array kEditNames{"original", "edited comment", "edited settings", "newly named state"};
+constexpr std::array kEditNames{"original", "edited comment", "edited settings", "newly named state", "replaced data"};
 constexpr std::array kModeNames{"auto", "never", "latest", "999"};
 
-std::string time_text(std::uint64_t clock) {
+// The wall clock jumps forwards and back, and shows no time twice.
+std::string time_text(std::uint64_t event) {
+    const std::uint64_t clock = event * 1543 % 2500;
     return concat({"20260314-09", to_string(10 + (clock / 50 % 50)), to_string(10 + (clock % 50))});
 }
 
@@ -78,7 +80,8 @@ void TrainingHistory::prepare_next_launch() {
     if (launch.edit != Edit::kNone && dice_.one_in(2)) {
         launch.edit = Edit::kNone;
     } else if (dice_.one_in(5)) {
-        launch.edit = dice_.one_of({Edit::kComment, Edit::kSettings, Edit::kNewState});
+        launch.edit = dice_.one_of({Edit::kComment, Edit::kSettings, Edit::kNewState, Edit::kData});
+        launch.edit = launch.edit == Edit::kData && !program_.is_data_visible ? Edit::kNone : launch.edit;
     }
     if (dice_.one_in(3)) {
         ++launch.requeues;
@@ -100,6 +103,7 @@ void TrainingHistory::begin_launch() {
         launch.arguments.push_back("--output_dir=out/" + launch.time);
     }
     job_.warnings.clear();
+    job_.lines_of_launch = 0;
     job_.generation = 0;
     job_.print(concat({"job ", to_string(launch.job), launch.requeues > 0 ? ", requeued" : "",
                        ", --resume=", kModeNames.at(static_cast<std::size_t>(launch.mode.kind)), ", ",
@@ -188,26 +192,25 @@ state::ChoiceRequest TrainingHistory::request_for(const Task& task, const Weight
         description.identity = concat({part, "-", to_string(task.draw)});
     } else {
         description.named_by = state::NamedBy::kCommand;
-        description.files = {{.path = "train.py", .digest = kEditNames.at(static_cast<std::size_t>(launch.edit))}};
+        const Edit source = launch.edit == Edit::kData ? Edit::kNone : launch.edit;
+        description.files = {{.path = "train.py", .digest = kEditNames.at(static_cast<std::size_t>(source))}};
     }
     if (program_.processes == Program::Processes::kCommands) {
         description.arguments.push_back("--part=" + part);
     }
     const std::array<std::string, 4> folders{"all", "part" + part, launch.time, time_of_round_};
     const std::string directory = "/out/" + folders.at(static_cast<std::size_t>(program_.folder));
-    state::ProgramFacts facts;
-    facts.traits = program_.traits(task, weights, launch.edit, job_.hosts.size());
-    const auto world_size = static_cast<int>(job_.hosts.size());
-    return {.description = description,
-            .directory = directory,
-            .mode = launch.mode,
-            .call = {.profile = state::profile_of_call(facts, description, directory, world_size),
-                     .has_loaded_checkpoint = weights.step > 0},
-            .digest_of = [](const std::string&) { return std::string(); },
-            .names_a_path =
-                [](const std::string&) {
-                    return false;
-                }};
+    state::ChoiceRequest request{.description = description, .directory = directory, .mode = launch.mode};
+    request.call = state::opening_call({.has_loaded_checkpoint = weights.step > 0,
+                                        .traits = program_.traits(task, weights, launch.edit, job_.hosts.size())},
+                                       request, static_cast<int>(job_.hosts.size()));
+    request.digest_of = [](const std::string&) {
+        return std::string();
+    };
+    request.names_a_path = [](const std::string&) {
+        return false;
+    };
+    return request;
 }
 
 bool TrainingHistory::run_call(const Task& task, const Weights& fresh) {
@@ -236,6 +239,7 @@ bool TrainingHistory::run_call(const Task& task, const Weights& fresh) {
     train(call, task, weights);
     job_.pass("before the result is saved");
     oracle_.on_result(task, weights, without_snapshots);
+    call.close();
     results_[task.index] = weights;
     if (program_.calls[task.index].ending == Program::Ending::kCallback &&
         program_.processes != Program::Processes::kOne) {

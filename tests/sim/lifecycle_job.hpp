@@ -57,6 +57,7 @@ struct TrainingJob {
 
     Launch launch{};
     std::vector<std::string> warnings{};  // of this launch
+    std::size_t lines_of_launch = 0;      // how much this launch has told the user
     Hosts present{};                      // the first one coordinates
 
     std::uint64_t generation = 0;

@@ -19,10 +19,6 @@ bool LifecycleOracle::has_warned(std::string_view words) const {
     return std::ranges::any_of(job_.warnings, [words](const auto& line) { return line.find(words) != line.npos; });
 }
 
-bool LifecycleOracle::is_warned() const {
-    return has_warned("if that is wrong") || has_warned("asks, although");
-}
-
 std::string LifecycleOracle::all_records() const {
     std::string text;
     for (const auto& [host, disk] : job_.disks) {
@@ -74,7 +70,7 @@ void LifecycleOracle::on_launch() {
     });
     trainings_before_ = trainings_;
     records_before_ = all_records();
-    has_progress_ = false;
+    has_progress_ = has_trained_ = false;
     was_edited_ |= job_.launch.edit != Edit::kNone;
     has_launch_changed_ |= was_edited_ || job_.launch.mode.kind == Mode::kNever ||
                            program_.run_name != Program::RunName::kNone || program_.has_time_in_folder();
@@ -130,16 +126,20 @@ void LifecycleOracle::on_second_run() {
 void LifecycleOracle::on_refusal(const Refused& refusal, bool are_nodes_missing) {
     ++counts_.refusals;
     const Launch& launch = job_.launch;
-    const bool needs_flag =
-        launch.edit == Edit::kNewState || (launch.requeues > 0 && program_.run_name == Program::RunName::kRandom);
+    const auto is_about = [&refusal](std::string_view words) {
+        return refusal.error.find(words) != std::string::npos;
+    };
+    const bool may_differ = was_edited_ || program_.shape == Program::Shape::kSearch || program_.scales_settings ||
+                            (launch.requeues > 0 && program_.run_name == Program::RunName::kRandom) || excuse_ ||
+                            !std::ranges::all_of(program_.calls, &Program::Call::finishes);
     // Two launches on separate disks have each given the key to their first training.
-    const bool has_two_starts =
-        has_missed_training_ && program_.calls.size() > 1 && refusal.error.find("move one away") != std::string::npos;
-    const bool is_asked_for_lost_parts = job_.has_lost_parts && launch.mode.kind == Mode::kLatest &&
-                                         refusal.error.find("is incomplete") != std::string::npos;
-    require(has_two_starts || is_asked_for_lost_parts || (are_nodes_missing && job_.has_disk_per_node) ||
-                launch.mode.kind == Mode::kStep || (needs_flag && launch.mode.kind != Mode::kLatest),
+    const bool has_two_starts = has_missed_training_ && program_.calls.size() > 1 && is_about("move one away");
+    const bool lacks_parts = (job_.has_lost_parts || job_.has_disk_per_node) && is_about("complete");
+    require(has_two_starts || lacks_parts || (are_nodes_missing && job_.has_disk_per_node) ||
+                launch.mode.kind == Mode::kStep || may_differ || has_missed_record_,
             "a launch is refused without need");
+    require(!has_trained_ || !is_about("has an unfinished training"), "a launch is refused after it has trained");
+    require(launch.mode.kind != Mode::kLatest || !is_about("to continue it"), "--resume=latest is told to pass itself");
 }
 
 void LifecycleOracle::on_choice(const Start& start) {
@@ -148,22 +148,16 @@ void LifecycleOracle::on_choice(const Start& start) {
         finished->second.was_unseen |= std::ranges::none_of(finished->second.witnesses, is_present);
         has_missed_end_ |= finished->second.was_unseen;
     }
-    const auto known = trainings_.find(start.place);
-    if (known != trainings_.end() && known->second.task != start.task && has_warned("if that is wrong")) {
-        if (const auto doubt = doubt_about(start, known->second.task)) {
-            earlier_doubts_[{start.place, start.task.index}] = *doubt;
-        }
-    }
 }
 
 void LifecycleOracle::on_start(const Start& start) {
     require(!opened_.contains(start.place), "two calls of one round share a training");
     check_equal_calls(start);
     check_finished_is_not_loaded(start);
-    if (start.loaded != nullptr && !doubt_) {
+    if (start.loaded != nullptr && !excuse_) {
         check_loaded(start);
     }
-    if (!doubt_) {
+    if (!excuse_) {
         check_nothing_is_passed_over(start);
     }
     for (auto& [place, other] : trainings_) {
@@ -181,7 +175,6 @@ void LifecycleOracle::on_start(const Start& start) {
         trainings_[place].siblings.insert(start.task);
     }
     opened_.insert(start.place);
-    earlier_doubts_.erase({start.place, start.task.index});
     follows_steps_ |= start.loaded == nullptr || !start.loaded->is_last || !training.has_finished;
 }
 
@@ -189,11 +182,11 @@ void LifecycleOracle::check_equal_calls(const Start& start) {
     const bool has_equal = !program_.is_named && std::ranges::any_of(opened_, [this, &start](const Place& place) {
         return trainings_.at(place).profile.traits == start.request.call.profile.traits;
     });
-    has_equal_calls_ |= has_equal;
-    require(!has_equal || has_warned("they look alike"), "equal trainings get no warning");
+    require(!has_equal || has_warned("they look alike") || job_.launch.id > 1, "equal trainings get no warning");
     if (job_.launch.id == 1 && job_.generation == 1) {
         require(start.loaded == nullptr, "a snapshot is loaded before any fault");
-        require(job_.warnings.empty() || has_equal_calls_, "a warning comes before any fault");
+        require(job_.warnings.empty() || !is_told_apart(start.task) || has_warned("they look alike"),
+                "a warning comes before any fault");
     }
 }
 
@@ -201,67 +194,52 @@ void LifecycleOracle::check_equal_calls(const Start& start) {
 
 void LifecycleOracle::check_finished_is_not_loaded(const Start& start) {
     const auto finished = finished_.find(start.place);
-    if (doubt_ || start.loaded == nullptr || finished == finished_.end() ||
+    if (excuse_ || start.loaded == nullptr || finished == finished_.end() ||
         start.loaded->launch > finished->second.launch) {
         return;
     }
     require(finished->second.was_unseen, "a call loads the parts of a finished training");
-    doubt_ = Doubt::kAbsentRecord;
+    excuse_ = Excuse::kAbsentRecord;
     ++counts_.unseen_ends;
 }
 
 void LifecycleOracle::check_loaded(const Start& start) {
     const Training& training = trainings_.at(start.place);
-    const bool may_be_edited = program_.is_named || job_.launch.mode.is_explicit() || is_requeue_of(training);
-    require(may_be_edited || training.launch.edit == job_.launch.edit || start.loaded->edit == job_.launch.edit,
-            "an edited program continues unasked");
-    if (start.loaded->task == start.task) {
-        return;
+    const Edit edit = job_.launch.edit;
+    if (training.launch.edit != edit && start.loaded->edit != edit && !job_.launch.mode.is_explicit()) {
+        const bool has_other_inputs =
+            (state::differing_traits(training.profile, start.request.call.profile) & state::kInputTraits) != 0 &&
+            training.hosts.size() == job_.hosts.size();
+        const auto is_in_source = [](Edit one) {
+            return one != Edit::kNone && one != Edit::kData;
+        };
+        const bool is_edited = !program_.is_named && (is_in_source(edit) || is_in_source(training.launch.edit));
+        require(is_edited ? is_requeue_of(training) : !has_other_inputs || has_missed_record_,
+                "a changed program continues unasked");
     }
-    require(!program_.is_named, "a named training gets another's state");
-    if (const auto earlier = earlier_doubts_.find({start.place, start.task.index}); earlier != earlier_doubts_.end()) {
-        doubt_ = earlier->second;
-        return;
+    if (start.loaded->task != start.task) {
+        require(!program_.is_named, "a named training gets another's state");
+        excuse_ = excuse_for(start, start.loaded->task);
+        require(excuse_.has_value(), "a call gets another training's state");
     }
-    doubt_ = doubt_about(start, start.loaded->task);
-    if (has_missed_record_ && !doubt_) {
-        doubt_ = Doubt::kAbsentRecord;
-    }
-    require(doubt_.has_value(), "a call gets the state of a training that it can be told from");
-    require(is_warned() || doubt_ == Doubt::kUnreportedEnd, "a call gets another training's state without a warning");
 }
 
-std::optional<Doubt> LifecycleOracle::doubt_about(const Start& start, const Task& owner) const {
-    using state::Trait;
+std::optional<Excuse> LifecycleOracle::excuse_for(const Start& start, const Task& owner) const {
     const Training& training = trainings_.at(start.place);
     const state::TraitSet differing = state::differing_traits(training.profile, start.request.call.profile);
-    const bool look_alike = !program_.differ_steadily(owner, start.task);
-    if (training.is_of_first_run) {
-        return Doubt::kChanged;
+    if (!program_.calls[owner.index].finishes() && owner.index != start.task.index) {
+        return Excuse::kLeftWithoutFinish;
     }
-    if (training.siblings.contains(start.task)) {
-        const bool has_shifted_seeds = program_.seeding == Program::Seeding::kOnce && program_.skips_finished_calls &&
-                                       program_.processes == Program::Processes::kOne;
-        const bool has_its_seed = has_shifted_seeds && (differing & state::kFreshStateTraits) == 0;
-        return look_alike && has_its_seed ? std::optional(Doubt::kSeededOnce) : std::nullopt;
+    if (training.has_begun_to_finish && differing == 0 && !training.siblings.contains(start.task)) {
+        return Excuse::kEqualInEverything;
     }
-    const bool do_values_tell = training.has_finished && differing == state::trait_set(Trait::kValues) &&
-                                !start.request.call.has_loaded_checkpoint;
-    if (look_alike && !do_values_tell) {
-        const bool is_unreported = !program_.calls[owner.index].finishes() && !is_warned();
-        return training.has_finished ? Doubt::kLookalike
-               : is_unreported       ? Doubt::kUnreportedEnd
-                                     : Doubt::kUnfinishedLookalike;
+    const bool has_changed = job_.launch.mode.is_explicit() || training.launch.edit != job_.launch.edit ||
+                             training.hosts.size() != job_.hosts.size();
+    if (program_.shape == Program::Shape::kSearch && !training.has_finished && training.siblings.empty() &&
+        has_changed) {
+        return Excuse::kExplainedChange;
     }
-    if (!training.has_finished && training.siblings.empty()) {
-        return Doubt::kSoleSoFar;
-    }
-    if (!training.has_finished && (differing & state::trait_set(Trait::kSettings, Trait::kShapes)) == 0) {
-        return Doubt::kUnsteady;
-    }
-    const bool is_asked = job_.launch.mode.is_explicit() && training.arguments != start.request.description.arguments;
-    const bool has_changed = training.launch.edit != job_.launch.edit || training.hosts.size() != job_.hosts.size();
-    return is_asked || has_changed ? std::optional(Doubt::kChanged) : std::nullopt;
+    return has_missed_record_ ? std::optional(Excuse::kAbsentRecord) : std::nullopt;
 }
 
 // Whatever follows from an excused state, such as later stages, is excused too.
@@ -271,8 +249,8 @@ void LifecycleOracle::on_result(const Task& task, const Weights& result, Weights
         without_snapshots.train(task);
     }
     if (result.digest != without_snapshots.digest && !std::exchange(is_counted_, true)) {
-        require(doubt_.has_value(), "a result is wrong");
-        ++counts_.excused.at(static_cast<std::size_t>(*doubt_));
+        require(excuse_.has_value(), "a result is wrong");
+        ++counts_.excused.at(static_cast<std::size_t>(*excuse_));
     }
 }
 
@@ -332,8 +310,7 @@ bool LifecycleOracle::is_requeue_of(const Training& training) const {
 }
 
 bool LifecycleOracle::is_told_apart(const Task& task) const {
-    if (program_.shape == Program::Shape::kFolds && !program_.has_own_checkpoints &&
-        (program_.has_index_in_state || program_.seeding == Program::Seeding::kByCall)) {
+    if (program_.shape == Program::Shape::kFolds && !program_.has_own_checkpoints && program_.has_index_in_state) {
         return true;
     }
     for (std::size_t index = 0; index < program_.calls.size(); ++index) {
@@ -344,13 +321,11 @@ bool LifecycleOracle::is_told_apart(const Task& task) const {
     return true;
 }
 
-// A stage must be repeated if the one before it has had another result.
+// A training that is over counts only if the call has its initial weights, since it may be the next one otherwise.
 bool LifecycleOracle::may_have_other_input(const Start& start, const Training& training) const {
     const state::TraitSet differing = state::differing_traits(training.profile, start.request.call.profile);
-    const bool may_be_later_stage =
-        follows_steps_ || (program_.shape == Program::Shape::kStages && start.task.index > 0);
-    return may_be_later_stage && (differing & state::kFreshStateTraits) != 0 &&
-           !start.request.call.has_loaded_checkpoint;
+    const bool is_over = training.has_begun_to_finish || !program_.calls[training.task.index].finishes();
+    return is_over && differing != 0;
 }
 
 // A requeue looks for the folder of an earlier time only while the job has used no second one.
@@ -377,13 +352,22 @@ bool LifecycleOracle::is_owed(const Start& start, const Place& place, const Trai
         return false;
     }
     const bool is_rescaled = program_.scales_settings && training.hosts.size() != job_.hosts.size();
+    const bool may_be_in_loop = program_.is_python && program_.processes == Program::Processes::kChildren;
+    if (is_rescaled && may_be_in_loop && !program_.is_named) {
+        return false;
+    }
     if (!is_sole_or_named && (is_rescaled || training.launch.edit != launch.edit)) {
         return false;
     }
-    if (!is_sole_or_named && (may_have_other_input(start, training) || has_warned("left alone"))) {
+    if (!is_sole_or_named && has_warned("left alone")) {
         return false;
     }
-    if (!is_sole_or_named && was_repeated(training) && has_warned("cannot tell whether")) {
+    if ((!program_.is_named && may_have_other_input(start, training)) ||
+        (!is_sole_or_named && was_repeated(training))) {
+        return false;
+    }
+    if (training.launch.edit != launch.edit &&
+        (training.has_begun_to_finish || !program_.calls[start.task.index].finishes())) {
         return false;
     }
     if (training.launch.id == launch.id) {
@@ -402,13 +386,20 @@ bool LifecycleOracle::is_owed(const Start& start, const Place& place, const Trai
         return false;
     }
     const bool is_unchanged = training.launch.edit == launch.edit && training.launch.arguments == launch.arguments;
-    return program_.is_named || launch.mode.kind == Mode::kLatest || is_unchanged;
+    // A changed launch of a program's only training is refused, and so never gets here.
+    const bool is_same_name = training.launch.arguments == launch.arguments && program_.calls.size() == 1;
+    return program_.is_named || launch.mode.kind == Mode::kLatest || is_unchanged || is_same_name;
 }
 
 void LifecycleOracle::check_nothing_is_passed_over(const Start& start) {
     const bool is_own_start = trainings_.contains(start.place) && is_requeue_of(trainings_[start.place]);
     for (const auto& [place, training] : trainings_) {
         if (!is_owed(start, place, training)) {
+            const bool is_passed_over = training.task == start.task && !training.is_given_up && start.step == 0 &&
+                                        place.first == start.place.first && !finished_.contains(place) &&
+                                        !has_missed_record_ && reach_of(place).whole > 0;
+            require(!is_passed_over || job_.lines_of_launch > 0, "a snapshot is passed over in silence");
+            counts_.explained_starts += is_passed_over ? 1 : 0;
             continue;
         }
         // Only rank 0 looks for the folder of an earlier time, and only on its own disk.
@@ -446,7 +437,7 @@ void LifecycleOracle::on_finish(const Place& place) {
 
 void LifecycleOracle::on_program_end(bool has_all_results) {
     require(has_all_results, "the program does not get all its results");
-    must_chain_end_ = !doubt_ && std::ranges::all_of(program_.calls, &Program::Call::finishes) &&
+    must_chain_end_ = !excuse_ && std::ranges::all_of(program_.calls, &Program::Call::finishes) &&
                       !program_.has_time_in_folder() && program_.run_name != Program::RunName::kRandom &&
                       !(program_.is_named && program_.shape == Program::Shape::kSearch);
     // No record knows the version of a last launch without snapshots, so an earlier start may fit it better.
@@ -456,7 +447,8 @@ void LifecycleOracle::on_program_end(bool has_all_results) {
     counts_.ended_chains += must_chain_end_ ? 1 : 0;
 }
 
-void LifecycleOracle::on_step() const {
+void LifecycleOracle::on_step() {
+    has_trained_ = true;
     require(!must_chain_end_, "a finished chain trains again");
 }
 

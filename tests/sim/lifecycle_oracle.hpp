@@ -1,7 +1,7 @@
 // Judges a history by what really happened in it. It knows which training each call is, and reads no record.
 //
-// Each training must have the result that it has without snapshots. A call may get another training's state only where
-// a right call of some other program would look the same (Doubt), and the job must then warn.
+// Each training must have the result that it has without snapshots, and a warning excuses nothing. A call may get
+// another training's state only where ddlaunch cannot know better (Excuse).
 #pragma once
 
 #include <array>
@@ -15,20 +15,17 @@ struct BrokenPromise : std::runtime_error {
     using std::runtime_error::runtime_error;
 };
 
-// Why nothing visible shows that a call is not the training whose state it gets.
-enum class Doubt : std::uint8_t {
-    kSoleSoFar,   // the training is unfinished and has had no sibling, and such a one always continues
-    kLookalike,   // the two differ at most in their fresh state, and the program has never shown both
-    kSeededOnce,  // only fresh state tells them apart, and a skipped call has left its random numbers to this one
-    kUnsteady,    // the training is unfinished, and differs only in data or place, which may change with each start
-    kChanged,     // an edit, another world size, or a new command under --resume may explain the difference
-    kUnfinishedLookalike,  // as kLookalike, but the training is unfinished
-    kAbsentRecord,         // the record that would tell is only on the disks of absent nodes
-    // This one needs no warning. The program has gone on from a lookalike without finish(), so that training looks
-    // interrupted, and every right restart looks the same.
-    kUnreportedEnd,
+enum class Excuse : std::uint8_t {
+    kLeftWithoutFinish,  // The program has gone on from a training without finish(), so that one looks interrupted.
+    kAbsentRecord,       // The record that would tell is only on the disks of absent nodes.
+    // In the last two cases, a program with only one training looks exactly the same, and must continue.
+    // The program has skipped a finished training, and the next equals it in all that the program reports.
+    kEqualInEverything,
+    // A search has drawn other settings for the only trial that it has shown, just when --resume, an edit before a
+    // requeue or another world size explains other settings.
+    kExplainedChange,
 };
-inline constexpr std::size_t kDoubts = 8;
+inline constexpr std::size_t kExcuses = 4;
 
 struct LifecycleCounts {
     std::uint64_t launches = 0;
@@ -36,12 +33,13 @@ struct LifecycleCounts {
     std::uint64_t refusals = 0;
     std::uint64_t results = 0;
     std::uint64_t owed_resumes = 0;
+    std::uint64_t explained_starts = 0;  // a call has passed over its own snapshot, and the user was told
     std::uint64_t ended_chains = 0;
     std::uint64_t second_runs = 0;
     std::uint64_t planned_stops = 0;
     std::uint64_t unseen_ends = 0;     // a finished training was continued, since no present node knew of its end
     std::uint64_t unseen_folders = 0;  // a requeued job has not found its earlier folder, which rank 0's disk lacked
-    std::array<std::uint64_t, kDoubts> excused{};  // histories with a wrong result, by Doubt
+    std::array<std::uint64_t, kExcuses> excused{};  // histories with a wrong result, by Excuse
 };
 
 class LifecycleOracle {
@@ -63,7 +61,7 @@ public:
     void on_refusal(const Refused& refusal, bool are_nodes_missing);
     void on_choice(const Start& start);
     void on_start(const Start& start);
-    void on_step() const;
+    void on_step();
     void on_snapshot_begun();
     void on_finish_begun(const Place& place);
     void on_finish(const Place& place);
@@ -102,7 +100,6 @@ private:
     };
 
     [[nodiscard]] bool has_warned(std::string_view words) const;
-    [[nodiscard]] bool is_warned() const;  // that a call may be another training
     [[nodiscard]] std::string all_records() const;
     [[nodiscard]] bool is_any_record_absent() const;
     [[nodiscard]] bool is_any_training_unseen() const;
@@ -118,7 +115,7 @@ private:
     [[nodiscard]] bool is_folder_ambiguous(const Place& place) const;
     [[nodiscard]] bool was_repeated(const Training& training) const;
     [[nodiscard]] bool is_owed(const Start& start, const Place& place, const Training& training) const;
-    [[nodiscard]] std::optional<Doubt> doubt_about(const Start& start, const Task& owner) const;
+    [[nodiscard]] std::optional<Excuse> excuse_for(const Start& start, const Task& owner) const;
     void check_finished_is_not_loaded(const Start& start);
     void check_disks();
     void check_loaded(const Start& start);
@@ -129,15 +126,12 @@ private:
     TrainingJob& job_;
     LifecycleCounts& counts_;
     std::map<Place, Training> trainings_;
-    std::optional<Doubt> doubt_;  // about the first call that got another training's state
-    // A call was warned that it may be another training, which then took on its traits before a kill.
-    std::map<std::pair<Place, std::size_t>, Doubt> earlier_doubts_;  // by Task::index
+    std::optional<Excuse> excuse_;  // about the first call that got another training's state
     bool is_counted_ = false;
     bool has_launch_changed_ = false;   // so the program may have several starts, each with a key of its own
     bool has_missed_record_ = false;    // a round has run while the latest copy of a record was only on absent nodes
     bool has_missed_training_ = false;  // a round has run while all copies of a record were
     bool has_missed_end_ = false;       // a finished training was chosen while no present node knew of its end
-    bool has_equal_calls_ = false;
     bool was_edited_ = false;
     bool must_chain_end_ = false;
     std::map<Place, Success> finished_;
@@ -146,6 +140,7 @@ private:
     std::map<Place, Training> trainings_before_;
     std::string records_before_;
     bool has_progress_ = false;
+    bool has_trained_ = false;
     // Of this round.
     std::set<Place> opened_;
     bool follows_steps_ = false;

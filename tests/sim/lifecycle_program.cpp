@@ -41,6 +41,7 @@ Program Program::draw(Dice& dice) {
         .folder = dice.one_of({kShared, kShared, kShared, kShared, kOwn, kOwn, kTimeOfLaunch, kTimeOfRound}),
         .seeding = dice.one_of({Seeding::kEqual, Seeding::kByCall, Seeding::kOnce, Seeding::kNone}),
         .run_name = dice.one_in(2) ? RunName::kNone : dice.one_of({RunName::kTime, RunName::kJob, RunName::kRandom}),
+        .is_python = dice.one_in(2),
         .is_named = dice.one_in(5),
         .is_data_visible = dice.one_in(2),
         .has_index_in_state = dice.one_in(5),
@@ -58,8 +59,8 @@ std::string Program::text() const {
         << name_of(folder, {"", ", own folders", ", a folder for each launch", ", a folder for each round"})
         << name_of(seeding, {", equal seeds", ", a seed for each call", ", seeded once", ", unseeded"})
         << name_of(run_name, {"", ", the time as run name", ", the job as run name", ", a random run name"})
-        << (is_named ? ", named" : "") << (is_data_visible ? "" : ", hidden data")
-        << (has_index_in_state ? ", its index in the state" : "")
+        << (is_python ? ", Python" : ", native") << (is_named ? ", named" : "")
+        << (is_data_visible ? "" : ", hidden data") << (has_index_in_state ? ", its index in the state" : "")
         << (skips_finished_calls ? ", skips finished calls" : "") << (has_own_checkpoints ? ", own checkpoints" : "")
         << (scales_settings ? ", scales its settings" : "") << "; shapes/settings/data:";
     for (const Call& call : calls) {
@@ -75,9 +76,14 @@ std::map<state::Trait, std::string> Program::traits(const Task& task, const Weig
     using std::to_string;
     const Call& call = calls[task.index];
     const std::string scale = scales_settings ? " times " + to_string(world_size) : "";
-    return {{kShapes, to_string(call.shapes) + (edit == Edit::kNewState ? " and more" : "")},
+    const bool is_in_loop = shape == Shape::kFolds || shape == Shape::kSearch || processes == Processes::kChildren;
+    const std::string site = !is_python || processes == Processes::kCommands ? ""
+                             : is_in_loop                                    ? "site=loop"
+                                                                             : "site=once " + to_string(task.index);
+    return {{kSite, site},
+            {kShapes, to_string(call.shapes) + (edit == Edit::kNewState ? " and more" : "")},
             {kSettings, to_string(call.settings + task.draw) + scale + (edit == Edit::kSettings ? " edited" : "")},
-            {kData, is_data_visible ? to_string(call.data) : ""},
+            {kData, is_data_visible ? to_string(call.data) + (edit == Edit::kData ? " replaced" : "") : ""},
             {kValues, has_index_in_state ? to_string(task.index) : ""},
             {kTensors, to_string(fresh.seed + fresh.digest)}};
 }

@@ -38,8 +38,8 @@ private:
 
 inline constexpr std::uint64_t kStepsOfTraining = 5;
 
-// The version of the program's source.
-enum class Edit : std::uint8_t { kNone, kComment, kSettings, kNewState };
+// The version of the program's source. kData stands for replaced data, with the source unchanged.
+enum class Edit : std::uint8_t { kNone, kComment, kSettings, kNewState, kData };
 
 // Which training a call really is. The library never sees this.
 struct Task {
@@ -85,6 +85,7 @@ struct Program {
     Folder folder{};
     Seeding seeding{};
     RunName run_name{};
+    bool is_python = false;  // so that its stack shows where each call comes from
     bool is_named = false;
     bool is_data_visible = false;
     bool has_index_in_state = false;

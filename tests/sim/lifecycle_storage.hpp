@@ -35,8 +35,8 @@ public:
     std::optional<state::OwnerClaim> claim(const std::string& directory, wire::TrainingKey key,
                                            wire::LaunchId launch) override;
 
-    std::uint64_t unix_milliseconds() override {
-        return ++job_.clock;
+    bool is_running(const std::string& /*directory*/, wire::TrainingKey /*key*/, wire::LaunchId /*launch*/) override {
+        return false;
     }
     wire::TrainingKey random_key() override {
         return wire::TrainingKey{job_.dice.word()};

@@ -10,20 +10,16 @@
 namespace ddl::sim {
 namespace {
 
-struct Excuse {
+struct UsualExcuse {
     const char* name;
     double usual_share;  // of all histories
 };
 
-// In the order of Doubt.
-constexpr std::array<Excuse, kDoubts> kExcuses{{{"sole so far", 0.081},
-                                                {"lookalike", 0.003},
-                                                {"seeded once", 0.0025},
-                                                {"unsteady", 0.0006},
-                                                {"changed", 0.016},
-                                                {"unfinished lookalike", 0.0012},
-                                                {"absent record", 0.0005},
-                                                {"unreported end", 0.0001}}};
+// In the order of Excuse.
+constexpr std::array<UsualExcuse, kExcuses> kUsualExcuses{{{"left without finish()", 0.02},
+                                                           {"absent record", 0.0005},
+                                                           {"equal in everything", 0.002},
+                                                           {"explained change", 0.02}}};
 
 // Shows the first history that fails, and then the seeds of each kind of failure. A few dozen failures are enough.
 void play_histories(const Seeds& seeds, bool has_faults, LifecycleCounts& counts) {
@@ -50,12 +46,12 @@ void play_histories(const Seeds& seeds, bool has_faults, LifecycleCounts& counts
 
 // A ceiling lies four standard deviations above the usual count.
 void expect_few_wrong_results(const LifecycleCounts& counts, std::uint64_t histories) {
-    for (std::size_t doubt = 0; doubt < kDoubts; ++doubt) {
-        const auto& [name, usual_share] = kExcuses.at(doubt);
+    for (std::size_t excuse = 0; excuse < kExcuses; ++excuse) {
+        const auto& [name, usual_share] = kUsualExcuses.at(excuse);
         const double usual = usual_share * static_cast<double>(histories);
         const auto ceiling = static_cast<std::uint64_t>(usual + (4 * std::sqrt(usual)) + 2);
-        std::cout << "excused as " << name << ": " << counts.excused.at(doubt) << ", at most " << ceiling << '\n';
-        EXPECT_LE(counts.excused.at(doubt), ceiling) << "over the ceiling: " << name;
+        std::cout << "excused as " << name << ": " << counts.excused.at(excuse) << ", at most " << ceiling << '\n';
+        EXPECT_LE(counts.excused.at(excuse), ceiling) << "over the ceiling: " << name;
     }
 }
 
@@ -64,10 +60,10 @@ TEST(LifecycleSimulation, RandomFaultsBreakNoInvariant) {
     LifecycleCounts counts;
     play_histories(seeds, true, counts);
     std::cout << counts.launches << " launches, " << counts.rounds << " rounds, " << counts.refusals << " refusals, "
-              << counts.results << " results, " << counts.owed_resumes << " promised resumes, " << counts.ended_chains
-              << " ended chains, " << counts.second_runs << " second runs, " << counts.planned_stops
-              << " planned stops, " << counts.unseen_ends << " unseen ends, " << counts.unseen_folders
-              << " unseen folders\n";
+              << counts.results << " results, " << counts.owed_resumes << " promised resumes, "
+              << counts.explained_starts << " explained starts, " << counts.ended_chains << " ended chains, "
+              << counts.second_runs << " second runs, " << counts.planned_stops << " planned stops, "
+              << counts.unseen_ends << " unseen ends, " << counts.unseen_folders << " unseen folders\n";
     ASSERT_FALSE(HasFailure());
     expect_few_wrong_results(counts, seeds.count);
     EXPECT_LE(counts.unseen_ends, 5 + (seeds.count / 1000));

@@ -15,8 +15,7 @@ extern "C" {
 typedef enum ddl_training_fact {
     /* The next argument of the command line. The first argument is the program. */
     DDL_FACT_ARGUMENT = 0,
-    /* A digest of the state's shapes. If it is given and the training has no explicit identity, the command line
-     * identifies the training. */
+    /* A digest of the state's shapes. A program that uses the class Snapshots itself gives none. */
     DDL_FACT_MODEL = 1,
     /* NAME=PATH of a Python module that belongs to the program. It may also be reported after the resume. */
     DDL_FACT_MODULE = 2,
@@ -32,7 +31,7 @@ typedef enum ddl_training_fact {
     /* Any text to store in the training's record. Report it after ddl_snapshots_choose(). */
     DDL_FACT_REMARKS = 7,
     /* NAME=TEXT of a property that may distinguish this training from other trainings of the same launch. NAME is
-     * "shapes", "settings", "data" or "directory", or for the freshly initialised state "values" or "tensors". */
+     * "shapes", "settings", "data", "directory", "seed" or "site", or for the initial state "values" or "tensors". */
     DDL_FACT_TRAIT = 8,
     /* The name of an environment variable that the program has read. It may also be reported after the resume. */
     DDL_FACT_VARIABLE = 9,
@@ -40,7 +39,9 @@ typedef enum ddl_training_fact {
     DDL_FACT_FRESH_STATE = 10,
     /* The caller can load the snapshots that resumable() of releases 0.4.0 to 0.6.0 has stored, although their records
      * name another model. The value is ignored. */
-    DDL_FACT_CONTINUES_RESUMABLE = 11
+    DDL_FACT_CONTINUES_RESUMABLE = 11,
+    /* The seed that ddlaunch has given to this process, as the text that _seed.on_training() returns. */
+    DDL_FACT_SEED = 12
 } ddl_training_fact;
 
 /* The result of ddl_snapshots_choose(), which decides which stored training this call continues. `is_finished` is set

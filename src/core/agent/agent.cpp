@@ -876,6 +876,7 @@ void Agent::leave(const wire::Leaving& word, wire::JobOver over, const std::stri
         context_.send(word);
     }
     if (!outcome_) {
+        over.signal = word.signal;
         outcome_ = Outcome{.over = std::move(over), .known_at = context_.now, .leaving = true};
     }
     const bool by_command = !request_.empty();

@@ -71,7 +71,7 @@ constexpr std::array<VariableNote, 8> kGivenAsOthers = {{
     {"DDLAUNCH_FT_CLIENT", "ft_launcher without --snapshots: `only`, so that the hook serves only RankMonitorClient"},
 }};
 
-constexpr std::array<VariableNote, 22> kRead = {{
+constexpr std::array<VariableNote, 21> kRead = {{
     {"PET_*", "defaults of torchrun's flags; switches take 1/0, true/false, yes/no, on/off"},
     {"DDL_*", "defaults of the flags that torchrun lacks, such as DDL_HANG_TIMEOUT"},
     {"DDLAUNCH_TOKEN", "the job's shared secret, the same on all nodes; --token-file overrides it"},
@@ -93,7 +93,6 @@ constexpr std::array<VariableNote, 22> kRead = {{
     {"TMPDIR", "the directory for the job's temporary files, and for log files if --log-dir is not given"},
     {"AISC_JOB_NAME", "if set, NCCL_IB_HCA and UCX_NET_DEVICES are not copied to the hosts of --hostfile"},
     {"PDSH_SSH_ARGS_APPEND", "passed to pdsh, with --ssh-port appended; PDSH_RCMD_TYPE defaults to ssh"},
-    {"DDLAUNCH_SEPARATE_ARRAY_TASKS", "if 1, a task of a job array never continues another task's training"},
     {"DDLAUNCH_DEBUG_SNAPSHOT", "a step or a snapshot's file: the library starts from it, and takes no snapshots"},
     {"DDLAUNCH_MODULE_DIR", "the directory of ddlaunch's modules for etcd, CPU binding, YAML and native stacks"},
     {"DDLAUNCH_PMIX_LIBRARY", "the path of libpmix, for Open MPI programs"},

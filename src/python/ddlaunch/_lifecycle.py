@@ -7,14 +7,13 @@ from __future__ import annotations
 import hashlib
 import os
 import sys
-import threading
-import weakref
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from . import _program_files, _program_variables
+from . import _seed
 from ._library import RawLifecycleOrder, library
-from ._snapshots import Fact, Snapshots, _check
+from ._program_facts import Fact, call_site, describe_variables
+from ._snapshots import Snapshots, _check
 
 
 class Lifecycle:
@@ -38,7 +37,7 @@ class Lifecycle:
         A trainer's hooks may have read more variables since open_training() reported them.
         """
         if os.environ.get("RANK", "0") == "0":
-            _describe_variables(self._snapshots, _program_files.own_modules())
+            describe_variables(self._snapshots._describe)
 
     def wants_last_snapshot(self) -> bool:
         return bool(library.ddl_lifecycle_wants_last_snapshot(self._snapshots._handle))
@@ -65,21 +64,20 @@ def open_training(directory: str | os.PathLike, identity: str | None, model: str
     """
     snapshots = Snapshots(directory, identity=identity or "", **options)
     snapshots._describe(Fact.MODEL, digest(model))
+    seed = _seed.on_training()
     if os.environ.get("RANK", "0") == "0":
-        if not identity:
-            modules = _program_files.own_modules()
-            _describe_files(snapshots, modules)
-            _describe_variables(snapshots, modules)
-            _describe_fresh_state(snapshots, fresh_state)
-        for name, text in traits().items():
+        snapshots._describe(Fact.SEED, seed)
+        _describe_fresh_state(snapshots, fresh_state)
+        for name, text in {"site": call_site(), "seed": _chosen_seed(), **traits()}.items():
             if text is not None:
                 snapshots._describe(Fact.TRAIT, f"{name}={text}")
     return snapshots
 
 
-def _describe_variables(snapshots: Snapshots, modules: dict[str, str]) -> None:
-    for name in _program_variables.names_read_by(modules, _program_files.watched_code(), _program_files.source_of):
-        snapshots._describe(Fact.VARIABLE, name)
+def _chosen_seed() -> str | None:
+    """Returns the seed that the program has given to PyTorch. A larger number is a time, or was drawn at random."""
+    seed = sys.modules["torch"].initial_seed() if "torch" in sys.modules else None
+    return str(seed) if seed is not None and seed < 10**8 else None
 
 
 def _describe_fresh_state(snapshots: Snapshots, describe: Callable[[], str]) -> None:
@@ -89,25 +87,3 @@ def _describe_fresh_state(snapshots: Snapshots, describe: Callable[[], str]) -> 
     except Exception:
         text = os.urandom(8).hex()
     snapshots._describe(Fact.FRESH_STATE, digest(text))
-
-
-def _describe_files(snapshots: Snapshots, modules: dict[str, str]) -> None:
-    for name, path in modules.items():
-        snapshots._describe(Fact.MODULE, f"{name}={path}")
-    for path in _program_files.settings_files():
-        snapshots._describe(Fact.SETTINGS, path)
-    for path in _program_files.written_files():
-        snapshots._describe(Fact.OUTPUT, path)
-
-    reference, thread = weakref.ref(snapshots), (os.getpid(), threading.get_ident())
-
-    def describe_later(fact: Fact, value: str) -> None:
-        still_open = reference()
-        if still_open and still_open._handle and (os.getpid(), threading.get_ident()) == thread:
-            # Only the thread that opened the snapshots may call the library, so other threads and forks skip this.
-            still_open._describe(fact, value)
-
-    named = [argument.rpartition("=")[2] for argument in sys.argv[1:]]
-    _program_files.when_written(named, lambda path: describe_later(Fact.OUTPUT, path))
-    _program_files.when_run(set(map(os.path.dirname, modules.values())),
-                            lambda path: describe_later(Fact.MODULE, f"{_program_files.name_of_code(path)}={path}"))

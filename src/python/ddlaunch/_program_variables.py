@@ -1,8 +1,8 @@
 """Collects the names of the environment variables that the program's own code has read.
 
 Importing this module patches `os.environ` to record each name that is looked up, and the file that looks it up. For
-code that ran before the import, the source text is searched for names instead. Copying the whole environment does not
-count as reading a variable. This module never sees the variables' values.
+code that ran before the import, the source text is searched for names instead. So is a file that copies the whole
+environment, since its lookups in the copy cannot be observed. This module never sees the variables' values.
 """
 from __future__ import annotations
 
@@ -20,6 +20,8 @@ _READERS_MODULES = {"os", "collections.abc", "posixpath", "_ddl_preload.watch"}
 _LOOKUP = r"(?:environ\[|environ\.(?:get|pop|setdefault)\(|getenv\()\s*"
 _LITERAL_READS = (_LOOKUP + r"""["'](\w+)["'](?!\] *=[^=])""", r"""["'](\w+)["'] (?:not )?in (?:os\.)?environ""")
 _INDIRECT_READ = _LOOKUP + r"""[^\s"']|= os\.(?:environ|environ\.get|getenv)\s"""
+_COPY = r"dict\((?:os\.)?environ\)|\*\*(?:os\.)?environ\b(?![.\[])|environ\.copy\(\)"
+_READ_OF_COPY = r"""(?:\w\[|\.get\()["']([A-Z][A-Z0-9_]+)["'](?!\] *=[^=])"""
 _TEXT_IN_CAPITALS = r"""["']([A-Z][A-Z0-9_]+)["']"""
 
 _read: dict[str, set[str]] = {}  # Maps each module's __file__ to the variable names that it has looked up.
@@ -42,6 +44,9 @@ def names_read_by(modules: dict[str, str], watched: set[str], source_of: Callabl
         if name in _imported_earlier or path in last_lines or path not in watched:
             unwatched.append("".join(source_of(path).splitlines(keepends=True)[:last_lines.get(path)]))
     _search(unwatched)
+    for source in map(source_of, modules.values()):
+        if "environ" in source and re.search(_COPY, source):
+            _found_in_source.update(re.findall(_READ_OF_COPY, source))
     seen = [names for file, names in _read.copy().items() if os.path.abspath(file) in modules.values()]
     return sorted(filter(str.isprintable, _found_in_source.union(*seen)))
 

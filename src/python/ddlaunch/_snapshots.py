@@ -6,8 +6,8 @@ from __future__ import annotations
 
 import contextlib
 import ctypes
-import enum
 import errno
+import functools
 import io
 import itertools
 import os
@@ -32,22 +32,13 @@ from ._library import (
     milliseconds,
     unsigned,
 )
+from ._program_facts import Fact, describe_files, describe_variables
 from ._torch_results import results
 from ._world import World
 
 OWN, REPLICATED = 0, 1
 _INTERPRETER_SWITCH = re.compile(r"-[bBEIOPqsSuv]+")
 _CHILD_COMMAND = re.compile(r"(-[WX] ?\S+ )*(-c (import sys; )?from multiprocessing\.|-m \S*popen_loky_posix )")
-
-
-class Fact(enum.IntEnum):
-    """The kinds of information about a training that Snapshots._describe() can pass to the library.
-
-    The values mirror ddl_training_fact in <ddlaunch/detail/training.h>.
-    """
-
-    ARGUMENT, MODEL, MODULE, SETTINGS, OUTPUT, CHECKPOINT, LEGACY_IDENTITY, REMARKS, TRAIT = range(9)
-    VARIABLE, FRESH_STATE, CONTINUES_RESUMABLE = range(9, 12)
 
 
 def identity_text(identity: str) -> str:
@@ -184,9 +175,9 @@ class Snapshots:
     All ranks must pass the same arguments. Under run_elastic, pass the Round as `place`, and create a new object in
     each round. If the process was not started by ddlaunch, `enabled` is false.
 
-    Put the program's settings into `identity`. Snapshots with another identity are left alone, while a launch without
-    an identity resumes whatever is in the directory. With `any_world_size`, a snapshot of another world size is loaded
-    too, and rank r gets the own part of rank r % snapshot.world_size.
+    `identity` names the training in place of the program's arguments and files (docs/reference/trainings.md). With
+    `any_world_size`, a snapshot of another world size is loaded too, and rank r gets the own part of rank
+    r % snapshot.world_size.
 
     `stall_budget` is the fraction of the time that snapshots may cost. With None, their frequency adapts to how often
     the job fails. `disk_interval` is the least number of seconds between two writes to disk. The methods correspond to
@@ -218,6 +209,10 @@ class Snapshots:
         self._close = weakref.finalize(self, library.ddl_snapshots_close, self._handle)
         for argument in _arguments():
             self._describe(Fact.ARGUMENT, argument)
+        if self.enabled and os.environ.get("RANK", "0") == "0":
+            if not identity:
+                describe_files(functools.partial(_describe_if_open, weakref.ref(self)))
+            describe_variables(self._describe)
 
     def resume(self, at_least: int = 0, timeout: float | None = None) -> Snapshot | None:
         """Returns the newest complete snapshot, or None if there is none whose step is `at_least` or higher.
@@ -346,6 +341,11 @@ class Snapshots:
 
     def _allow_stop(self) -> None:
         _check(library.ddl_snapshots_allow_stop(self._handle))
+
+
+def _describe_if_open(reference: weakref.ref[Snapshots], fact: Fact, value: str) -> None:
+    if (snapshots := reference()) and snapshots._handle:
+        snapshots._describe(fact, value)
 
 
 def _arguments() -> list[str]:

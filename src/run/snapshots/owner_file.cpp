@@ -7,6 +7,7 @@
 
 #include <cerrno>
 #include <chrono>
+#include <csignal>
 #include <cstring>
 #include <filesystem>
 #include <utility>
@@ -19,6 +20,21 @@
 
 namespace ddl::run {
 namespace {
+
+constexpr char kIsAborted = 'a';
+
+// A worker that was killed or told to end has not failed by itself, and nor has a wrapper script that passes that on.
+bool is_aborted(const wire::JobOver& over) {
+    if (over.signal != 0 || over.deaths.empty()) {
+        return over.signal == SIGINT;
+    }
+    constexpr int kSignalBase = 128;
+    const wire::Death& first = over.deaths.front();
+    const int signal = first.kind == wire::DeathKind::kSignalled ? first.status : first.status - kSignalBase;
+    const bool has_ended = first.kind == wire::DeathKind::kExited || first.kind == wire::DeathKind::kSignalled;
+    const bool is_from_outside = signal == SIGKILL || signal == SIGTERM || signal == SIGHUP || signal == SIGXCPU;
+    return first.kind == wire::DeathKind::kOutOfMemory || (has_ended && (first.told_to_end || !is_from_outside));
+}
 
 // Removes `directory` if it is a symlink that is no longer needed. A trainer leaves the link .out.snapshots when it
 // moves its snapshots to out/_snapshots. Nodes may write through that link until all trainings there have finished and
@@ -58,12 +74,17 @@ int touch_owner_file(const std::string& path, bool is_ending) {
 // job has taken over.
 void keep_touching(const std::string& path, const std::string& record, const os::Fd& socket) {
     constexpr int kFailuresUntilWarning = 4;
+    const std::string mark = std::filesystem::path(record).replace_extension(wire::kAbortedSuffix);
+    ::unlink(mark.c_str());
     bool is_ending = false;
     for (int failures = 0;;) {
         pollfd agent{socket.get(), POLLIN, 0};
         if (char message = 0; ::poll(&agent, 1, wire::kOwnerHeartbeat.count()) > 0) {
             if (::read(socket.get(), &message, 1) <= 0) {
                 break;
+            }
+            if (message == kIsAborted && ::access(record.c_str(), F_OK) == 0) {
+                static_cast<void>(os::write_and_close(mark, O_CREAT, ""));
             }
             is_ending = true;
             // If this write fails, the next job reports that the training is still running, instead of waiting for it.
@@ -127,6 +148,12 @@ void OwnerFile::read() {
 
 void OwnerFile::announce_end() const {
     static_cast<void>(os::send_whole(helper_.socket.get(), "e"));
+}
+
+void OwnerFile::on_job_over(const wire::JobOver& over) const {
+    if (is_aborted(over)) {
+        static_cast<void>(os::send_whole(helper_.socket.get(), std::string(1, kIsAborted)));
+    }
 }
 
 OwnerFile::~OwnerFile() {

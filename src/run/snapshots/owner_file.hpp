@@ -9,6 +9,7 @@
 #include <string>
 
 #include "run/children/children.hpp"
+#include "wire/agent_message.hpp"
 
 namespace ddl::run {
 
@@ -30,6 +31,9 @@ public:
 
     // Notes in the owner file that this job is stopping, so that another job that wants the training waits for it.
     void announce_end() const;
+    // Has the helper leave a mark if Ctrl-C or the program's own error has ended the job, so that an edited program may
+    // replace the training (docs/reference/trainings.md).
+    void on_job_over(const wire::JobOver& over) const;
 
 private:
     void read();

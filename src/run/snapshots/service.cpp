@@ -137,6 +137,14 @@ void SnapshotService::on_notice(Duration left) {
     perform(table_.on_notice(left, os::now()));
 }
 
+void SnapshotService::on_job_over(const wire::JobOver& over) {
+    for (const auto& [key, resources] : resources_) {
+        if (resources.owner) {
+            resources.owner->on_job_over(over);
+        }
+    }
+}
+
 void SnapshotService::on_stopping() {
     perform(table_.on_stopping(os::now()));
 }

@@ -56,6 +56,7 @@ public:
     }
     void on_notice(Duration left);
     void on_stopping();
+    void on_job_over(const wire::JobOver& over);
 
     void on_notes(core::Party from, const control::Notes& notes);
     // Call this when this node, as coordinator, has opened `round` and has not yet told any other node. Repeated calls

@@ -22,7 +22,7 @@ void add_fact(ddl::state::OpenTraining& training, ddl_training_fact fact, const 
             break;
         case DDL_FACT_MODEL:
             program.model = value;
-            program.is_named_by_command = true;
+            program.is_byte_interface = false;
             break;
         case DDL_FACT_TRAIT:
             program.traits[ddl::state::trait_named(value.substr(0, value.find('=')))] = value;
@@ -60,6 +60,9 @@ void add_fact(ddl::state::OpenTraining& training, ddl_training_fact fact, const 
             break;
         case DDL_FACT_FRESH_STATE:
             program.fresh_state = value;
+            break;
+        case DDL_FACT_SEED:
+            program.seed = ddl::state::parse_process_seed(value);
             break;
         case DDL_FACT_REMARKS:
             if (lead != nullptr) {

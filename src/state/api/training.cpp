@@ -119,16 +119,6 @@ struct __attribute__((visibility("hidden"))) Training::State {
         training->check().notes().set_own_position(has_own_position);
     }
 
-    // Reports, once, which files on the command line the program writes to. This is done at the first snapshot, because
-    // the program may open a file such as its log only after the resume.
-    void report_outputs() {
-        if (world.rank == 0 && !std::exchange(has_reported_outputs, true)) {
-            for (const std::string& path : state::outputs_named_by_arguments()) {
-                training->chosen()->lead()->on_output(path);
-            }
-        }
-    }
-
     const std::vector<NamedState> named;
     // This must be destroyed before `named`, which may own memory that the background copy is still reading.
     const state::OpenTraining::Pointer training;
@@ -141,7 +131,6 @@ struct __attribute__((visibility("hidden"))) Training::State {
     // The number of observe() calls in the current step. It stops growing at the most that the resume check reads.
     std::size_t observed_in_step = 0;
     std::size_t observed_in_last_step = 0;
-    bool has_reported_outputs = false;
     std::atomic<bool> has_read_step = false;
     bool has_stepped = false;
     bool has_own_position = false;
@@ -206,7 +195,6 @@ void Training::step_done() {
             // to compare its own with.
             state.training->lifecycle().delay_stop();
         }
-        state.report_outputs();
         state.writer.take(*state.training, state.step, state.timing);
     }
 }
@@ -245,7 +233,6 @@ void Training::finish() {
     state.training->guard().set_step_unread(!state.has_read_step);
     state.training->guard().on_loop_end(state.step);
     if (state.training->lifecycle().wants_last_snapshot()) {
-        state.report_outputs();
         state.writer.take_last(*state.training, state.step);
     }
     state.training->finish();

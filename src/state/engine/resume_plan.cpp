@@ -202,7 +202,8 @@ public:
         }
         const bool goes_back = std::max(common_.chosen.step, rules_.own_step()) < job_.step;
         const bool lacks_its_result = rules_.has_ended && common_.chosen && common_.chosen.lineage != job_.training;
-        return awaits_parts || goes_back || lacks_its_result ? SpareNeed::kMissingParts : SpareNeed::kNone;
+        return awaits_parts || goes_back || lacks_its_result || rules_.has_late_nodes ? SpareNeed::kMissingParts
+                                                                                      : SpareNeed::kNone;
     }
 
     // Returns a spare's offer without the parts that are of no use. Its files are left out if rank 0 lists the same
@@ -434,6 +435,12 @@ private:
             refuse_missing_parts(absent);
         } else if (rules_.exact_step && !common_.chosen) {
             refuse_exact_step();
+        } else if (is_start_anew_unwanted() && has_lost_its_snapshots()) {
+            common_.needed.world_size = static_cast<int>(offers_.size());
+            common_.error =
+                concat({"the unfinished training in ", rules_.directory, " has no complete snapshot",
+                        warnings_.empty() ? "" : ": " + warnings_.back(),
+                        "; bring back its files and pass --resume=latest, or start anew with --resume=never"});
         } else if (std::max(common_.chosen.step, rules_.own_step()) < job_.step) {
             say({"this job had reached a snapshot of step ", std::to_string(job_.step), ", and has to go back"});
             common_.misses_parts = std::ranges::none_of(catalogue_, [this](const auto& entry) {
@@ -450,7 +457,17 @@ private:
     }
 
     [[nodiscard]] bool is_start_anew_unwanted() const {
-        return rules_.is_resume_explicit && job_.training == 0 && !common_.chosen && !can_do_without_snapshot();
+        return rules_.must_resume && job_.training == 0 && !common_.chosen && !can_do_without_snapshot();
+    }
+
+    // A training loses nothing if the writing of its very first snapshot was cut short.
+    [[nodiscard]] bool has_lost_its_snapshots() const {
+        const auto was_once_complete = [this](const SnapshotId& id) {
+            return id.nonce != first_nonce_of(id.lineage) + 1 ||
+                   std::ranges::count(offers_.front().unfinished, id) == 0;
+        };
+        return catalogue_.empty() ? rules_.must_have_snapshots
+                                  : std::ranges::any_of(common_.incomplete, was_once_complete);
     }
 
     [[nodiscard]] bool do_all_nodes_list_the_same() const {
@@ -503,6 +520,7 @@ private:
         const Copies& copies = catalogue_.at(id);
         common_.error = concat({incomplete_text(id, missing_part(id, copies.in_memory, copies.on_disk).value_or(0)),
                                 ". Launch on the nodes that wrote it, copy its files to ", rules_.directory,
+                                " and pass --resume=latest",
                                 common_.chosen ? ", or go back with --resume=" + std::to_string(common_.chosen.step)
                                                : ", or start anew with --resume=never"});
     }

@@ -97,8 +97,12 @@ struct ResumeRules {
     bool has_ended = false;
     // Whether every snapshot with this training's key belongs to this training, whatever its lineage.
     bool is_key_unique = false;
-    // Whether the user has passed --resume=latest or --resume=STEP.
-    bool is_resume_explicit = false;
+    // Whether the launch continues an earlier launch's training, and is refused rather than train it from its start.
+    bool must_resume = false;
+    // Whether the training's record shows that it has had snapshots on disk.
+    bool must_have_snapshots = false;
+    // Whether a node has joined with an earlier launch's snapshots since this launch first resumed.
+    bool has_late_nodes = false;
     // Whether no record shows that this training ever committed a snapshot. The resume then waits for no missing parts.
     bool is_new_training = false;
     // The offers of the spare nodes. Only their contacts and their lists of parts are used.

@@ -1,5 +1,6 @@
 #include "state/format/record.hpp"
 
+#include <algorithm>
 #include <map>
 #include <type_traits>
 
@@ -10,10 +11,10 @@
 namespace ddl::state {
 
 DDL_FIELDS(Variable, name, value_digest)
-DDL_FIELDS(Origin, variables, fresh_state, late_state)
+DDL_FIELDS(Origin, variables, fresh_state, seed, has_drawn)
 DDL_FIELDS(SourceFile, path, module, digest)
 DDL_FIELDS(Description, named_by, identity, model, call, checkpoint, arguments, files, outputs, job, requeues,
-           array_task)
+           array_task, host)
 
 namespace {
 
@@ -67,7 +68,8 @@ public:
 };
 
 // Parses the lines that RecordLineWriter writes. Each member takes the next unused line with its name. Lines with
-// unknown names are ignored, so later releases can add members without changing the format number.
+// unknown names are ignored, and a member without a line stays empty. So a release can add members without changing the
+// format number.
 class RecordLineReader {
 public:
     explicit RecordLineReader(std::string_view text) {
@@ -85,7 +87,7 @@ public:
         } else if constexpr (std::is_same_v<Field, std::string>) {
             field = unescape_value(take(name));
         } else if constexpr (requires { field.size(); }) {
-            for (std::uint64_t left = take_number(name); left > 0 && is_whole; --left) {
+            for (std::uint64_t left = std::min<std::uint64_t>(take_number(name), values_.size()); left > 0; --left) {
                 (*this)(name, field.emplace_back());
             }
         } else {
@@ -93,13 +95,10 @@ public:
         }
     }
 
-    bool is_whole = true;
-
 private:
     std::string_view take(std::string_view name) {
         const auto first = values_.lower_bound(name);
         if (first == values_.end() || first->first != name) {
-            is_whole = false;
             return {};
         }
         return values_.extract(first).mapped();
@@ -108,31 +107,26 @@ private:
     std::uint64_t take_number(std::string_view name) {
         std::string_view text = take(name);
         std::uint64_t number = 0;
-        is_whole = wire::take_field(text, "", number) && is_whole;
-        return number;
+        return wire::take_field(text, "", number) ? number : 0;
     }
 
     std::multimap<std::string_view, std::string_view> values_;  // lines with the same name stay in file order
 };
 
 template <class Archive>
-void visit_record(Archive& archive, TrainingRecord& record, bool has_profile, bool has_origin) {
+void visit_record(Archive& archive, TrainingRecord& record) {
     archive("", record.description);
     archive("", record.history);
     archive("remarks", record.remarks);
-    if (has_profile) {
-        archive("", record.profile);
-    }
-    if (has_origin) {
-        archive("", record.origin);
-    }
+    archive("", record.profile);
+    archive("", record.origin);
 }
 
 }  // namespace
 
 std::string encode_training_record(TrainingRecord record) {
     RecordLineWriter writer{concat({kRecordHeading, std::to_string(kRecordFormat), "\n"})};
-    visit_record(writer, record, record.profile != Profile(), record.origin != Origin());
+    visit_record(writer, record);
     return concat({writer.text, kRecordChecksum, digest(writer.text), "\n"});
 }
 
@@ -149,9 +143,8 @@ Result<TrainingRecord> decode_training_record(std::string_view text) {
         trim(std::string_view(lines).substr(body.size())) == concat({kRecordChecksum, digest(body)});
     TrainingRecord record;
     RecordLineReader reader(body);
-    visit_record(reader, record, body.find("\ntraits=") != std::string_view::npos,
-                 body.find("\nvariables=") != std::string_view::npos);
-    if (format != kRecordFormat || !has_checksum || !reader.is_whole) {
+    visit_record(reader, record);
+    if (format != kRecordFormat || !has_checksum) {
         return fail("is damaged");
     }
     return record;
@@ -167,6 +160,11 @@ std::string output_pattern(std::string_view path) {
         }
     }
     return pattern;
+}
+
+bool is_output_of(const Description& earlier, const SourceFile& file) {
+    return file.module.empty() && std::ranges::count(earlier.files, file.path, &SourceFile::path) == 0 &&
+           std::ranges::count(earlier.outputs, output_pattern(file.path)) > 0;
 }
 
 std::string command_text(const std::vector<std::string>& arguments) {

@@ -22,7 +22,7 @@ enum class NamedBy : std::uint8_t {
     kCommand,
     // The identity text that the program passes.
     kIdentity,
-    // Only the snapshot directory. This applies to the class Snapshots if it is given no identity.
+    // Only the snapshot directory. Releases up to 0.6.0 stored this for the class Snapshots without an identity.
     kDirectory,
 };
 
@@ -59,9 +59,13 @@ struct Description {
     std::uint64_t requeues = 0;
     // The job's index in a job array, or empty if the job is not part of an array.
     std::string array_task{};
+    std::string host{};  // The name of rank 0's host, which an argument may quote.
 
     friend bool operator==(const Description&, const Description&) = default;
 };
+
+// A training's running time is counted up to this many minutes. Until then, it may be a mere attempt at debugging.
+inline constexpr std::uint64_t kFirstMinutes = 10;
 
 // Records which launch last used a training, and how the training has ended or been resumed.
 struct TrainingHistory {
@@ -69,10 +73,11 @@ struct TrainingHistory {
     wire::TrainingKey key{};
     // The random id of the launch that last used the training.
     wire::LaunchId launch{};
-    // When that launch's last round started, in milliseconds since the Unix epoch.
+    // This number orders the trainings by their last use. Each use takes a higher number than all that it can see, so
+    // no clock has a say. Releases up to 0.6.0 stored the Unix time in milliseconds.
     std::uint64_t used_at = 0;
-    // Whether the training was started although another unfinished training had the same description.
-    bool has_twin = false;
+    // The whole minutes that the program had trained by its last snapshot, up to kFirstMinutes.
+    std::uint64_t minutes = 0;
     // Whether the program has called finish(). The job may still have failed afterwards.
     bool has_ended = false;
     // Whether the program went on to another training after it had finished or left this one.
@@ -87,22 +92,27 @@ struct TrainingHistory {
     std::uint64_t resumed_step = 0;
     std::uint64_t resumes = 0;
 
+    // Whether snapshots of the training should be on some disk by now.
+    [[nodiscard]] bool must_have_snapshots() const {
+        return !has_ended && (resumed_step > 0 || minutes >= kFirstMinutes);
+    }
     friend bool operator==(const TrainingHistory&, const TrainingHistory&) = default;
 };
-DDL_FIELDS(TrainingHistory, key, launch, used_at, has_twin, has_ended, has_successor, abandoned_run, went_back_run,
+DDL_FIELDS(TrainingHistory, key, launch, used_at, minutes, has_ended, has_successor, abandoned_run, went_back_run,
            went_back_to, resumed_step, resumes)
 
 // The properties that can be observed when a program opens a training, and that may distinguish it from the program's
 // other trainings. Records store the enum's numbers, so they must not change. kTensors and kValues describe the freshly
-// initialised state, which differs at each start if the program sets no seed.
-enum class Trait : std::uint8_t { kTensors, kValues, kArguments, kDirectory, kData, kSettings, kShapes };
-inline constexpr std::size_t kTraitCount = 7;
+// initialised state, which differs at each start if the program sets no seed. kSite describes the call itself: its
+// place in a Python program or the round numbers that a native one passes, and the variables that the program has read.
+enum class Trait : std::uint8_t { kTensors, kValues, kArguments, kDirectory, kData, kSettings, kShapes, kSeed, kSite };
+inline constexpr std::size_t kTraitCount = 9;
 using TraitSet = std::uint64_t;  // a bit set in which bit n stands for the Trait with the value n
 
 // Holds what distinguishes a training from its siblings. Siblings are the other trainings of the same launch that have
 // the same identity or none, such as the folds of a cross-validation.
 struct Profile {
-    // One digest for each Trait. The vector is empty in records from release 0.4.0.
+    // One digest for each Trait. Records of release 0.4.0 have none, and those up to 0.6.0 lack the last two.
     std::vector<std::uint64_t> traits{};
     // The world size at which the traits were observed.
     std::uint64_t world_size = 0;
@@ -111,13 +121,12 @@ struct Profile {
     std::vector<TraitSet> distinctions{};
     // Whether the program has left the training unfinished, without an error.
     bool was_left = false;
-    // Whether the training was resumed although the program's freshly initialised state differed from the recorded one.
-    // That is allowed if the training has no siblings.
-    bool was_taken_on_trust = false;
+    // Whether the program has closed the training after finish(), and so may have gone on to another.
+    bool was_closed = false;
 
     friend bool operator==(const Profile&, const Profile&) = default;
 };
-DDL_FIELDS(Profile, traits, world_size, distinctions, was_left, was_taken_on_trust)
+DDL_FIELDS(Profile, traits, world_size, distinctions, was_left, was_closed)
 
 struct Variable {
     std::string name{};
@@ -126,15 +135,15 @@ struct Variable {
     friend bool operator==(const Variable&, const Variable&) = default;
 };
 
-// Holds the data that decides whether a launch with different environment variables continues the same training. It is
-// filled in only for trainings that are identified by their command, and is empty in records from release 0.4.0.
+// Describes what a training has started from, apart from its files and arguments.
 struct Origin {
     // The environment variables that the program's own code has read, with their values in the last launch.
     std::vector<Variable> variables{};
-    // A digest of the state, the settings and the data at the training's first start.
+    // A digest of the state, the settings and the data with which the training begins.
     std::uint64_t fresh_state = 0;
-    // A digest of the state that a trainer builds only after the training has been chosen, or 0 if it is unknown.
-    std::uint64_t late_state = 0;
+    // The seed that ddlaunch has given to a Python script's generators (training/seed.hpp), or 0 if there is none.
+    std::uint64_t seed = 0;
+    bool has_drawn = false;  // Whether the script has used that seed, and so is unseeded.
 
     friend bool operator==(const Origin&, const Origin&) = default;
 };
@@ -156,6 +165,9 @@ struct TrainingRecord {
 // Returns `path` with each number replaced by "#", so that one pattern matches the same file in all numbered
 // checkpoints.
 [[nodiscard]] std::string output_pattern(std::string_view path);
+
+// Whether `file`, which this launch reads, was written by the earlier training, and so is none of its settings files.
+[[nodiscard]] bool is_output_of(const Description& earlier, const SourceFile& file);
 
 // Joins the arguments into one line for display. An argument that is empty or has blanks or shell metacharacters is
 // quoted.

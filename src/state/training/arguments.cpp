@@ -17,6 +17,8 @@ namespace {
 // arguments of rank 0 are compared.
 constexpr std::array<std::string_view, 5> kPlacementFlags{"local-rank", "node-rank", "master-addr", "master-port",
                                                           "dist-url"};
+constexpr std::array<std::string_view, 9> kHostWords{"host",    "hosts", "hostname", "nodelist", "addr",
+                                                     "address", "ip",    "node",     "endpoint"};
 // These flags usually give the size of the job, but they may also be settings of a model. So such a flag is ignored in
 // a comparison only if its value equals the job's number of ranks or nodes.
 constexpr std::array<std::string_view, 3> kSizeFlags{"world-size", "nnodes", "num-nodes"};
@@ -96,14 +98,22 @@ std::string hidden_value(std::string_view /*name*/, std::string_view value) {
     return hidden;
 }
 
-// Releases up to 0.6.0 recorded a single digest, and for some values that are no secrets too.
+// A credential is recorded without a digest, so that it may change between the launches of a training.
+std::string hidden_argument(std::string_view name, std::string_view value) {
+    return value == kHiddenSecret || is_credential(name, value) ? std::string(kHiddenSecret)
+                                                                : hidden_value(name, value);
+}
+
+// Releases up to 0.6.0 recorded a single digest, also for credentials and for some values that are no secrets.
 bool is_same_argument(std::string_view recorded, std::string_view now) {
     const std::string_view digits = digits_of_hidden(recorded);
     if (recorded == now || digits.size() != kDigestDigits) {
         return recorded == now;
     }
     const std::string_view name = recorded.substr(0, recorded.size() - digits.size() - kHiddenSecret.size());
-    return now.starts_with(name) && hidden_value("", now.substr(name.size())).find(digits) != std::string::npos;
+    const std::string_view value = now.substr(std::min(name.size(), now.size()));
+    return now.starts_with(name) &&
+           (value == kHiddenSecret || hidden_value("", value).find(digits) != std::string::npos);
 }
 
 bool is_digit_at(std::string_view text, std::size_t at) {
@@ -162,14 +172,29 @@ std::string without_job(std::string text, const std::string& job) {
     return text;
 }
 
-bool is_label(const std::vector<std::string>& arguments, std::size_t at) {
+// Returns the words of the flag whose value is the argument `at`, such as "run" and "name" for `--run_name x`.
+std::vector<std::string> words_of_flag(const std::vector<std::string>& arguments, std::size_t at) {
     const bool has_own_flag = arguments[at].find('=') != std::string::npos;
     if (at == 0 || (!has_own_flag && arguments[at].starts_with('-'))) {
-        return false;
+        return {""};
     }
     std::string flag = flag_name_of(arguments[has_own_flag ? at : at - 1]);
     std::ranges::replace(flag, '.', '-');
     const std::vector<std::string_view> words = split(flag, '-');
+    return {words.begin(), words.end()};
+}
+
+// The flag's name alone does not show that its value is a host, since --node may as well count something.
+bool differs_only_in_host(const Description& one, const Description& other, std::size_t at) {
+    const std::vector<std::string> words = words_of_flag(one.arguments, at);
+    const bool names_host = !words.empty() && std::ranges::count(kHostWords, words.back()) > 0 &&
+                            words == words_of_flag(other.arguments, at) &&
+                            !parse_integer(one.arguments[at].substr(one.arguments[at].find('=') + 1));
+    return names_host || without_host(one.arguments[at], one.host) == without_host(other.arguments[at], other.host);
+}
+
+bool is_label(const std::vector<std::string>& arguments, std::size_t at) {
+    const std::vector<std::string> words = words_of_flag(arguments, at);
     const auto is_known = [](std::string_view word) {
         return std::ranges::count(kLabelWords, word) > 0 || std::ranges::count(kWordsBesideLabels, word) > 0;
     };
@@ -185,12 +210,12 @@ std::vector<std::size_t> lasting_differences(const Description& one, const Descr
             return concat(
                 {argument.substr(0, argument.size() - digits.size()), digits.substr(digits.size() - kDigestDigits)});
         }
-        const std::string text = without_job(without_timestamps(argument), launch.job);
+        const std::string text = without_job(without_timestamps(without_host(argument, launch.host)), launch.job);
         return is_label(launch.arguments, at) ? without_forms(text, kTimeFormsInLabels) : text;
     };
     std::vector<std::size_t> places;
     for (std::size_t at = 0; at < one.arguments.size(); ++at) {
-        if (!is_same_argument(one.arguments[at], other.arguments[at]) &&
+        if (!is_same_argument(one.arguments[at], other.arguments[at]) && !differs_only_in_host(one, other, at) &&
             lasting_text(one, at) != lasting_text(other, at)) {
             places.push_back(at);
         }
@@ -219,7 +244,7 @@ std::vector<std::string> comparable_arguments(const std::vector<std::string>& ar
             kept.push_back(argument);
         }
     }
-    return without_secrets(std::move(kept), hidden_value);
+    return without_secrets(std::move(kept), hidden_argument);
 }
 
 // An identity is free text, so it is hidden as a whole if any word in it suggests a secret.
@@ -231,12 +256,47 @@ std::string recorded_identity(const std::string& identity) {
 Description recorded_description(Description description) {
     description.identity = recorded_identity(description.identity);
     description.checkpoint = without_secret("", description.checkpoint, hidden_value);
-    description.arguments = without_secrets(std::move(description.arguments), hidden_value);
+    description.arguments = without_secrets(std::move(description.arguments), hidden_argument);
     return description;
 }
 
 bool are_same_arguments(std::span<const std::string> recorded, std::span<const std::string> now) {
     return std::ranges::equal(recorded, now, is_same_argument);
+}
+
+bool are_same_arguments(const Description& earlier, const Description& now) {
+    bool are_same = earlier.arguments.size() == now.arguments.size();
+    for (std::size_t at = 0; are_same && at < now.arguments.size(); ++at) {
+        are_same = is_same_argument(earlier.arguments[at], now.arguments[at]) || differs_only_in_host(earlier, now, at);
+    }
+    return are_same;
+}
+
+// If the earlier command is long, "..." replaces the equal arguments before the flag of the first difference.
+std::string argument_difference(std::vector<std::string> earlier, std::vector<std::string> now) {
+    constexpr std::size_t kMaxShownCommand = 300;
+    const auto equal = std::ranges::mismatch(earlier, now).in1 - earlier.begin();
+    const bool is_shortened = command_text(earlier).size() > kMaxShownCommand && equal > 2;
+    const auto shown = [equal, is_shortened](std::vector<std::string>& arguments) {
+        if (is_shortened) {
+            arguments.erase(arguments.begin() + 1, arguments.begin() + equal - 1);
+            arguments.insert(arguments.begin() + 1, "...");
+        }
+        const std::string text = command_text(arguments);
+        return concat({"`", text.substr(0, kMaxShownCommand), text.size() > kMaxShownCommand ? "..." : "", "`"});
+    };
+    return concat({"the command was ", shown(earlier), ", and is now ", shown(now)});
+}
+
+bool speaks_of_checkpoint(std::string_view text) {
+    constexpr std::array<std::string_view, 7> kSigns{"resume", "restore", "load",        "checkpoint",
+                                                     "ckpt",   ".pt",     ".safetensors"};
+    return std::ranges::any_of(kSigns, [text](std::string_view sign) { return text.find(sign) != text.npos; });
+}
+
+std::string without_host(std::string text, const std::string& host) {
+    const bool has_digit = host.find_first_of("0123456789") != std::string::npos;
+    return has_digit ? without_job(without_job(std::move(text), host), host.substr(0, host.find('.'))) : text;
 }
 
 std::vector<std::string> without_resume_switch(std::vector<std::string> arguments) {

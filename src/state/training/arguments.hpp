@@ -14,7 +14,7 @@
 
 namespace ddl::state {
 
-// Returns the arguments without the flags that say where a rank runs, and with digests in place of secrets. `job_sizes`
+// Returns the arguments without the flags that say where a rank runs, and with their secrets hidden. `job_sizes`
 // holds the job's number of ranks and its number of nodes. A flag such as --world-size is removed only if it has one of
 // those values.
 [[nodiscard]] std::vector<std::string> comparable_arguments(const std::vector<std::string>& arguments,
@@ -27,6 +27,14 @@ namespace ddl::state {
 
 // Whether a record of any release has the arguments `now`, which come from comparable_arguments().
 [[nodiscard]] bool are_same_arguments(std::span<const std::string> recorded, std::span<const std::string> now);
+// Does the same for two launches, and ignores the names of hosts.
+[[nodiscard]] bool are_same_arguments(const Description& earlier, const Description& now);
+// Returns a clause that shows the earlier and the present command.
+[[nodiscard]] std::string argument_difference(std::vector<std::string> earlier, std::vector<std::string> now);
+// Whether a path looks like a checkpoint, rather than like data or a scratch folder. `text` has its flag before it.
+[[nodiscard]] bool speaks_of_checkpoint(std::string_view text);
+// Replaces the name of a host by "?". A name without a digit stays, since it may be an ordinary word.
+[[nodiscard]] std::string without_host(std::string text, const std::string& host);
 
 // Returns the arguments without the program's own flag for resuming from its newest state, such as `--resume` or
 // `--resume=auto`. The flag is kept if it names a particular checkpoint or step.

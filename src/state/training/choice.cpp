@@ -12,617 +12,520 @@
 namespace ddl::state {
 namespace {
 
-using Trainings = std::vector<const StoredTraining*>;
+using Kind = TrainingChoice::Kind;
+using Mode = ResumeMode::Kind;
 
-constexpr std::size_t kMaxShownCommand = 300;
+constexpr char kChoiceRemedy[] = "pass --resume=latest to continue it, or --resume=never to start a new training";
 
-std::string shown_command(const std::vector<std::string>& arguments) {
-    const std::string text = command_text(arguments);
-    return concat({"`", text.substr(0, kMaxShownCommand), text.size() > kMaxShownCommand ? "..." : "", "`"});
+bool is_later_attempt(const Description& earlier, const Description& now) {
+    return !now.job.empty() && earlier.job == now.job && earlier.array_task == now.array_task &&
+           now.requeues > earlier.requeues;
 }
 
-// Returns a sentence that shows the earlier and the present command. If the earlier command is long, "..." replaces the
-// equal arguments between the program and the flag that precedes the first difference.
-std::string argument_difference(std::vector<std::string> earlier, std::vector<std::string> now) {
-    const auto equal = std::ranges::mismatch(earlier, now).in1 - earlier.begin();
-    if (command_text(earlier).size() > kMaxShownCommand && equal > 2) {
-        for (auto* const arguments : {&earlier, &now}) {
-            arguments->erase(arguments->begin() + 1, arguments->begin() + equal - 1);
-            arguments->insert(arguments->begin() + 1, "...");
-        }
-    }
-    return concat({"the command was ", shown_command(earlier), ", and is now ", shown_command(now)});
+// Whether the training has saved work that a launch could pass over. The snapshots may be on the disks of absent nodes.
+bool has_state(const StoredTraining& one) {
+    return !one.is_finished && (!one.steps.empty() || one.record.history.must_have_snapshots());
 }
 
-std::string task_name(const Description& description) {
-    if (description.array_task.empty()) {
-        return "a job outside any array";
-    }
-    return concat({"array task ", description.array_task, description.job.empty() ? "" : " of job ", description.job});
-}
-
-std::uint64_t furthest_step(const StoredTraining* training) {
-    return training == nullptr || training->steps.empty() ? 0 : *training->steps.rbegin();
-}
-
-// Describes the first source or settings file that has changed since the `earlier` launch, or returns "" if none has.
-// Modules are matched by name, since the program may now import them from another path. A newly imported module does
-// not count as a change, since a program may import some modules only when it resumes.
-std::string file_difference(const Description& earlier, const ChoiceRequest& request) {
-    const std::vector<SourceFile>& present = request.description.files;
-    for (const SourceFile& file : earlier.files) {
-        const auto same = std::ranges::find_if(present, [&file](const SourceFile& other) {
-            return file.module.empty() ? other.path == file.path : other.module == file.module;
-        });
-        const std::string digest = same != present.end() ? same->digest : request.digest_of(file.path);
-        if (file.digest.empty() || digest != file.digest) {
-            return file.path + " has changed";
-        }
-    }
-    for (const SourceFile& file : present) {
-        const bool is_known = std::ranges::count(earlier.files, file.path, &SourceFile::path) > 0;
-        if (file.module.empty() && !is_known && !is_output_of(earlier, file)) {
-            return "it did not read " + file.path;
-        }
-    }
-    return "";
-}
-
-// Whether a path on the command line looks like a checkpoint, rather than like data or a scratch folder. `text` holds
-// the path and the flag before it.
-bool speaks_of_checkpoint(std::string_view text) {
-    constexpr std::array<std::string_view, 7> kSigns{"resume", "restore", "load",        "checkpoint",
-                                                     "ckpt",   ".pt",     ".safetensors"};
-    return std::ranges::any_of(kSigns, [text](std::string_view sign) { return text.find(sign) != text.npos; });
-}
-
-class TrainingChooser {
+// Compares the stored trainings with one call. Each function that returns a text returns "" if nothing differs.
+class Comparison {
 public:
-    TrainingChooser(const std::vector<StoredTraining>& stored, const ChoiceRequest& request)
-        : stored_(stored), request_(request), now_(recorded_description(request.description)) {
-        for (const StoredTraining& training : stored) {
-            if (is_own_task(training) || !request.ignores_other_tasks) {
-                (may_be_this_call(training) ? candidates_ : of_other_calls_).push_back(&training);
-            }
-        }
-        std::ranges::stable_sort(candidates_, std::greater(), [this](const StoredTraining* one) {
-            return std::tuple(is_requeued(*one), is_own_task(*one), has_equal_arguments(*one), has_same_arguments(*one),
-                              changes_since(*one).empty(), one->record.history.used_at);
-        });
-        matches_ = candidates_where([this](const StoredTraining& one) { return difference(one).empty(); });
-        const auto needs_evidence = [this](const StoredTraining* one) {
-            return !request_.mode.is_explicit() && !is_requeued(*one) && !changes_since(*one).empty();
-        };
-        std::erase_if(matches_, needs_evidence);
+    explicit Comparison(const ChoiceRequest& request)
+        : request_(request), now_(recorded_description(request.description)) {
     }
 
-    TrainingChoice choose() {
-        switch (effective_mode()) {
-            case ResumeMode::Kind::kAuto:
-                choose_unasked();
-                break;
-            case ResumeMode::Kind::kLatest:
-                choose_latest();
-                break;
-            case ResumeMode::Kind::kStep:
-                choose_step();
-                break;
-            case ResumeMode::Kind::kNever:
-                break;
-        }
-        if (choice_.kind == TrainingChoice::Kind::kNew) {
-            inherit_distinctions();
-            follow_finished_matches();
-        }
-        if (choice_.kind == TrainingChoice::Kind::kNew || choice_.kind == TrainingChoice::Kind::kContinue) {
-            name_what_is_passed_over();
-        }
-        return std::move(choice_);
-    }
-
-    [[nodiscard]] bool has_requeued_match() const {
-        return !matches_.empty() && is_requeued(*matches_.front());
-    }
-
-private:
-    // ---- comparing a stored training with this launch
-
-    [[nodiscard]] bool has_equal_arguments(const StoredTraining& one) const {
-        const std::vector<std::string>& earlier = one.record.description.arguments;
-        return are_same_arguments(earlier, now_.arguments) || is_child_command_of(earlier, now_.arguments) ||
-               (!one.is_finished && are_same_arguments(earlier, without_resume_switch(now_.arguments)));
-    }
-    // Whether this launch has the same arguments as the stored training. After a requeue, or with an explicit --resume
-    // as in a chain of jobs, timestamps and job ids are ignored, because the same batch script passes new ones each
-    // time.
-    [[nodiscard]] bool has_same_arguments(const StoredTraining& one) const {
-        const bool is_same_script = is_of_earlier_attempt(one) || (request_.mode.is_explicit() && !one.is_running);
-        return has_equal_arguments(one) || (is_same_script && differ_only_in_time_or_job(one.record.description, now_));
+    [[nodiscard]] bool is_requeued(const StoredTraining& one) const {
+        return is_requeue_of(one.record.description, now_);
     }
     [[nodiscard]] bool is_own_task(const StoredTraining& one) const {
         return one.record.description.array_task == now_.array_task;
     }
-    [[nodiscard]] bool is_of_earlier_attempt(const StoredTraining& one) const {
-        return !now_.job.empty() && one.record.description.job == now_.job && is_own_task(one) &&
-               now_.requeues > one.record.description.requeues;
+    [[nodiscard]] bool has_equal_arguments(const StoredTraining& one) const {
+        const Description& earlier = one.record.description;
+        return are_same_arguments(earlier, now_) || is_child_command_of(earlier.arguments, now_.arguments) ||
+               (!one.is_finished && are_same_arguments(earlier.arguments, without_resume_switch(now_.arguments)));
     }
-    [[nodiscard]] bool is_requeued(const StoredTraining& one) const {
-        return is_of_earlier_attempt(one) && has_same_arguments(one);
+    // After a requeue, or with an explicit --resume as in a chain of jobs, timestamps and job ids are ignored, because
+    // the same batch script passes new ones each time.
+    [[nodiscard]] bool has_same_arguments(const StoredTraining& one) const {
+        const bool is_chain = request_.mode.is_explicit() && !one.is_running;
+        return has_equal_arguments(one) || is_requeued(one) ||
+               (is_chain && differ_only_in_time_or_job(one.record.description, now_));
     }
-    // Whether this call may take over a training of resumable(). Only that function and the trainers have stored a
-    // digest of their model's shapes, and the trainers' records have remarks.
-    [[nodiscard]] bool takes_over_resumable(const StoredTraining& one) const {
+    // Only resumable() and the trainers have stored a digest of their model's shapes, and the trainers' records have
+    // remarks.
+    [[nodiscard]] bool has_same_model(const StoredTraining& one) const {
         constexpr std::size_t kDigestLength = 16;
         const std::string& model = one.record.description.model;
-        return request_.continues_resumable && model != now_.model && model.size() == kDigestLength &&
-               one.record.remarks.empty();
-    }
-    [[nodiscard]] bool has_same_model(const StoredTraining& one) const {
-        return one.record.description.model == now_.model || takes_over_resumable(one);
-    }
-    [[nodiscard]] bool fits_this_job(const StoredTraining& one) const {
-        return has_same_model(one) && (is_own_task(one) || now_.array_task.empty());
-    }
-    [[nodiscard]] bool has_same_name(const StoredTraining& one) const {
-        return one.record.description.named_by == now_.named_by && one.record.description.identity == now_.identity;
-    }
-    [[nodiscard]] std::vector<std::string> changes_since(const StoredTraining& one) const {
-        return changed_variables(one.record.origin, request_.digest_of_variable);
-    }
-    [[nodiscard]] bool has_same_fresh_state(const StoredTraining& one) const {
-        return one.record.origin.fresh_state == request_.origin.fresh_state;
+        return model == now_.model ||
+               (request_.continues_resumable && model.size() == kDigestLength && one.record.remarks.empty());
     }
 
-    // Returns the stored training's profile, adjusted for a comparison with this call. Its directory trait is replaced
-    // by this call's, because the training was found in this call's directory, even if that directory has been moved.
+    // Under --resume=latest, the tasks of an array form a chain, unless the index may choose what a task trains.
+    [[nodiscard]] std::string difference_of_names(const StoredTraining& one, bool compares_arguments = true) const {
+        const Description& earlier = one.record.description;
+        const bool is_chain = request_.mode.kind == Mode::kLatest && !request_.reads_array_index && !one.is_running;
+        if (!is_own_task(one) && !(is_chain && has_same_arguments(one) && changed_variables_of(one).empty())) {
+            return earlier.array_task.empty() ? "it belongs to no array" : "it is of array task " + earlier.array_task;
+        }
+        if (earlier.identity != now_.identity) {
+            return earlier.identity.empty() ? "it had no identity"
+                                            : concat({"its identity was \"", earlier.identity.substr(0, 200), "\""});
+        }
+        if (one.record.profile.traits.empty() && earlier.call != request_.call_number_of_0_4) {
+            return "it is another of this program's trainings";
+        }
+        if (compares_arguments && now_.identity.empty() && !has_same_arguments(one)) {
+            return argument_difference(earlier.arguments, now_.arguments);
+        }
+        const std::string checkpoint = is_requeued(one) ? "" : newly_named_checkpoint(earlier);
+        return checkpoint.empty() ? "" : "this launch names the checkpoint " + checkpoint;
+    }
+
+    // Modules are matched by name, since the program may now import them from another path. A newly imported module
+    // does not count as a change, since a program may import some modules only when it resumes.
+    [[nodiscard]] std::string difference_of_files(const StoredTraining& one) const {
+        const Description& earlier = one.record.description;
+        for (const SourceFile& file : earlier.files) {
+            const auto same = std::ranges::find_if(now_.files, [&file](const SourceFile& other) {
+                return file.module.empty() ? other.path == file.path : other.module == file.module;
+            });
+            if (file.digest.empty() ||
+                file.digest != (same != now_.files.end() ? same->digest : request_.digest_of(file.path))) {
+                return file.path + " has changed";
+            }
+        }
+        const auto added = std::ranges::find_if(now_.files, [&earlier](const SourceFile& file) {
+            return file.module.empty() && std::ranges::count(earlier.files, file.path, &SourceFile::path) == 0 &&
+                   !is_output_of(earlier, file);
+        });
+        return added != now_.files.end() && earlier.named_by == NamedBy::kCommand ? "it did not read " + added->path
+                                                                                  : "";
+    }
+
+    [[nodiscard]] std::string difference_of_launches(const StoredTraining& one) const {
+        if (one.record.history.launch == request_.launch && has_same_model(one)) {
+            return "";
+        }
+        std::string text = difference_of_files(one);
+        text = text.empty() ? change_text(changed_variables_of(one)) : text;
+        return text.empty() && !has_same_model(one) ? "its model had other parameters" : text;
+    }
+
+    // The record of a finished training means that the whole program has finished, so its traits count only if the
+    // program has no other training, and builds the same one at each start. Releases up to 0.6.0 did not keep a
+    // script's seed, so their trainings cannot be asked for equal data.
+    [[nodiscard]] std::string doubt(const StoredTraining& one, Occasion occasion = Occasion::kNewLaunch) const {
+        const Profile profile = profile_of(one);
+        const bool is_old = profile.traits.size() < kTraitCount;
+        if (one.is_finished) {
+            const bool is_steady = !is_old && profile.distinctions.empty() && !request_.origin.has_drawn &&
+                                   profile.world_size == request_.call.profile.world_size;
+            return is_steady ? difference_text(differing_inputs(one) & ~trait_set(Trait::kSeed)) : "";
+        }
+        return doubt_about(profile, one.record.history.has_ended, request_.call,
+                           is_old ? Occasion::kAcceptedChange : occasion);
+    }
+
+    [[nodiscard]] std::string difference(const StoredTraining& one) const {
+        std::string text = difference_of_names(one);
+        text = text.empty() ? difference_of_launches(one) : text;
+        return text.empty() ? doubt(one) : text;
+    }
+
+    [[nodiscard]] TraitSet differing_inputs(const StoredTraining& one) const {
+        return differing_traits(one.record.profile, request_.call.profile) & kInputTraits;
+    }
+
+    // Whether a changed variable has visibly changed how a seeded training begins. Only a Python script shows whether
+    // it is seeded. Other weights in any other program count only if the variable's name speaks of a seed.
+    [[nodiscard]] bool is_other_run_of_sweep(const StoredTraining& one) const {
+        const Origin& earlier = one.record.origin;
+        const std::vector<std::string> changed = changed_variables_of(one);
+        if (changed.empty() || earlier.has_drawn || request_.origin.has_drawn) {
+            return false;
+        }
+        const bool has_other_start =
+            earlier.fresh_state != request_.origin.fresh_state && !request_.call.has_loaded_checkpoint;
+        const bool has_no_other_cause =
+            one.record.profile.world_size == request_.call.profile.world_size && difference_of_files(one).empty();
+        return (has_other_start && std::ranges::any_of(changed, speaks_of_seed)) ||
+               (has_no_other_cause && (differing_inputs(one) != 0 || (has_other_start && earlier.seed != 0)));
+    }
+
+    // Returns the stored training's profile, adjusted for a comparison with this call. The training was found in this
+    // call's directory, even if that has been moved, and its arguments have been compared in full.
     [[nodiscard]] Profile profile_of(const StoredTraining& one) const {
         Profile profile = one.record.profile;
-        if (profile.traits.size() < kTraitCount) {
-            return {};
-        }
-        if (profile.distinctions.empty()) {
-            add_stored_siblings(profile, one.record);
-        }
-        // The port to Training changes the traits. They are still needed to tell the training from its siblings.
-        if (profile.distinctions.empty() && takes_over_resumable(one)) {
-            return {};
-        }
-        const auto take_from_call = [this, &profile](Trait trait) {
-            const auto index = static_cast<std::size_t>(trait);
-            profile.traits[index] = request_.call.profile.traits[index];
+        const auto take_from_call = [this, &profile](Trait trait, bool is_excused) {
+            if (const auto index = static_cast<std::size_t>(trait); is_excused && index < profile.traits.size()) {
+                profile.traits[index] = request_.call.profile.traits[index];
+            }
         };
-        take_from_call(Trait::kDirectory);
-        if (has_same_arguments(one)) {
-            take_from_call(Trait::kArguments);
-        }
-        // A training that the program has left unfinished counts as over only if the program went on to another
-        // training. Otherwise the program may just have stopped at a time limit.
+        take_from_call(Trait::kDirectory, true);
+        take_from_call(Trait::kArguments, has_same_arguments(one));
+        // A requeue may bring another seed, as a restart may.
+        take_from_call(Trait::kSeed, is_requeued(one) && profile.distinctions.empty() && !one.record.history.has_ended);
+        // A training that the program has left unfinished is over only if the program went on to another training.
         profile.was_left = profile.was_left && one.record.history.has_successor;
         return profile;
     }
 
-    // Adds to `profile` how it differs from its siblings (the program's other trainings) that are stored in the
-    // directory. The record itself may lack this information, if it is a node's copy or if the siblings ran only in a
-    // later launch.
-    void add_stored_siblings(Profile& profile, const TrainingRecord& record) const {
-        for (const StoredTraining& other : stored_) {
-            const Profile& sibling = other.record.profile;
-            if (sibling.distinctions.empty() || other.record.description.identity != record.description.identity) {
-                continue;
-            }
-            if (other.record.history.launch == record.history.launch) {
-                add_distinction(profile, differing_traits(profile, sibling));
-            } else if (other.record.history.used_at > record.history.used_at && difference_of_launches(other).empty()) {
-                for (const TraitSet distinction : sibling.distinctions) {
-                    add_distinction(profile, distinction);
-                }
-            }
-        }
+private:
+    [[nodiscard]] std::vector<std::string> changed_variables_of(const StoredTraining& one) const {
+        return changed_variables(one.record.origin, request_.digest_of_variable);
     }
 
-    // Whether this call's traits (data, settings, shapes and so on) are compared with those of the stored training.
-    // They are not compared with a finished training: its record means that the whole program has finished, and it has
-    // no state that could be loaded by mistake. The exception is a preserved snapshot that the user asks for with
-    // --resume=STEP.
-    [[nodiscard]] bool are_traits_compared(const StoredTraining& one) const {
-        const bool is_asked_for =
-            request_.mode.kind == ResumeMode::Kind::kStep && one.steps.contains(request_.mode.step);
-        return !request_.is_byte_interface && (!one.is_finished || is_asked_for) && has_same_name(one);
-    }
-
-    [[nodiscard]] bool may_be_this_call(const StoredTraining& one) const {
-        // A training that has another name and was followed by a further training is an earlier stage of the program,
-        // such as an earlier fold of a cross-validation. The program may skip that stage now.
-        if (!has_same_name(one) && one.record.history.has_successor) {
-            return false;
-        }
-        if (one.record.profile.traits.empty()) {
-            return one.record.description.call == request_.call_number_of_0_4;
-        }
-        return !are_traits_compared(one) || is_singled_out(profile_of(one), request_.call);
-    }
-
-    // Returns the checkpoint that this launch is told to start from and the earlier launch was not, or "" if there is
-    // none.
+    // Returns the checkpoint that this launch is told to start from and the earlier launch was not. A program that has
+    // loaded its checkpoint itself does not report the path, so a new argument that looks like one is taken for it.
     [[nodiscard]] std::string newly_named_checkpoint(const Description& earlier) const {
         if (!now_.checkpoint.empty()) {
             return now_.checkpoint == earlier.checkpoint ? "" : now_.checkpoint;
         }
-        if (request_.call.has_loaded_checkpoint && now_.named_by != NamedBy::kDirectory) {
-            for (std::size_t at = 1; at < now_.arguments.size(); ++at) {
-                const std::string& argument = now_.arguments[at];
-                if (std::ranges::count(earlier.arguments, argument) == 0 &&
-                    speaks_of_checkpoint(now_.arguments[at - 1] + argument) && request_.names_a_path(argument)) {
-                    return argument;
-                }
+        for (std::size_t at = 1; at < now_.arguments.size() && request_.call.has_loaded_checkpoint; ++at) {
+            const std::string& argument = now_.arguments[at];
+            if (std::ranges::count(earlier.arguments, argument) == 0 &&
+                speaks_of_checkpoint(now_.arguments[at - 1] + argument) && request_.names_a_path(argument)) {
+                return argument;
             }
         }
         return "";
     }
 
-    // Returns the reason why this launch must not continue the stored training automatically, or "" if it may do so.
-    [[nodiscard]] std::string difference(const StoredTraining& one) const {
-        if (std::string reason = difference_of_launches(one); !reason.empty() || !are_traits_compared(one)) {
-            return reason;
+    const ChoiceRequest& request_;
+    const Description now_;
+};
+
+class TrainingChooser {
+public:
+    TrainingChooser(const std::vector<StoredTraining>& stored, const ChoiceRequest& request) : request_(request) {
+        for (const StoredTraining& one : stored) {
+            trainings_.push_back(&one);
         }
-        const Profile profile = profile_of(one);
-        const bool is_edit_excused = is_requeued(one) && !file_difference(one.record.description, request_).empty();
-        if (profile.traits.empty() || is_edit_excused ||
-            is_recognised(profile, one.record.history.has_ended, request_.call)) {
-            return "";
-        }
-        return "the training now differs in its " + traits_text(differing_traits(profile, request_.call.profile));
+        std::ranges::stable_sort(trainings_, std::greater(), [this](const StoredTraining* one) {
+            return std::tuple(one->is_running, compare_.is_requeued(*one), compare_.is_own_task(*one),
+                              compare_.has_equal_arguments(*one), one->record.history.used_at);
+        });
     }
 
-    [[nodiscard]] std::string difference_of_launches(const StoredTraining& one) const {
-        const Description& earlier = one.record.description;
-        if (!has_same_name(one)) {
-            return earlier.identity.empty() ? "it had no identity"
-                                            : concat({"its identity was \"", earlier.identity.substr(0, 200), "\""});
+    TrainingChoice choose() {
+        const StoredTraining* const best = best_training();
+        // --resume=never and --resume=STEP act only once, so a requeued job does not start anew or go back again.
+        const bool is_of_this_job =
+            best != nullptr && (best->record.history.launch == request_.launch || compare_.is_requeued(*best));
+        if (request_.mode.kind == Mode::kStep && is_step_meant_for(best)) {
+            choose_step();
+        } else if ((request_.mode.kind != Mode::kNever || is_of_this_job) && !asks_for_seed(best)) {
+            follow_rule(best);
         }
-        const bool is_in_array = !now_.array_task.empty() || !is_own_task(one);
-        const bool needs_arguments = now_.named_by == NamedBy::kCommand || !is_own_task(one) ||
-                                     (now_.named_by == NamedBy::kDirectory && is_in_array);
-        if (needs_arguments && !has_same_arguments(one)) {
-            const std::string files = now_.named_by == NamedBy::kCommand ? file_difference(earlier, request_) : "";
-            return concat({files, files.empty() ? "" : "; ", argument_difference(earlier.arguments, now_.arguments)});
+        if (choice_.kind == Kind::kNew) {
+            relate_to_stored();
         }
-        if (!has_same_model(one)) {
-            return "its model had other parameters";
+        if (choice_.kind == Kind::kNew || choice_.kind == Kind::kContinue) {
+            name_what_is_passed_over();
         }
-        if (is_requeued(one)) {
-            return "";
-        }
-        if (const std::string checkpoint = newly_named_checkpoint(earlier); !checkpoint.empty()) {
-            return "this launch names the checkpoint " + checkpoint;
-        }
-        return now_.named_by == NamedBy::kCommand ? file_difference(earlier, request_) : "";
+        return std::move(choice_);
     }
 
-    [[nodiscard]] Trainings candidates_where(const std::function<bool(const StoredTraining&)>& is_wanted) const {
-        Trainings found = candidates_;
-        std::erase_if(found, [&is_wanted](const StoredTraining* one) { return !is_wanted(*one); });
-        return found;
+private:
+    template <class Test>
+    [[nodiscard]] const StoredTraining* first_that(const Test& test) const {
+        const auto found = std::ranges::find_if(trainings_, [&test](const StoredTraining* one) { return test(*one); });
+        return found != trainings_.end() ? *found : nullptr;
+    }
+    [[nodiscard]] bool has_same_name(const StoredTraining& one) const {
+        return compare_.difference_of_names(one).empty();
     }
 
-    // Whether several stored trainings match this call equally well. They may then differ in something that ddlaunch
-    // cannot see, so none of them can be chosen safely.
-    [[nodiscard]] bool is_ambiguous() const {
-        const StoredTraining& best = *matches_.front();
-        if (is_requeued(best) || best.record.history.launch == request_.launch) {
+    // Whether --resume or a requeue lets this call continue a training although something differs. If the launch is
+    // unchanged, other settings in a loop are those of another trial, and a requeue accepts no other inputs at all.
+    [[nodiscard]] bool is_accepted(const StoredTraining& one) const {
+        const bool is_asked = request_.mode.is_explicit() && compare_.difference_of_names(one, false).empty();
+        if ((!is_asked && !(compare_.is_requeued(one) && has_same_name(one))) || !compare_.has_same_model(one)) {
             return false;
         }
-        Trainings equals = matches_;
-        std::erase_if(equals, [this, &best](const StoredTraining* one) {
-            return is_own_task(*one) != is_own_task(best) || has_same_arguments(*one) != has_same_arguments(best);
-        });
-        return equals.size() > 1 && std::ranges::any_of(equals, [&best](const StoredTraining* one) {
-                   return one->record.history.has_twin ||
-                          one->record.description.array_task != best.record.description.array_task;
-               });
+        if (one.is_finished) {
+            return is_asked && has_same_name(one) && !compare_.is_other_run_of_sweep(one);
+        }
+        const bool has_changed = !compare_.has_same_arguments(one) || !compare_.difference_of_launches(one).empty();
+        const bool is_other_trial = !request_.call.has_identity && request_.call.site == CallSite::kInLoop &&
+                                    (compare_.differing_inputs(one) & ~trait_set(Trait::kData)) != 0;
+        const bool accepts = has_changed || (is_asked && !is_other_trial && compare_.is_own_task(one));
+        return !one.is_running && (has_state(one) || has_same_name(one)) &&
+               compare_.doubt(one, accepts ? Occasion::kAcceptedChange : Occasion::kNewLaunch).empty();
     }
 
-    // ---- choosing
-
-    // Returns the --resume mode that applies to this call. --resume=never and --resume=STEP act only once, so a
-    // requeued job does not start anew or go back a second time. If a program runs several trainings, --resume=STEP
-    // applies only to the training that was interrupted.
-    [[nodiscard]] ResumeMode::Kind effective_mode() const {
-        const StoredTraining* const match = matches_.empty() ? nullptr : matches_.front();
-        if (match != nullptr && match->record.history.launch == request_.launch) {
-            return ResumeMode::Kind::kAuto;
+    // Returns the training that this call stands for, which may have finished, or null if there is none.
+    [[nodiscard]] const StoredTraining* best_training() const {
+        const StoredTraining* const equal = first_that([this](auto& one) { return compare_.difference(one).empty(); });
+        const StoredTraining* accepted =
+            first_that([this](auto& one) { return has_same_name(one) && is_accepted(one); });
+        if (accepted == nullptr || (!has_state(*accepted) && !accepted->is_finished)) {
+            const auto* const other = first_that([this](auto& one) { return has_state(one) && is_accepted(one); });
+            accepted = other != nullptr ? other : accepted;
         }
-        if (request_.mode.kind == ResumeMode::Kind::kNever && match != nullptr && is_requeued(*match)) {
-            return ResumeMode::Kind::kAuto;
+        if (equal == nullptr || accepted == nullptr) {
+            return equal != nullptr ? equal : accepted;
         }
-        if (request_.mode.kind != ResumeMode::Kind::kStep) {
-            return request_.mode.kind;
-        }
-        if (match == nullptr) {
-            return step_mode_after_edit();
-        }
-        const TrainingHistory& history = match->record.history;
-        const bool has_gone_back = history.abandoned_run > 0 && history.went_back_to == request_.mode.step;
-        const bool is_done = (has_gone_back && is_requeued(*match)) || history.has_successor;
-        return is_done ? ResumeMode::Kind::kAuto : ResumeMode::Kind::kStep;
+        const bool is_false_start = !has_state(*equal) && !equal->is_finished && !equal->is_running;
+        const bool is_own_job = compare_.is_requeued(*accepted) && !compare_.is_requeued(*equal);
+        return has_state(*accepted) && (is_false_start || is_own_job) ? accepted : equal;
     }
 
-    [[nodiscard]] ResumeMode::Kind step_mode_after_edit() const {
-        const Trainings own =
-            candidates_where([this](const StoredTraining& one) { return may_be_latest(one) && !one.is_finished; });
-        if (own.empty()) {
-            return request_.is_first_of_launch ? ResumeMode::Kind::kStep : ResumeMode::Kind::kAuto;
+    // An unseeded script builds its data from random numbers, so it can be compared only once it has the same seed.
+    bool asks_for_seed(const StoredTraining* best) {
+        const StoredTraining* const one =
+            best != nullptr && !best->is_finished ? best : first_that([this](auto& other) {
+                return has_same_name(other) && (compare_.difference_of_launches(other).empty() || is_accepted(other));
+            });
+        const Origin& own = request_.origin;
+        if (one == nullptr || !request_.may_restart_for_seed || one->is_finished || one->record.origin.seed == 0 ||
+            one->record.origin.seed == own.seed) {
+            return false;
         }
-        if (own.front()->record.history.has_successor) {
-            return ResumeMode::Kind::kLatest;
+        const bool has_other_start =
+            one->record.origin.fresh_state != own.fresh_state && one->record.profile.distinctions.empty() &&
+            one->record.profile.world_size == request_.call.profile.world_size && !request_.call.has_loaded_checkpoint;
+        if (own.has_drawn || has_other_start || compare_.differing_inputs(*one) != 0) {
+            choice_ = {.kind = Kind::kNeedsSeed, .subject = one};
         }
-        const bool is_meant = request_.is_first_of_launch || own.front()->steps.contains(request_.mode.step);
-        return is_meant ? ResumeMode::Kind::kStep : ResumeMode::Kind::kAuto;
+        return choice_.kind == Kind::kNeedsSeed;
     }
 
-    // Returns an unfinished training that this job ran before it was requeued, if it is unclear whether this call is
-    // the same training, for example because the run's name has changed. Returns null if there is no such doubt.
-    [[nodiscard]] const StoredTraining* doubt_after_requeue() const {
-        const bool is_exact = !matches_.empty() && has_equal_arguments(*matches_.front());
-        if (is_exact || now_.named_by != NamedBy::kCommand) {
-            return nullptr;
-        }
-        const Trainings similar = candidates_where([this](const StoredTraining& one) {
-            return is_of_earlier_attempt(one) && has_same_name(one) && has_same_model(one) && !one.is_running &&
-                   differ_only_in_labels(one.record.description, now_);
-        });
-        if (similar.empty() || similar.front()->steps.empty() || similar.front()->record.history.has_ended) {
-            return nullptr;
-        }
-        const TrainingRecord& best = similar.front()->record;
-        const bool has_rival = std::ranges::any_of(matches_, [&best](const StoredTraining* one) {
-            return one->record.history.launch != best.history.launch &&
-                   one->record.description.requeues == best.description.requeues;
-        });
-        const bool would_lose_all = !has_same_arguments(*similar.front()) && !request_.call.has_loaded_checkpoint;
-        return has_rival || would_lose_all ? similar.front() : nullptr;
-    }
-
-    void follow_finished_matches() {
-        for (const StoredTraining* match : matches_) {
-            if (!match->is_finished || !is_own_task(*match)) {
-                continue;
-            }
-            choice_.predecessor = choice_.predecessor != 0 ? choice_.predecessor : match->record.history.key;
-            // Keep the record of a finished training that still has a preserved snapshot, since the snapshot needs it.
-            if (match->steps.empty()) {
-                choice_.superseded.push_back(match->record.history.key);
-            }
-        }
-    }
-
-    // Lets a new training note the traits in which it differs from stored trainings of the same command. For example, a
-    // new trial of a hyperparameter search has earlier trials as siblings, even if it is the first training of this
-    // launch.
-    void inherit_distinctions() {
-        for (const StoredTraining& one : stored_) {
-            const bool may_be_sibling =
-                !one.record.profile.distinctions.empty() ||
-                (one.record.history.has_ended && request_.mode.kind != ResumeMode::Kind::kNever);
-            if (are_traits_compared(one) && may_be_sibling && has_same_arguments(one)) {
-                const TraitSet distinction = differing_traits(profile_of(one), request_.call.profile);
-                if ((distinction & kInputTraits) != 0 && difference_of_launches(one).empty()) {
-                    add_distinction(choice_.profile, distinction);
-                }
-            }
-        }
-    }
-
-    void choose_unasked() {
-        if (const StoredTraining* const doubt = doubt_after_requeue()) {
-            refuse({"this requeued job has a snapshot of step ", std::to_string(furthest_step(doubt)), " in ",
-                    request_.directory, " that may be of another training: ",
-                    argument_difference(doubt->record.description.arguments, now_.arguments),
-                    "; keep the arguments the same, or choose with --resume=latest or --resume=never"});
+    void follow_rule(const StoredTraining* best) {
+        if (best != nullptr && best->is_finished) {
+            follow_finished(*best);
             return;
         }
-        if (matches_.empty()) {
+        if (request_.may_refuse && (best == nullptr || (!has_state(*best) && !best->is_running))) {
+            refuse_to_pass_over();
+        }
+        if (best == nullptr || choice_.kind == Kind::kRefused || (best->is_running && !request_.may_refuse)) {
             return;
         }
-        const StoredTraining& best = *matches_.front();
-        if (best.is_running) {
-            choice_.has_twin = true;
-            has_explained_ = true;
-            say(is_own_task(best) ? LogLevel::kWarning : LogLevel::kInfo,
-                {is_own_task(best) ? "another job" : task_name(best.record.description),
-                 " is running this training in ", request_.directory, ", so this job starts one of its own"});
-        } else if (is_ambiguous()) {
-            choice_.has_twin = true;
-            reason_ = "several trainings have this command, and ddlaunch cannot tell which one to continue";
-        } else if (best.is_finished) {
-            say(LogLevel::kWarning,
-                {"starting again from the beginning: the training in ", request_.directory, " had finished"},
-                "to end the job at once in this case, pass --resume=latest");
+        const TrainingRecord& record = best->record;
+        if (record.profile.was_left && !record.history.has_successor && request_.may_refuse && !best->is_running &&
+            !request_.mode.is_explicit() && !compare_.is_requeued(*best)) {
+            refuse(*best, "the program has stopped it itself, and may or may not be done with it");
         } else {
-            continue_with(best);
+            continue_with(*best);
         }
     }
 
-    // Whether --resume=latest may continue the stored training although the command or the program's files have
-    // changed. If nothing has changed and the training still does not match, its traits differ, so it is another of the
-    // program's trainings and must not be continued.
-    [[nodiscard]] bool may_be_latest(const StoredTraining& one) const {
-        const bool is_of_this_command = has_same_arguments(one) && (one.is_finished || !one.steps.empty());
-        const bool has_state = is_own_task(one) && !one.is_finished && !one.is_running && !one.steps.empty();
-        return has_same_name(one) && has_same_model(one) && (is_of_this_command || has_state) &&
-               (one.is_finished || newly_named_checkpoint(one.record.description).empty()) &&
-               !difference_of_launches(one).empty();
+    void follow_finished(const StoredTraining& one) {
+        const std::string finished = concat({"the training in ", request_.directory, " has finished"});
+        if (request_.mode.kind != Mode::kLatest) {
+            say(LogLevel::kWarning, {.what = concat({"starting again from the beginning: the training in ",
+                                                     request_.directory, " had finished"}),
+                                     .remedy = "to end the job at once in this case, pass --resume=latest"});
+        } else if (request_.has_program_begun || !request_.may_refuse) {
+            return;
+        } else if (const std::string difference = compare_.difference(one); !difference.empty()) {
+            choice_ = {.kind = Kind::kRefused, .subject = &one};
+            say(LogLevel::kError, {.what = "--resume=latest: " + finished + ", but " + difference,
+                                   .remedy = "pass --resume=never to start a new training"});
+        } else {
+            choice_ = {.kind = Kind::kFinished, .subject = &one};
+            say(LogLevel::kInfo, {finished + ", so the job ends here (--resume=latest)"});
+        }
     }
 
-    void choose_latest() {
-        Trainings allowed = matches_;
-        std::ranges::copy(candidates_where([this](const StoredTraining& one) { return may_be_latest(one); }),
-                          std::back_inserter(allowed));
-        const auto is_false_start = [this](const StoredTraining* one) {
-            const wire::LaunchId launch = one->record.history.launch;
-            const bool is_of_earlier_job = launch != 0 && launch != request_.launch && !is_requeued(*one);
-            return is_of_earlier_job && one->steps.empty() && !one->is_finished && !one->is_running;
-        };
-        if (const auto next = std::ranges::find_if_not(allowed, is_false_start);
-            next != allowed.end() && !(*next)->is_finished) {
-            allowed.erase(allowed.begin(), next);
+    // Only the latest training of this name can object to a new one. The user has already passed over those before it.
+    void refuse_to_pass_over() {
+        const StoredTraining* const one = first_that([this](auto& other) {
+            return has_same_name(other) && !other.is_running && !compare_.is_other_run_of_sweep(other);
+        });
+        if (one == nullptr) {
+            refuse_renamed_requeue();
         }
-        if (allowed.empty()) {
+        if (one == nullptr || !has_state(*one) || request_.mode.is_explicit() ||
+            one->record.history.used_at < request_.latest_use) {
             return;
         }
-        const StoredTraining& best = *allowed.front();
-        if (!is_own_task(best) && (best.is_running || (!matches_.empty() && is_ambiguous()))) {
-            // The tasks of this job array run side by side, so this task must not take over another task's training.
-            choose_unasked();
-        } else if (!best.is_finished) {
-            continue_with(best);
-        } else if (!request_.has_program_begun) {
-            choice_.kind = TrainingChoice::Kind::kFinished;
-            say(LogLevel::kInfo,
-                {"the training in ", request_.directory, " has finished, so the job ends here (--resume=latest)"});
+        if (const std::string difference = compare_.difference_of_launches(*one); !difference.empty()) {
+            const bool is_debugging = one->was_aborted && one->record.history.minutes < kFirstMinutes &&
+                                      !compare_.difference_of_files(*one).empty();
+            if (!is_debugging && !(compare_.is_requeued(*one) && compare_.has_same_model(*one))) {
+                refuse(*one, difference);
+            }
+            return;
         }
+        // A call that may be another of the program's trainings trains from its start instead.
+        const bool is_over = one->record.history.has_ended || compare_.profile_of(*one).was_left;
+        const bool is_named = request_.call.has_identity && one->record.profile.distinctions.empty();
+        const bool may_be_other =
+            !is_named && (is_over || (compare_.is_requeued(*one) && request_.call.site == CallSite::kInLoop));
+        const auto has_same_inputs = [this](const StoredTraining& other) {
+            return has_same_name(other) && compare_.differing_inputs(other) == 0 &&
+                   !other.record.profile.distinctions.empty();
+        };
+        if (!may_be_other && first_that(has_same_inputs) == nullptr && !compare_.doubt(*one).empty()) {
+            refuse(*one, compare_.doubt(*one));
+        }
+    }
+
+    // A batch script may make up a name for each run. Its job would otherwise start anew after every requeue.
+    void refuse_renamed_requeue() {
+        const Description now = recorded_description(request_.description);
+        const StoredTraining* const one = first_that([this, &now](const StoredTraining& other) {
+            const Description& earlier = other.record.description;
+            return is_later_attempt(earlier, now) && compare_.difference_of_names(other, false).empty() &&
+                   differ_only_in_labels(earlier, now) && !other.is_running;
+        });
+        if (one != nullptr && has_state(*one) && !one->record.history.has_ended && !request_.mode.is_explicit() &&
+            !request_.call.has_loaded_checkpoint && !has_same_name(*one)) {
+            refuse(*one, "this job was requeued, but " + compare_.difference_of_names(*one));
+        }
+    }
+
+    // If a program runs several trainings, --resume=STEP is meant only for the training that was interrupted.
+    [[nodiscard]] bool is_step_meant_for(const StoredTraining* best) const {
+        if (best == nullptr) {
+            return request_.is_first_of_launch;
+        }
+        const TrainingHistory& history = best->record.history;
+        const bool has_gone_back = history.abandoned_run > 0 && history.went_back_to == request_.mode.step;
+        return history.launch != request_.launch && !history.has_successor &&
+               !(has_gone_back && compare_.is_requeued(*best));
     }
 
     void choose_step() {
-        const std::uint64_t step = request_.mode.step;
-        const auto has_step = [step](const StoredTraining* one) {
-            return one->steps.contains(step);
+        const std::string step = std::to_string(request_.mode.step);
+        const auto has_step = [this](const StoredTraining& one) {
+            return one.steps.contains(request_.mode.step);
         };
-        Trainings allowed = matches_;  // Trainings that match this launch are searched for the step first.
-        std::ranges::copy(candidates_where([this](const StoredTraining& one) { return fits_this_job(one); }),
-                          std::back_inserter(allowed));
-        if (const auto found = std::ranges::find_if(allowed, has_step); found != allowed.end()) {
-            choice_.goes_back = true;
-            const Trainings holders =
-                candidates_where([&has_step](const StoredTraining& one) { return has_step(&one); });
-            const bool is_only_match =
-                found < allowed.begin() + std::ssize(matches_) && std::ranges::count_if(matches_, has_step) == 1;
-            if (holders.size() > 1 && !is_only_match) {
-                say(LogLevel::kWarning, {"several trainings have step ", std::to_string(step), "; this launch takes ",
-                                         wire::training_name((*found)->record.history.key),
-                                         ", and would take the next one if that were discarded"});
+        const auto fits = [this, &has_step](const StoredTraining& one) {
+            const bool is_earlier_stage = one.record.history.has_successor && !has_same_name(one);
+            return has_step(one) && compare_.has_same_model(one) && !is_earlier_stage &&
+                   (compare_.is_own_task(one) || request_.description.array_task.empty()) &&
+                   is_told_from_siblings(compare_.profile_of(one), request_.call);
+        };
+        const auto* const equal = first_that([&](auto& one) { return fits(one) && compare_.difference(one).empty(); });
+        const StoredTraining* const found = equal != nullptr ? equal : first_that(fits);
+        if (found == nullptr) {
+            choice_.kind = Kind::kRefused;
+            say(LogLevel::kError,
+                {concat({"--resume=", step, ": ", request_.directory,
+                         first_that(has_step) != nullptr
+                             ? " has that step only of another model, training or array task"
+                             : " has no snapshot of that step",
+                         request_.is_first_of_launch ? "" : " (the step must be one of the interrupted training)",
+                         "; `ddlaunch snapshots list ", command_text({request_.directory}), "` shows the choices"})});
+        } else if (!asks_for_seed(found)) {
+            if (equal == nullptr && first_that([&](auto& one) { return fits(one) && &one != found; }) != nullptr) {
+                say(LogLevel::kWarning, {concat({"several trainings have step ", step, "; this launch takes ",
+                                                 wire::training_name(found->record.history.key),
+                                                 ", and would take the next one if that were discarded"})});
             }
-            continue_with(**found);
-            return;
+            choice_.goes_back = true;
+            continue_with(*found);
         }
-        const bool is_foreign =
-            std::ranges::any_of(candidates_, has_step) || std::ranges::any_of(of_other_calls_, has_step);
-        refuse({"--resume=", std::to_string(step), ": ", request_.directory,
-                is_foreign ? " has that step only of another model, training or array task"
-                           : " has no snapshot of that step",
-                request_.is_first_of_launch ? "" : " (the step must be one of the interrupted training)",
-                "; `ddlaunch snapshots list ", command_text({request_.directory}), "` shows the choices"});
     }
 
     void continue_with(const StoredTraining& one) {
-        const Description& earlier = one.record.description;
         if (one.is_running) {
-            refuse({"another job is running the training in ", request_.directory,
-                    "; stop it first, or pass --resume=never to start one beside it"});
+            refuse(one, "another job is running it",
+                   "pass --resume=never to start a second training beside it, or stop that job and pass "
+                   "--resume=latest");
             return;
         }
-        choice_.kind = TrainingChoice::Kind::kContinue;
-        choice_.continued = &one;
-        choice_.profile = profile_of(one);
+        choice_.kind = Kind::kContinue;
+        choice_.subject = &one;
+        choice_.profile = compare_.profile_of(one);
         if (one.is_finished) {
             choice_.superseded.push_back(one.record.history.key);
         }
+        const Description& earlier = one.record.description;
         if (one.steps.empty()) {
             return;
         }
-        if (!is_own_task(one)) {
+        if (const std::string difference = compare_.difference(one); !difference.empty()) {
+            say(LogLevel::kWarning, {concat({"continuing the training ",
+                                             request_.mode.is_explicit() ? "as --resume asks" : "of this requeued job",
+                                             ", although ", difference})});
+        } else if (!compare_.is_own_task(one)) {
+            say(LogLevel::kInfo, {"continuing the training of another array task (--resume=latest)"});
+        } else if (!compare_.has_same_arguments(one)) {
             say(LogLevel::kInfo,
-                {task_name(now_), " continues the training of ", task_name(earlier), ", which has ended"});
-        }
-        if (const std::string reason = difference(one); !reason.empty()) {
-            say(LogLevel::kWarning, {"continuing the training as --resume asks, although ", reason});
-        } else if (!has_same_arguments(one)) {
-            const bool has_identity = now_.named_by == NamedBy::kIdentity;
-            say(has_identity ? LogLevel::kInfo : LogLevel::kWarning,
-                {"continuing the training ", has_identity ? "with this identity" : "in this directory", ", although ",
-                 argument_difference(earlier.arguments, now_.arguments)},
-                kStartAnewRemedy);
-        } else if (!changes_since(one).empty()) {
-            say(LogLevel::kWarning, {"continuing the training although ", change_text(changes_since(one))});
+                {.what = "continuing the training with this identity, although " +
+                         argument_difference(earlier.arguments, recorded_description(request_.description).arguments),
+                 .remedy = "to start a new training instead, pass --resume=never"});
         }
     }
 
-    // ---- lines
-
-    // Tells the user about the most advanced snapshot in the directory that this launch does not use. Snapshots of the
-    // program's other trainings are not mentioned. If the launch continues a training, those of other array tasks are
-    // not mentioned either.
-    void name_what_is_passed_over() {
-        const StoredTraining* const continued = choice_.continued;
-        Trainings passed = candidates_where([this, continued](const StoredTraining& one) {
-            const wire::LaunchId launch = one.record.history.launch;
-            const bool is_sibling =
-                launch == request_.launch ||
-                (continued != nullptr && launch == continued->record.history.launch && !has_same_name(one));
-            return !is_sibling && &one != continued && !one.is_finished &&
-                   furthest_step(&one) > furthest_step(continued) && (is_own_task(one) || continued == nullptr);
-        });
-        if (passed.empty() && continued == nullptr && !request_.call.follows_steps) {
-            std::ranges::copy_if(of_other_calls_, std::back_inserter(passed), [](const StoredTraining* one) {
-                return !one->steps.empty() && !one->record.history.has_ended;
-            });
+    // Lets a new training replace the finished ones of the same launch command, and note how it differs from the
+    // unfinished ones. A new trial of a search has earlier trials as siblings, even as the first training of a launch.
+    void relate_to_stored() {
+        for (const StoredTraining* one : trainings_) {
+            if (!has_same_name(*one) || !compare_.is_own_task(*one) || !compare_.difference_of_launches(*one).empty()) {
+                continue;
+            }
+            const Profile profile = compare_.profile_of(*one);
+            const TrainingHistory& history = one->record.history;
+            if (one->is_finished) {
+                choice_.predecessor = choice_.predecessor != 0 ? choice_.predecessor : history.key;
+            }
+            // A finished training that still has a preserved snapshot keeps its record, since the snapshot needs it.
+            if (one->is_finished && one->steps.empty()) {
+                choice_.superseded.push_back(history.key);
+            }
+            const bool may_be_sibling =
+                !profile.distinctions.empty() || (history.has_ended && request_.mode.kind != Mode::kNever);
+            if (!one->is_finished && may_be_sibling && is_sibling_of_earlier(profile, request_.call.profile)) {
+                add_distinction(choice_.profile, differing_traits(profile, request_.call.profile));
+            }
         }
-        if (passed.empty() || has_explained_) {
+    }
+
+    // Tells the user about a further snapshot that this call does not use, and prefers one of its own name. Once a
+    // call has found its own training, only other starts of that training are worth a word.
+    void name_what_is_passed_over() {
+        const StoredTraining* const own = choice_.subject;
+        const auto is_passed = [this, own](const StoredTraining& one) {
+            const TrainingHistory& history = one.record.history;
+            const bool has_same_identity =
+                one.record.description.identity == recorded_identity(request_.description.identity);
+            const bool is_related =
+                own == nullptr ? has_same_identity || !history.has_successor : compare_.difference(one).empty();
+            return is_related && !one.is_finished && history.launch != request_.launch &&
+                   one.furthest_step() > (own != nullptr ? own->furthest_step() : 0);
+        };
+        const StoredTraining* one = first_that([&](auto& other) { return is_passed(other) && has_same_name(other); });
+        one = one != nullptr || request_.call.follows_steps ? one : first_that(is_passed);
+        if (one == nullptr) {
             return;
         }
-        const StoredTraining& one = **std::ranges::max_element(passed, {}, [this](const StoredTraining* other) {
-            return std::tuple(is_own_task(*other), has_same_arguments(*other), furthest_step(other));
-        });
-        const std::string step = std::to_string(furthest_step(&one));
-        const bool can_load = may_be_this_call(one) && fits_this_job(one);
-        say(is_own_task(one) ? LogLevel::kWarning : LogLevel::kInfo,
-            {continued == nullptr ? "starting a new training, and " : "", "not using the snapshot of step ", step,
-             " in ", request_.directory, ": ", reason_for_passing(one)},
-            concat({can_load ? concat({"to continue from it, pass --resume=", step, "; "}) : "",
-                    "to delete it, run `ddlaunch snapshots discard ", command_text({request_.directory}), " ",
-                    wire::training_name(one.record.history.key), "`"}));
+        std::string why = compare_.difference(*one);
+        if (why.empty()) {
+            why = one->is_running ? "another job is running that training" : "the training has been started anew";
+        }
+        const std::string step = std::to_string(one->furthest_step());
+        const bool can_load = compare_.has_same_model(*one) && compare_.is_own_task(*one) && !one->is_running &&
+                              is_told_from_siblings(compare_.profile_of(*one), request_.call);
+        say(compare_.is_own_task(*one) ? LogLevel::kWarning : LogLevel::kInfo,
+            {.what = concat({own == nullptr ? "starting a new training, and " : "", "not using the snapshot of step ",
+                             step, " in ", request_.directory, ": ", why}),
+             .remedy = concat({can_load ? concat({"to continue from it, pass --resume=", step, "; "}) : "",
+                               "to delete it, run `ddlaunch snapshots discard ", command_text({request_.directory}),
+                               " ", wire::training_name(one->record.history.key), "`"})});
     }
 
-    [[nodiscard]] std::string reason_for_passing(const StoredTraining& one) const {
-        if (!may_be_this_call(one)) {
-            return "it may belong to another of this program's trainings";
-        }
-        if (std::string reason = difference(one); !reason.empty()) {
-            return reason;
-        }
-        if (request_.mode.kind == ResumeMode::Kind::kNever) {
-            return "--resume=never asks for that";
-        }
-        if (!changes_since(one).empty()) {
-            return change_text(changes_since(one)) +
-                   (has_same_fresh_state(one) ? ", and ddlaunch cannot test whether that matters"
-                                              : ", and the training now starts from other weights, settings or data");
-        }
-        return reason_.empty() ? "a later launch has started this training anew" : reason_;
+    void refuse(const StoredTraining& one, const std::string& why, const char* remedy = kChoiceRemedy) {
+        const std::string step = one.steps.empty() ? "" : " at step " + std::to_string(one.furthest_step());
+        choice_ = {.kind = Kind::kRefused, .subject = &one};
+        say(LogLevel::kError, {.what = concat({request_.directory, " has an unfinished training", step, ", but ", why}),
+                               .remedy = remedy});
+    }
+    void say(LogLevel level, UserMessage message) {
+        choice_.lines.push_back({level, std::move(message)});
     }
 
-    void say(LogLevel level, std::initializer_list<std::string_view> parts, std::string remedy = "") {
-        choice_.lines.push_back({level, {.what = concat(parts), .remedy = std::move(remedy)}});
-    }
-
-    void refuse(std::initializer_list<std::string_view> parts) {
-        choice_ = {.kind = TrainingChoice::Kind::kRefused};
-        say(LogLevel::kError, parts);
-    }
-
-    const std::vector<StoredTraining>& stored_;
     const ChoiceRequest& request_;
-    const Description now_;
-    // The stored trainings that could be this call's training, with the most likely one first.
-    Trainings candidates_;
-    Trainings of_other_calls_;
-    // The candidates that this launch may continue without an explicit --resume.
-    Trainings matches_;
+    const Comparison compare_{request_};
+    // The stored trainings. Those that run, and those of this job and this command come first, and among them the
+    // latest.
+    std::vector<const StoredTraining*> trainings_;
     TrainingChoice choice_;
-    // Tells the user why a matching training is not continued.
-    std::string reason_;
-    // Whether a message has already told the user why a new training starts.
-    bool has_explained_ = false;
 };
 
 }  // namespace
@@ -631,13 +534,10 @@ TrainingChoice choose_training(const std::vector<StoredTraining>& stored, const 
     return TrainingChooser(stored, request).choose();
 }
 
-bool has_requeued_training(const std::vector<StoredTraining>& stored, const ChoiceRequest& request) {
-    return TrainingChooser(stored, request).has_requeued_match();
-}
-
-bool is_output_of(const Description& earlier, const SourceFile& file) {
-    return file.module.empty() && std::ranges::count(earlier.files, file.path, &SourceFile::path) == 0 &&
-           std::ranges::count(earlier.outputs, output_pattern(file.path)) > 0;
+bool is_requeue_of(const Description& earlier, const Description& now) {
+    return is_later_attempt(earlier, now) &&
+           (differ_only_in_time_or_job(earlier, now) ||
+            are_same_arguments(earlier.arguments, without_resume_switch(now.arguments)));
 }
 
 }  // namespace ddl::state

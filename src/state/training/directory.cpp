@@ -29,6 +29,9 @@ void add_training_file(TrainingsByKey& trainings, const std::string& name) {
         const std::string_view suffix = std::string_view(name).substr(wire::training_name(*key).size());
         if (suffix.starts_with(wire::kOwnerSuffix)) {
             trainings[*key].owners.push_back(name);
+        } else if (suffix == wire::kAbortedSuffix) {
+            trainings[*key].was_aborted = true;
+            trainings[*key].others.push_back(name);
         } else if (suffix == wire::kRecordSuffix || suffix == wire::kFinishedSuffix) {
             TrainingFiles& files = trainings[*key];
             // If both a .record and a .finished file exist, the training has been started again, so the .record file

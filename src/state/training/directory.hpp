@@ -21,6 +21,7 @@ struct TrainingFiles {
     // 0.3.0.
     std::string record{};
     bool is_finished = false;
+    bool was_aborted = false;
     std::vector<std::string> owners{};
     std::vector<wire::PartName> parts{};
     // The names of partly written snapshot files, and of the small auxiliary files that belong to snapshots.

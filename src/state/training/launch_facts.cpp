@@ -1,5 +1,6 @@
 #include "state/training/launch_facts.hpp"
 
+#include <dlfcn.h>
 #include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -144,54 +145,67 @@ std::vector<SourceFile> source_files(const ProgramFacts& program, const std::vec
     return files;
 }
 
-}  // namespace
+// Returns the names of the environment variables that the executable has read. The preloaded shim library records them
+// (src/modules/shim_variables.cpp), so the set is empty without the shim.
+std::set<std::string> variables_read_by_executable() {
+    const auto name_at = reinterpret_cast<const char* (*)(std::size_t)>(::dlsym(RTLD_DEFAULT, "ddl_shim_variable"));
+    std::set<std::string> names;
+    for (std::size_t index = 0; name_at != nullptr && name_at(index) != nullptr; ++index) {
+        names.insert(name_at(index));
+    }
+    return names;
+}
+
+// Returns whether this process has `path` open for writing. The permission bits of a link in /proc/self/fd show the
+// mode in which the file was opened.
+bool is_open_for_writing(const std::filesystem::path& path) {
+    std::error_code error;
+    for (std::filesystem::directory_iterator link("/proc/self/fd", error), end; link != end; link.increment(error)) {
+        const bool writes = (link->symlink_status(error).permissions() & std::filesystem::perms::owner_write) !=
+                            std::filesystem::perms::none;
+        if (writes && std::filesystem::equivalent(link->path(), path, error)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool names_a_path(const std::string& argument) {
+    return ::access(path_in_argument(argument).c_str(), F_OK) == 0;
+}
+
+std::string name_of_host() {
+    std::array<char, 256> host{};
+    ::gethostname(host.data(), host.size() - 1);
+    return host.data();
+}
+
+// A C or C++ program does not report its command, its file and its variables, as Python's package does.
+void add_native_facts(ProgramFacts& program) {
+    program.arguments = arguments_of_process();
+    program.outputs = outputs_named_by_arguments();
+    program.variables = variables_read_by_executable();
+    std::error_code error;
+    if (const std::filesystem::path file = std::filesystem::read_symlink("/proc/self/exe", error); !error) {
+        program.files.push_back({file.string(), "program"});
+    }
+}
 
 Description describe_launch(const ProgramFacts& program, const std::string& identity) {
-    std::vector<std::string> arguments = program.arguments.empty() ? arguments_of_process() : program.arguments;
+    std::vector<std::string> arguments = program.arguments;
     if (!arguments.empty() && ::access(arguments.front().c_str(), F_OK) == 0) {
         arguments.front() = path_in_record(arguments.front());
     }
-    Description description{.identity = identity,
+    Description description{.named_by = identity.empty() ? NamedBy::kCommand : NamedBy::kIdentity,
+                            .identity = identity,
                             .model = program.model,
                             .checkpoint = program.checkpoint,
                             .arguments = comparable_arguments(
-                                arguments, {worker::text_of("WORLD_SIZE"), worker::text_of("GROUP_WORLD_SIZE")})};
-    if (!identity.empty()) {
-        description.named_by = NamedBy::kIdentity;
-    } else if (program.is_named_by_command) {
-        description.named_by = NamedBy::kCommand;
-        description.files = source_files(program, arguments);
-    }
+                                arguments, {worker::text_of("WORLD_SIZE"), worker::text_of("GROUP_WORLD_SIZE")}),
+                            .files = identity.empty() ? source_files(program, arguments) : std::vector<SourceFile>(),
+                            .host = name_of_host()};
     add_scheduler_facts(description);
     return description;
-}
-
-Profile profile_of_call(const ProgramFacts& program, const Description& description, const std::string& directory,
-                        int world_size) {
-    std::map<Trait, std::string> texts = program.traits;
-    texts[Trait::kShapes] += program.model;
-    texts[Trait::kArguments] = without_timestamps(command_text(without_resume_switch(description.arguments)));
-    texts.try_emplace(Trait::kDirectory, directory);
-    texts[Trait::kDirectory] = without_timestamps(texts[Trait::kDirectory]);
-    Profile profile{std::vector<std::uint64_t>(kTraitCount), static_cast<std::uint64_t>(world_size)};
-    for (const auto& [trait, text] : texts) {
-        profile.traits[static_cast<std::size_t>(trait)] = checksum_of(text);
-    }
-    return profile;
-}
-
-Origin origin_of_call(const ProgramFacts& program) {
-    std::string state = program.fresh_state;
-    for (const auto& [trait, text] : program.traits) {
-        state += trait == Trait::kDirectory ? "" : text;
-    }
-    Origin origin{.fresh_state = checksum_of(state)};
-    for (const std::string& name : program.variables) {
-        if (may_be_setting(name)) {
-            origin.variables.push_back({name, digest_of_variable(name)});
-        }
-    }
-    return origin;
 }
 
 // Programs may remove or change an environment variable after reading it, so this prefers the value that the variable
@@ -209,8 +223,71 @@ std::uint64_t digest_of_variable(const std::string& name) {
     }
     const std::lock_guard guard(mutex);
     std::uint64_t& known = digests[concat({name, "=", value})];
-    known = known != 0 ? known : digest_of_value(name, value);
+    known = known != 0 ? known : digest_of_value(name, value, name_of_host());
     return known;
+}
+
+Origin origin_of_call(const ProgramFacts& program) {
+    std::string state = program.fresh_state;
+    for (const auto& [trait, text] : program.traits) {
+        state += trait == Trait::kDirectory || trait >= Trait::kSeed ? "" : text;
+    }
+    Origin origin{.fresh_state = checksum_of(state), .seed = program.seed.value, .has_drawn = program.seed.has_drawn};
+    for (const std::string& name : program.variables) {
+        if (may_be_setting(name)) {
+            origin.variables.push_back({name, digest_of_variable(name)});
+        }
+    }
+    return origin;
+}
+
+}  // namespace
+
+ChoiceRequest describe_call(ProgramFacts program, const std::string& identity, const std::string& directory,
+                            int world_size) {
+    if (program.arguments.empty()) {
+        add_native_facts(program);
+    }
+    const auto is_read = [&program](const SchedulerVariables& scheduler) {
+        return program.variables.contains(scheduler.array_task);
+    };
+    ChoiceRequest request{.description = describe_launch(program, identity),
+                          .directory = directory,
+                          .mode = parse_resume_mode(resume_flag_of_launch()),
+                          .origin = origin_of_call(program),
+                          .is_byte_interface = program.is_byte_interface,
+                          .continues_resumable = program.continues_resumable,
+                          .reads_array_index = std::ranges::any_of(kSchedulerVariables, is_read),
+                          .digest_of = digest_of_file,
+                          .names_a_path = names_a_path,
+                          .digest_of_variable = digest_of_variable};
+    request.call = opening_call(program, request, world_size);
+    return request;
+}
+
+OpeningCall opening_call(const ProgramFacts& program, const ChoiceRequest& request, int world_size) {
+    std::map<Trait, std::string> texts = program.traits;
+    const std::string site = texts[Trait::kSite];
+    // A wrapper script may pass each of its commands other variables in place of other arguments.
+    for (const Variable& variable : request.origin.variables) {
+        const bool counts = variable.value_digest != 0 && !request.is_byte_interface;
+        texts[Trait::kSite] += counts ? variable.name + std::to_string(variable.value_digest) : "";
+    }
+    texts[Trait::kShapes] += program.model;
+    const std::string command = command_text(without_resume_switch(request.description.arguments));
+    texts[Trait::kArguments] = without_timestamps(without_host(command, request.description.host));
+    texts.try_emplace(Trait::kDirectory, request.directory);
+    texts[Trait::kDirectory] = without_timestamps(texts[Trait::kDirectory]);
+    OpeningCall call{.profile = {std::vector<std::uint64_t>(kTraitCount), static_cast<std::uint64_t>(world_size)},
+                     .site = site.starts_with("site=once")   ? CallSite::kOnce
+                             : site.starts_with("site=loop") ? CallSite::kInLoop
+                                                             : CallSite::kUnknown,
+                     .has_identity = !request.description.identity.empty(),
+                     .has_loaded_checkpoint = program.has_loaded_checkpoint};
+    for (const auto& [trait, text] : texts) {
+        call.profile.traits[static_cast<std::size_t>(trait)] = checksum_of(text);
+    }
+    return call;
 }
 
 // The value needs no validation here, because the launcher has checked it.
@@ -228,10 +305,6 @@ ResumeMode parse_resume_mode(std::string_view value) {
         return {ResumeMode::Kind::kNever};
     }
     return {value == "latest" ? ResumeMode::Kind::kLatest : ResumeMode::Kind::kAuto};
-}
-
-bool are_array_tasks_separate() {
-    return worker::text_of("DDLAUNCH_SEPARATE_ARRAY_TASKS") == "1";
 }
 
 bool is_launch_strict() {
@@ -260,18 +333,14 @@ std::string digest_of_file(const std::string& path) {
     return count == 0 ? std::to_string(checksum.value()) : "";
 }
 
-bool names_a_path(const std::string& argument) {
-    return ::access(path_in_argument(argument).c_str(), F_OK) == 0;
-}
-
-std::vector<std::string> paths_in_process_arguments() {
-    std::vector<std::string> paths;
+std::set<std::string> outputs_named_by_arguments() {
+    std::set<std::string> outputs;
     for (const std::string& argument : arguments_of_process()) {
-        if (names_a_path(argument)) {
-            paths.push_back(path_in_argument(argument));
+        if (names_a_path(argument) && is_open_for_writing(path_in_argument(argument))) {
+            outputs.insert(path_in_argument(argument));
         }
     }
-    return paths;
+    return outputs;
 }
 
 }  // namespace ddl::state

@@ -9,13 +9,14 @@
 #include <vector>
 
 #include "state/training/choice.hpp"
+#include "state/training/seed.hpp"
 
 namespace ddl::state {
 
-// What only the program knows about itself. Python's adapters fill it in; a plain Snapshots object leaves it empty.
+// What only the program knows about itself. Python's package and native_program.hpp fill it in.
 struct ProgramFacts {
-    // Whether the training is identified by the program's command and files when the program gives no identity.
-    bool is_named_by_command = false;
+    // Whether the program uses the class Snapshots, which knows nothing of the state.
+    bool is_byte_interface = true;
     // The program and its arguments. If this is empty, the command line of the process is used.
     std::vector<std::string> arguments{};
     // The program's modules and the settings files that it has read. Their digests are not filled in.
@@ -33,17 +34,16 @@ struct ProgramFacts {
     std::set<std::string> variables{};
     // A text that describes all state that a resume would overwrite. The traits cover only a part of that state.
     std::string fresh_state{};
+    ProcessSeed seed{};
 };
 
-[[nodiscard]] Description describe_launch(const ProgramFacts& program, const std::string& identity);
-[[nodiscard]] Profile profile_of_call(const ProgramFacts& program, const Description& description,
-                                      const std::string& directory, int world_size);
-[[nodiscard]] Origin origin_of_call(const ProgramFacts& program);
-// Returns a digest of an environment variable's value, or 0 if the variable is unset.
-[[nodiscard]] std::uint64_t digest_of_variable(const std::string& name);
+// Describes this process's call, and the launch that it belongs to.
+[[nodiscard]] ChoiceRequest describe_call(ProgramFacts program, const std::string& identity,
+                                          const std::string& directory, int world_size);
+// Returns the traits of a call, whose other members `request` has already.
+[[nodiscard]] OpeningCall opening_call(const ProgramFacts& program, const ChoiceRequest& request, int world_size);
 [[nodiscard]] std::string resume_flag_of_launch();
 [[nodiscard]] ResumeMode parse_resume_mode(std::string_view value);
-[[nodiscard]] bool are_array_tasks_separate();
 [[nodiscard]] bool is_launch_strict();
 
 // Returns the path as records store it: relative to the working directory if it lies below it, and otherwise absolute.
@@ -51,8 +51,7 @@ struct ProgramFacts {
 // Returns a digest of the file's content, or "" if the file cannot be read.
 [[nodiscard]] std::string digest_of_file(const std::string& path);
 [[nodiscard]] bool is_newer_than_process(const std::string& path);
-// Whether the argument, or its value after "=", is the path of a file or a folder.
-[[nodiscard]] bool names_a_path(const std::string& argument);
-[[nodiscard]] std::vector<std::string> paths_in_process_arguments();
+// Returns the files on the command line that the process has open for writing. They are outputs, and no settings.
+[[nodiscard]] std::set<std::string> outputs_named_by_arguments();
 
 }  // namespace ddl::state

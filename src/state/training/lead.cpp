@@ -41,6 +41,12 @@ TrainingDecision TrainingLead::decide(const std::optional<std::vector<StoredTrai
     const LaunchNotes notes = storage_.lock_notes();
     request_.launch = storage_.launch_id();
     const bool is_restart = lifecycle_.open(request_, generation_, notes.all).is_restart();
+    const TrainingNote& note = tracker().note();
+    if (is_restart && !of_other_nodes && note.profile.world_size < request_.call.profile.world_size &&
+        !note.is_inherited) {
+        // The job has grown, and review() needs the records of its new nodes.
+        return {.first_directory = note.directory != named_directory_ ? note.directory : "", .needs_records = true};
+    }
     if (is_restart) {
         restart();
     } else if (!of_other_nodes) {
@@ -55,12 +61,11 @@ TrainingDecision TrainingLead::decide(const std::optional<std::vector<StoredTrai
         }
         tracker().add_records_of_other_nodes(*stored, *of_other_nodes);
         TrainingDecision end = choose_and_claim(std::move(*stored));
-        if (end.is_finished || !end.error.empty()) {
+        if (end.is_finished || end.needed_seed != 0 || !end.error.empty()) {
             return end;
         }
     }
     apply_effects(notes);
-    const TrainingNote& note = tracker().note();
     return {.key = note.history.key,
             .launch = request_.launch,
             .series = note.series,
@@ -79,26 +84,24 @@ void TrainingLead::restart() {
     if (earlier.history.launch != request_.launch) {
         earlier.remarks = storage_.remarks(note.series).value_or(earlier.remarks);
     }
-    if (note.profile.was_left && storage_.has_exited(note.series)) {
-        tracker().on_exit_after_leave();
-    }
-    tracker().continue_restarted(earlier, read_stored(note.directory).value_or(std::vector<StoredTraining>()));
+    tracker().continue_restarted(earlier, read_stored(note.directory).value_or(std::vector<StoredTraining>()),
+                                 note.profile.was_left && storage_.has_exited(note.series));
 }
 
 // A batch script may put the time into the name of its output folder, so the folder changes when the job is requeued.
 // Returns the earlier folder that holds this call's training. Returns "" unless there is exactly one such folder and
 // the present folder holds no training.
 std::string TrainingLead::directory_before_requeue() const {
-    if (request_.description.requeues == 0 || request_.description.named_by == NamedBy::kDirectory) {
+    if (request_.description.requeues == 0 || (request_.is_byte_interface && !request_.call.has_identity)) {
         return "";
     }
-    std::vector<std::string> found;
-    for (const std::string& directory : storage_.directories_at_other_times(request_.directory)) {
-        if (has_requeued_training(read_stored(directory).value_or(std::vector<StoredTraining>()),
-                                  tracker().request())) {
-            found.push_back(directory);
-        }
-    }
+    const auto is_of_this_job = [now = recorded_description(request_.description)](const StoredTraining& one) {
+        return is_requeue_of(one.record.description, now) && one.record.description.identity == now.identity;
+    };
+    std::vector<std::string> found = storage_.directories_at_other_times(request_.directory);
+    std::erase_if(found, [this, &is_of_this_job](const std::string& directory) {
+        return std::ranges::none_of(read_stored(directory).value_or(std::vector<StoredTraining>()), is_of_this_job);
+    });
     const auto here = storage_.list(request_.directory);
     return found.size() == 1 && here && here->empty() ? found.front() : "";
 }
@@ -125,7 +128,7 @@ Result<std::vector<StoredTraining>> TrainingLead::read_stored(const std::string&
     }
     std::vector<StoredTraining> stored;
     for (const auto& [key, files] : trainings) {
-        if (tracker().is_of_this_launch(key)) {
+        if (tracker().is_of_this_launch(key, {})) {
             continue;
         }
         StoredTraining training = without_record(tracker().request(), key);
@@ -144,7 +147,10 @@ Result<std::vector<StoredTraining>> TrainingLead::read_stored(const std::string&
             continue;
         }
         training.steps = files.steps();
-        stored.push_back(std::move(training));
+        training.was_aborted = files.was_aborted;
+        if (!tracker().is_of_this_launch(key, training.record.history.launch)) {
+            stored.push_back(std::move(training));
+        }
     }
     return stored;
 }
@@ -161,20 +167,25 @@ Result<TrainingRecord> TrainingLead::read_listed_record(const std::string& path)
     return storage_.read_record(path);
 }
 
-// Chooses a training and claims it for this launch. Only the claim reveals whether another running job owns the
-// training. In that case the training is marked as running, and the choice is made again.
+// Chooses a training and claims it for this launch. If another job turns out to be running the training, or the one for
+// whose sake the launch would be refused, that training is marked as running, and the choice is made again.
 TrainingDecision TrainingLead::choose_and_claim(std::vector<StoredTraining> stored) {
     for (;;) {
         const TrainingChoice choice = choose_training(stored, tracker().request());
-        if (choice.kind == TrainingChoice::Kind::kRefused) {
-            return {.error = choice.lines.front().message.line()};
+        const wire::TrainingKey key = tracker().key_for(choice, stored, storage_.random_key());
+        if (choice.kind == TrainingChoice::Kind::kNeedsSeed) {
+            return {.needed_seed = choice.subject->record.origin.seed};
         }
         if (choice.kind == TrainingChoice::Kind::kFinished) {
             storage_.tell(choice.lines.front());
             return {.is_finished = true};
         }
-        const wire::TrainingKey key = tracker().key_for(choice, stored, storage_.random_key());
-        if (auto claim = storage_.claim(request_.directory, key, request_.launch)) {
+        if (choice.kind == TrainingChoice::Kind::kRefused) {
+            if (choice.subject == nullptr || choice.subject->is_running ||
+                !storage_.is_running(request_.directory, key, request_.launch)) {
+                return {.error = choice.lines.front().message.line()};
+            }
+        } else if (auto claim = storage_.claim(request_.directory, key, request_.launch)) {
             claim_ = std::move(*claim);
             tracker().accept(choice, stored, key);
             return {};
@@ -189,8 +200,44 @@ TrainingDecision TrainingLead::choose_and_claim(std::vector<StoredTraining> stor
     }
 }
 
+TrainingChoice TrainingLead::review(std::vector<StoredTraining> late, std::uint64_t step) {
+    const TrainingNote& own = tracker().note();
+    std::vector<StoredTraining> stored = read_stored(own.directory).value_or(std::vector<StoredTraining>());
+    std::erase_if(stored, [&own](const StoredTraining& one) { return one.record.history.key == own.history.key; });
+    // The choice has already seen the trainings on this disk. One that it has continued outranks all other keys.
+    std::erase_if(late, [this, &own, &stored](const StoredTraining& one) {
+        const TrainingHistory& history = one.record.history;
+        return history.launch == request_.launch || (own.is_inherited && history.key != own.history.key) ||
+               std::ranges::count(stored, history.key, [](const auto& known) { return known.record.history.key; }) > 0;
+    });
+    if (late.empty() || own.history.abandoned_run > 0) {
+        return {};
+    }
+    const auto first_late = stored.insert(stored.end(), late.begin(), late.end());
+    ChoiceRequest request = tracker().request();
+    request.may_refuse = true;
+    request.latest_use = 0;
+    const TrainingChoice choice = choose_training(stored, request);
+    const bool is_about_late = choice.subject != nullptr && choice.subject >= &*first_late;
+    if (is_about_late && choice.kind == TrainingChoice::Kind::kRefused) {
+        return {.kind = choice.kind, .lines = choice.lines};
+    }
+    const bool had_finished = std::ranges::any_of(
+        late, [&own](const auto& one) { return one.is_finished && one.record.history.key == own.history.key; });
+    const bool is_further = is_about_late && choice.subject->furthest_step() > step;
+    return {is_further || (had_finished && own.is_inherited) ? TrainingChoice::Kind::kContinue
+                                                             : TrainingChoice::Kind::kNew};
+}
+
+void TrainingLead::set_withdrawn(bool is_withdrawn) {
+    const LaunchNotes notes = storage_.lock_notes();
+    TrainingNote note = tracker().note();
+    note.is_withdrawn = is_withdrawn;
+    storage_.put_note(note);
+}
+
 void TrainingLead::on_resumed(const ResumeTask& task) {
-    tracker().on_resumed(task, storage_.unix_milliseconds());
+    tracker().on_resumed(task);
     save();
 }
 

@@ -25,6 +25,8 @@ struct TrainingDecision {
     std::string first_directory{};
     // Whether --resume=latest has found the training finished, in which case the job ends at once.
     bool is_finished = false;
+    // If this is not 0, the workers must restart with this seed, and then choose again.
+    std::uint64_t needed_seed = 0;
     // Whether rank 0 needs the records on the other nodes' disks before it can decide.
     bool needs_records = false;
     // With `needs_records`, a digest of the record files that rank 0 sees. A node with the same digest sends no
@@ -69,6 +71,12 @@ public:
     void save();
     // Tries again to write a record that could not be written earlier. It is called at each snapshot.
     void retry_record();
+
+    // Holds the records of nodes that have joined since the choice to the same rule. Returns kContinue if the launch
+    // should choose again, kRefused if it would have been refused, and otherwise kNew. `step` is the present step.
+    [[nodiscard]] TrainingChoice review(std::vector<StoredTraining> late, std::uint64_t step);
+    // Sets whether the next round ignores this training, and chooses again.
+    void set_withdrawn(bool is_withdrawn);
 
 private:
     [[nodiscard]] Result<std::vector<StoredTraining>> read_stored(const std::string& directory) const;

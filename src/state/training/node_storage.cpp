@@ -2,7 +2,6 @@
 
 #include <glob.h>
 
-#include <chrono>
 #include <system_error>
 
 #include "base/concat.hpp"
@@ -85,9 +84,8 @@ std::optional<OwnerClaim> NodeStorage::claim(const std::string& directory, wire:
     return claim_training(directory, key, launch);
 }
 
-std::uint64_t NodeStorage::unix_milliseconds() {
-    return static_cast<std::uint64_t>(std::chrono::system_clock::now().time_since_epoch() /
-                                      std::chrono::milliseconds(1));
+bool NodeStorage::is_running(const std::string& directory, wire::TrainingKey key, wire::LaunchId launch) {
+    return is_training_running(directory, key, launch);
 }
 
 wire::TrainingKey NodeStorage::random_key() {

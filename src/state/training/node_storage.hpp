@@ -27,10 +27,10 @@ public:
     Result<TrainingRecord> read_record(const std::string& path) override;
     bool write_record(const std::string& directory, const TrainingRecord& record) override;
     void remove_finished_record(const std::string& directory, wire::TrainingKey key) override;
+    bool is_running(const std::string& directory, wire::TrainingKey key, wire::LaunchId launch) override;
     std::optional<OwnerClaim> claim(const std::string& directory, wire::TrainingKey key,
                                     wire::LaunchId launch) override;
 
-    std::uint64_t unix_milliseconds() override;
     wire::TrainingKey random_key() override;
 
 private:

@@ -187,8 +187,8 @@ void OpenTraining::report(const Verdict& verdict) {
 
 void OpenTraining::begin(std::uint64_t step) {
     engine_.begin(step, [this, step] {
-        if (TrainingStart* const start = chosen(); start != nullptr && start->lead() != nullptr) {
-            start->lead()->retry_record();
+        if (TrainingStart* const start = chosen(); start != nullptr) {
+            start->on_snapshot_begun(step);
         }
         check_.on_snapshot_begun(step);
         guard_.on_snapshot_begun(step);

@@ -113,7 +113,23 @@ void warn_of_owner_file(int error, std::string_view action, const std::string& d
     }
 }
 
+bool does_any_owner_stay(const std::string& directory, const std::vector<std::string>& owners) {
+    const auto stays = [&directory](const std::string& name) {
+        return is_staying(concat({directory, "/", name}));
+    };
+    for (const worker::Deadline deadline(kLongestEnding); is_any_owner_alive(directory, owners);) {
+        if (deadline.passed() || std::ranges::any_of(owners, stays)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 }  // namespace
+
+bool is_training_running(const std::string& directory, wire::TrainingKey key, wire::LaunchId launch) {
+    return does_any_owner_stay(directory, foreign_owners(directory, key, launch));
+}
 
 OwnerClaim add_owner(const std::string& directory, wire::TrainingKey key, wire::LaunchId launch) {
     std::error_code ignored;
@@ -137,13 +153,8 @@ OwnerClaim add_owner(const std::string& directory, wire::TrainingKey key, wire::
 std::optional<OwnerClaim> claim_training(const std::string& directory, wire::TrainingKey key, wire::LaunchId launch) {
     for (int attempt = 0; attempt < kClaimAttempts; ++attempt) {
         const std::vector<std::string> earlier = foreign_owners(directory, key, launch);
-        for (const worker::Deadline deadline(kLongestEnding); is_any_owner_alive(directory, earlier);) {
-            const auto stays = [&directory](const std::string& name) {
-                return is_staying(concat({directory, "/", name}));
-            };
-            if (deadline.passed() || std::ranges::any_of(earlier, stays)) {
-                return std::nullopt;
-            }
+        if (does_any_owner_stay(directory, earlier)) {
+            return std::nullopt;
         }
         for (const std::string& name : earlier) {
             warn_of_owner_file(os::remove_file(concat({directory, "/", name})), "remove an owner file", directory);

@@ -24,6 +24,9 @@ struct OwnerClaim {
 // Adds an owner file for a launch that owns the training already.
 [[nodiscard]] OwnerClaim add_owner(const std::string& directory, wire::TrainingKey key, wire::LaunchId launch);
 
+// Whether another launch than `launch` runs the training. It waits for one that is being stopped.
+[[nodiscard]] bool is_training_running(const std::string& directory, wire::TrainingKey key, wire::LaunchId launch);
+
 // Claims the training for `launch`: it removes the owner files of dead launches, and creates a new one. Returns nullopt
 // if another launch that is still running owns the training.
 [[nodiscard]] std::optional<OwnerClaim> claim_training(const std::string& directory, wire::TrainingKey key,

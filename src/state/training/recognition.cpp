@@ -2,6 +2,8 @@
 
 #include <algorithm>
 #include <array>
+#include <functional>
+#include <numeric>
 #include <stdexcept>
 
 #include "base/concat.hpp"
@@ -10,48 +12,50 @@
 namespace ddl::state {
 namespace {
 
-constexpr std::array<std::string_view, kTraitCount> kTraitNames{"tensors", "values",   "arguments", "directory",
-                                                                "data",    "settings", "shapes"};
+constexpr TraitSet kWeights = trait_set(Trait::kTensors);
+constexpr TraitSet kFreshState = trait_set(Trait::kTensors, Trait::kValues, Trait::kSeed);
 
-// Returns, for each sibling of the stored training, the set of traits in which the two differ. If the training knows of
-// no siblings yet, the trainings that this round has already opened are taken as its siblings.
-std::vector<TraitSet> distinctions_for(Profile training, const OpeningCall& call) {
-    if (training.distinctions.empty()) {
-        for (const Profile& sibling : call.siblings) {
-            add_distinction(training, differing_traits(training, sibling));
-        }
-    }
-    return training.distinctions;
-}
+// Returns the traits that may differ although the call is this training. A training that is over needs more evidence
+// than an interrupted one, because the program may skip it after a restart, and go on with the next.
+TraitSet excused_traits(const Profile& training, bool has_ended, const OpeningCall& call, Occasion occasion) {
+    const bool is_over = has_ended || training.was_left;
+    const bool is_sole = training.distinctions.empty() && call.siblings.empty();
+    const bool is_same_site = (differing_traits(training, call.profile) & trait_set(Trait::kSite)) == 0;
+    // Whether this is the same call, whatever it passes. A later stage depends on the results of the earlier ones.
+    const bool is_same_call =
+        call.site == CallSite::kOnce && (is_over ? is_same_site && !call.follows_steps : is_same_site || is_sole);
+    const bool is_resized = training.world_size != call.profile.world_size;
+    const bool may_be_only_training = is_sole && call.site != CallSite::kInLoop;
 
-// Returns the traits that a call must share with a training that has ended or was left. The program may skip such a
-// training after a restart, so the inputs (data, settings and shapes) must always be equal. The initial state must be
-// equal too in three cases: a sibling had the same initial state, which shows that the program seeds it; this round has
-// already run steps; or the training has no siblings and its initial tensors equal the call's.
-TraitSet traits_required_when_over(const std::vector<TraitSet>& distinctions, TraitSet differing,
-                                   const OpeningCall& call) {
-    const bool is_sole_and_seeded = distinctions.empty() && (differing & trait_set(Trait::kTensors)) == 0;
-    TraitSet fresh_state = call.follows_steps || is_sole_and_seeded ? kFreshStateTraits : 0;
-    for (const TraitSet distinction : distinctions) {
-        fresh_state |= kFreshStateTraits & ~distinction;
+    if ((is_same_call || (call.has_identity && !is_over)) && (occasion != Occasion::kNewLaunch || is_resized)) {
+        return ~TraitSet{0};
     }
-    return kInputTraits | (call.has_loaded_checkpoint || call.has_outlived_round ? 0 : fresh_state);
-}
-
-TraitSet required_traits(const Profile& training, bool has_ended, const OpeningCall& call) {
-    if (call.has_identity) {
-        return has_ended ? trait_set(Trait::kDirectory) : 0;
+    if (!is_over && (occasion == Occasion::kAcceptedChange || (is_resized && call.site != CallSite::kInLoop))) {
+        // An input in which the program's trainings differ may as well be that of a further one.
+        return ~(
+            std::accumulate(training.distinctions.begin(), training.distinctions.end(), TraitSet{0}, std::bit_or()) &
+            kInputTraits);
     }
-    const TraitSet place = has_ended ? kPlaceTraits : 0;
-    // At another world size, compare at most the arguments and the directory. All other traits may depend on that size.
-    if (training.world_size != call.profile.world_size) {
-        return place;
+    TraitSet excused = is_over ? 0 : trait_set(Trait::kTensors, Trait::kSite);
+    if (call.has_identity || is_same_call) {
+        excused |= trait_set(Trait::kTensors, Trait::kValues, Trait::kSite, Trait::kArguments);
+        excused |= is_resized || occasion == Occasion::kAcceptedChange ? kInputTraits : 0;
     }
-    const std::vector<TraitSet> distinctions = distinctions_for(training, call);
-    if (has_ended || training.was_left) {
-        return place | traits_required_when_over(distinctions, differing_traits(training, call.profile), call);
+    if (call.has_loaded_checkpoint || call.has_outlived_round) {
+        excused |= kFreshState | trait_set(Trait::kArguments);
     }
-    return distinctions.empty() ? 0 : trait_set(Trait::kSettings, Trait::kShapes);
+    if (may_be_only_training && !is_over) {
+        excused |= trait_set(occasion == Occasion::kRestart ? Trait::kDirectory : Trait::kValues);
+    }
+    // A program may derive its seed from the time or from the number of its restarts.
+    if (is_sole && !is_over && occasion == Occasion::kRestart) {
+        excused |= trait_set(Trait::kSeed);
+    }
+    // The program was still busy with this training when it failed, for example with saving the model.
+    if (may_be_only_training && has_ended && call.site == CallSite::kUnknown && !training.was_closed) {
+        excused |= kWeights;
+    }
+    return excused | (occasion == Occasion::kAcceptedChange ? trait_set(Trait::kSite) : 0);
 }
 
 }  // namespace
@@ -72,45 +76,60 @@ bool add_distinction(Profile& profile, TraitSet distinction) {
     return is_new;
 }
 
-bool is_known_only_by_fresh_state(const Profile& profile) {
-    return std::ranges::any_of(profile.distinctions, [](TraitSet one) { return (one & ~kFreshStateTraits) == 0; });
+bool are_lookalikes(TraitSet distinction) {
+    return (distinction & ~kWeights) == 0;
 }
 
-// For each sibling, the call must agree with the training in some trait in which that sibling differs. The initial
-// state is used only for a sibling with equal inputs, because in a program that seeds once, the initial state depends
-// on the order of the calls. Within the initial state, kTensors is used only if the sibling's kValues are equal.
-bool is_singled_out(const Profile& training, const OpeningCall& call) {
-    const TraitSet equal = ~differing_traits(training, call.profile);
-    return std::ranges::all_of(distinctions_for(training, call), [equal](TraitSet distinction) {
-        TraitSet telling = (distinction & kInputTraits) != 0 ? distinction & ~kFreshStateTraits : distinction;
-        telling &= ~((distinction & trait_set(Trait::kValues)) != 0 ? trait_set(Trait::kTensors) : 0);
-        return (telling & equal) != 0;
-    });
+bool is_sibling_of_earlier(const Profile& earlier, const Profile& now) {
+    return (differing_traits(earlier, now) & (kInputTraits | kPlaceTraits)) != 0 ||
+           std::ranges::any_of(earlier.distinctions, are_lookalikes);
 }
 
-bool is_recognised(const Profile& training, bool has_ended, const OpeningCall& call) {
-    return is_singled_out(training, call) &&
-           (differing_traits(training, call.profile) & required_traits(training, has_ended, call)) == 0;
+// For each sibling, the call must agree with the training in a trait in which that sibling differs. Inputs count first,
+// because a checkpoint or a skipped call can change the other traits.
+bool is_told_from_siblings(const Profile& training, const OpeningCall& call) {
+    const auto tells = [equal = ~differing_traits(training, call.profile)](TraitSet distinction) {
+        const TraitSet steady = distinction & (kInputTraits | kPlaceTraits);
+        return ((steady != 0 ? steady : distinction & ~kWeights) & equal) != 0;
+    };
+    const auto is_told_from = [&training, &tells](const Profile& sibling) {
+        return tells(differing_traits(training, sibling));
+    };
+    // Records of release 0.4.0 have no traits. The number of their call stands for them.
+    return training.traits.empty() ||
+           (training.distinctions.empty() ? std::ranges::all_of(call.siblings, is_told_from)
+                                          : std::ranges::all_of(training.distinctions, tells));
+}
+
+std::string doubt_about(const Profile& training, bool has_ended, const OpeningCall& call, Occasion occasion) {
+    const TraitSet differing = differing_traits(training, call.profile);
+    if (const TraitSet unexplained = differing & ~excused_traits(training, has_ended, call, occasion)) {
+        return difference_text(unexplained);
+    }
+    return is_told_from_siblings(training, call) ? "" : "ddlaunch cannot tell it from the program's other trainings";
 }
 
 Trait trait_named(std::string_view name) {
-    const auto* const found = std::ranges::find(kTraitNames, name);
-    if (found == kTraitNames.end()) {
+    constexpr std::array<std::string_view, kTraitCount> kNames{"tensors",  "values", "arguments", "directory", "data",
+                                                               "settings", "shapes", "seed",      "site"};
+    const auto* const found = std::ranges::find(kNames, name);
+    if (found == kNames.end()) {
         throw std::invalid_argument(concat({"snapshots: unknown trait ", name}));
     }
-    return static_cast<Trait>(found - kTraitNames.begin());
+    return static_cast<Trait>(found - kNames.begin());
 }
 
-std::string traits_text(TraitSet traits) {
-    constexpr std::array<std::string_view, kTraitCount> kShownNames{
-        "initial weights", "initial values", "arguments", "folder", "data", "settings", "tensor shapes"};
+std::string difference_text(TraitSet traits) {
+    constexpr std::array<std::string_view, kTraitCount> kShownNames{"initial weights", "initial values", "arguments",
+                                                                    "folder",          "data",           "settings",
+                                                                    "tensor shapes",   "seed",           "call"};
     std::vector<std::string> names;
     for (std::size_t trait = 0; trait < kTraitCount; ++trait) {
         if ((traits & trait_set(trait)) != 0) {
             names.emplace_back(kShownNames[trait]);
         }
     }
-    return join(names, " and ");
+    return names.empty() ? "" : "the training now differs in its " + join(names, " and ");
 }
 
 }  // namespace ddl::state

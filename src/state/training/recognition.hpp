@@ -1,10 +1,9 @@
-// Decides whether a call opens the same training as an earlier call did. The decision rests on traits, such as the
-// data, the settings and the initial weights, and never on the order of the calls.
+// Decides whether a call certainly opens the same training as an earlier call did. The decision rests on traits, such
+// as the data and the settings, and never on the order of the calls.
 //
-// This code does no I/O, and serves both restarts and new launches. A training remembers in which traits each sibling
-// (another training of the same program) differed from it. A call must agree with the training in at least one trait of
-// each such set. So a trait that changes with every start does no harm as long as another trait tells the trainings
-// apart. A training that equals a sibling in all traits matches no call.
+// This code does no I/O, and serves both restarts and new launches. All traits must be equal, unless a known fact
+// explains a difference. The initial weights can only raise a doubt and never remove one, because a program that seeds
+// once and skips a call gives that call's weights to the next.
 #pragma once
 
 #include <string>
@@ -18,13 +17,18 @@ namespace ddl::state {
 [[nodiscard]] constexpr TraitSet trait_set(auto... traits) {
     return ((TraitSet{1} << static_cast<unsigned>(traits)) | ...);
 }
-inline constexpr TraitSet kFreshStateTraits = trait_set(Trait::kTensors, Trait::kValues);
 inline constexpr TraitSet kPlaceTraits = trait_set(Trait::kArguments, Trait::kDirectory);
-inline constexpr TraitSet kInputTraits = trait_set(Trait::kData, Trait::kSettings, Trait::kShapes);
+inline constexpr TraitSet kInputTraits = trait_set(Trait::kData, Trait::kSettings, Trait::kShapes, Trait::kSeed);
+
+// Whether the program can make a call more than once. Only Python's stack shows that.
+enum class CallSite : std::uint8_t { kUnknown, kOnce, kInLoop };
+// kAcceptedChange is a new launch whose changes are accepted, by --resume or because the job was requeued.
+enum class Occasion : std::uint8_t { kNewLaunch, kRestart, kAcceptedChange };
 
 // Describes the program's call that is opening a training, for comparison with the trainings seen earlier.
 struct OpeningCall {
     Profile profile{};  // The call's traits. The profile's `distinctions` are still empty.
+    CallSite site = CallSite::kUnknown;
     bool has_identity = false;
     // Whether the program has loaded or will load a checkpoint of its own, so that its state is not the initial one.
     bool has_loaded_checkpoint = false;
@@ -39,18 +43,19 @@ struct OpeningCall {
 [[nodiscard]] TraitSet differing_traits(const Profile& one, const Profile& other);
 // Records that a sibling differs from `profile` in the given traits. Returns false if that set was already recorded.
 bool add_distinction(Profile& profile, TraitSet distinction);
-// Whether some sibling differs from this training in nothing but its initial state.
-[[nodiscard]] bool is_known_only_by_fresh_state(const Profile& profile);
+// Whether two trainings with this distinction differ at most in their initial weights, so that neither is recognised.
+[[nodiscard]] bool are_lookalikes(TraitSet distinction);
+// Whether a new training is a sibling of an `earlier` one that it could not continue. Otherwise it may be a repetition.
+[[nodiscard]] bool is_sibling_of_earlier(const Profile& earlier, const Profile& now);
 
-// Whether the traits show that the call is `training` and not one of its siblings. This is enough to continue the
-// training if the user asks for that with --resume.
-[[nodiscard]] bool is_singled_out(const Profile& training, const OpeningCall& call);
-// Whether the call may continue `training` without an explicit --resume. This needs is_singled_out(), and further
-// traits must be equal, depending on whether the training has ended or has siblings.
-[[nodiscard]] bool is_recognised(const Profile& training, bool has_ended, const OpeningCall& call);
+// Whether the traits show that the call is none of the training's siblings.
+[[nodiscard]] bool is_told_from_siblings(const Profile& training, const OpeningCall& call);
+// Returns why the call may not be that training, as a clause for the user. Returns "" if it certainly is.
+[[nodiscard]] std::string doubt_about(const Profile& training, bool has_ended, const OpeningCall& call,
+                                      Occasion occasion);
 
 [[nodiscard]] Trait trait_named(std::string_view name);  // throws std::invalid_argument for an unknown name
-// Returns the names of the traits for a message, such as "data and settings".
-[[nodiscard]] std::string traits_text(TraitSet traits);
+// Returns a clause for a message, such as "the training now differs in its data and settings", or "" for no traits.
+[[nodiscard]] std::string difference_text(TraitSet traits);
 
 }  // namespace ddl::state

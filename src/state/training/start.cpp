@@ -4,22 +4,27 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <exception>
 #include <utility>
 
 #include "base/concat.hpp"
 #include "ddlaunch/report.hpp"
+#include "state/engine/first_steps.hpp"
+#include "state/engine/free_restart.hpp"
 #include "state/engine/leavers.hpp"
+#include "state/engine/refusal.hpp"
 #include "state/format/checksum.hpp"
 #include "state/peers/agreement.hpp"
 #include "state/peers/exchange.hpp"
 #include "state/training/directory.hpp"
 #include "state/training/record_offer.hpp"
+#include "wire/spare_notes.hpp"
 #include "worker/agent_notes.hpp"
 
 namespace ddl::state {
 
-DDL_FIELDS(TrainingDecision, key, launch, series, first_directory, is_finished, needs_records, listing, resume_flag,
-           error, owner_file)
+DDL_FIELDS(TrainingDecision, key, launch, series, first_directory, is_finished, needed_seed, needs_records, listing,
+           resume_flag, error, owner_file)
 
 struct TrainingOffer {
     std::uint64_t nonce = 0;
@@ -52,31 +57,26 @@ const std::string& directory_of(const TrainingDecision& decision, const Snapshot
     return decision.first_directory.empty() ? session.agent.directory() : decision.first_directory;
 }
 
+std::size_t count_answered_spares(const ddlaunch::World& world) {
+    const std::vector<wire::JobNote> notes = worker::notes_with_prefix(wire::kSpareContactPrefix);
+    return static_cast<std::size_t>(std::ranges::count(notes, world.generation, &wire::JobNote::generation));
+}
+
 void add_records_of_spares(std::vector<StoredTraining>& trainings, const SnapshotSession& session,
                            const std::string& directory, const WaitLimit& limit) {
-    const auto request = std::bind_front(request_for_records, directory);
-    for (const std::string& answer : ask_spares_for_records(session, request, limit)) {
+    const auto answers = ask_spares_for_records(session, std::bind_front(request_for_records, directory), limit);
+    for (const std::string& answer : answers) {
         add_offered_records(trainings, records_in_answer(answer));
     }
 }
 
-TrainingLead::Call describe_call(const SnapshotSession& session, const ProgramFacts& program) {
+// Under run_elastic the process outlives a restart, so its script cannot begin again with another seed.
+TrainingLead::Call call_of(const SnapshotSession& session, const ProgramFacts& program, const WaitLimit& limit) {
     const ddlaunch::World& world = session.world;
-    ChoiceRequest request{
-        .description = describe_launch(program, session.options.identity),
-        .directory = session.agent.directory(),
-        .mode = parse_resume_mode(resume_flag_of_launch()),
-        .ignores_other_tasks = are_array_tasks_separate(),
-        .call = {.has_loaded_checkpoint = program.has_loaded_checkpoint, .has_outlived_round = world.state_source == 0},
-        .is_byte_interface = !program.is_named_by_command,
-        .continues_resumable = program.continues_resumable,
-        .digest_of = digest_of_file,
-        .names_a_path = names_a_path,
-        .digest_of_variable = digest_of_variable};
-    if (request.description.named_by == NamedBy::kCommand) {
-        request.origin = origin_of_call(program);
-    }
-    request.call.profile = profile_of_call(program, request.description, request.directory, world.world_size);
+    ChoiceRequest request =
+        describe_call(program, session.options.identity, session.agent.directory(), world.world_size);
+    request.call.has_outlived_round = world.state_source == 0;
+    request.may_restart_for_seed = program.seed.value != 0 && !limit.round && !was_seed_requested();
     return {std::move(request), world.generation, program.legacy_identities};
 }
 
@@ -89,14 +89,19 @@ AgentParts::Answer open_series(SnapshotSession& session, const TrainingDecision&
 
 TrainingStart::TrainingStart(Lifecycle& lifecycle, SnapshotSession& session, const ProgramFacts& program,
                              const std::optional<ddlaunch::Store>& store, const WaitLimit& limit)
-    : session_(session), storage_(session.agent.socket(), session.world.generation) {
-    if (session.world.rank == 0) {
-        lead_.emplace(lifecycle, storage_, describe_call(session, program));
-    }
-    agree(store, limit);
-    if (decision_.needs_records) {
+    : session_(session), storage_(session.agent.socket(), session.world.generation), seed_(program.seed) {
+    do {
+        if (session.world.rank == 0) {
+            lead_.emplace(lifecycle, storage_, call_of(session, program, limit));
+        }
         agree(store, limit);
-    }
+        if (decision_.needs_records) {
+            agree(store, limit);
+        }
+        if (decision_.needed_seed != 0) {
+            restart_once("seed", "to give the script the random seed of its training");
+        }
+    } while (decision_.needed_seed != 0);
     if (!decision_.error.empty()) {
         throw ddlaunch::CheckpointError("snapshots: " + decision_.error);
     }
@@ -108,6 +113,16 @@ TrainingStart::TrainingStart(Lifecycle& lifecycle, SnapshotSession& session, con
     }
     if (!decision_.is_finished) {
         join_series();
+    }
+}
+
+TrainingStart::~TrainingStart() {
+    try {
+        if (lead_ && std::uncaught_exceptions() == 0) {
+            lead_->tracker().on_close();
+            lead_->save();
+        }
+    } catch (const std::exception&) {  // NOLINT(bugprone-empty-catch): the agent is gone, and a destructor is calling
     }
 }
 
@@ -124,12 +139,16 @@ void TrainingStart::agree(const std::optional<ddlaunch::Store>& store, const Wai
         const bool has_other_nodes = session_.world.local_world_size < session_.world.world_size;
         std::vector<StoredTraining> offered = trainings_in_offers(offers);
         if (has_records) {
+            late_records_ = lead_->tracker().is_restart() ? offered : std::vector<StoredTraining>();
             add_records_of_spares(offered, session_, directory_of(decision_, session_), limit);
+            asked_spares_ = count_answered_spares(session_.world);
         }
         TrainingDecision decision = lead_->decide(has_records ? std::optional(offered) : std::nullopt);
         decision.resume_flag = resume_flag_of_launch();
         if (!decision.error.empty()) {
             ddlaunch::do_not_retry("snapshots: " + decision.error);
+        } else if (decision.needed_seed != 0) {
+            request_seed(session_.world.generation, seed_, decision.needed_seed);
         } else if (decision.needs_records) {
             decision.listing = has_other_nodes ? listing_of(directory_of(decision, session_)) : 0;
         } else if (!decision.is_finished) {
@@ -187,6 +206,7 @@ void TrainingStart::commit(const ResumeTask& task, std::optional<ddlaunch::Store
     resume_ = {.directory = directory, .step = task.chosen.step};
     std::string text;
     if (lead_) {
+        resumed_at_ = worker::Deadline::Clock::now();
         lead_->on_resumed(task);
         text = encode_training_record(lead_->tracker().record());
     }
@@ -215,6 +235,49 @@ void TrainingStart::commit(const ResumeTask& task, std::optional<ddlaunch::Store
         session_.on_commit = [&copy] {
             copy.on_commit();
         };
+    }
+}
+
+void TrainingStart::on_snapshot_begun(std::uint64_t step) {
+    if (!lead_) {
+        return;
+    }
+    review_late_nodes(step);
+    // A program may open a file such as its log only after the resume.
+    if (!std::exchange(has_begun_snapshot_, true)) {
+        for (const std::string& path : outputs_named_by_arguments()) {
+            lead_->on_output(path);
+        }
+    }
+    const auto minutes = (worker::Deadline::Clock::now() - resumed_at_) / std::chrono::minutes(1);
+    lead_->tracker().on_minutes(static_cast<std::uint64_t>(minutes));
+    lead_->retry_record();
+}
+
+// A spare that joins after the choice finds this round's call for spares among the job's notes, and answers it.
+void TrainingStart::review_late_nodes(std::uint64_t step) {
+    constexpr std::chrono::seconds kTimeForSpares(20);
+    if (const std::size_t spares = asked_spares_ ? count_answered_spares(session_.world) : 0;
+        spares > asked_spares_.value_or(0)) {
+        asked_spares_ = spares;
+        add_records_of_spares(late_records_, session_, session_.agent.directory(), {{}, kTimeForSpares});
+    }
+    if (late_records_.empty()) {
+        return;
+    }
+    const TrainingChoice review = lead_->review(std::exchange(late_records_, {}), step);
+    if (review.kind == TrainingChoice::Kind::kContinue) {
+        lead_->set_withdrawn(true);
+        restart_once("late-node-" + std::to_string(session_.world.generation),
+                     "a node has joined with another state of the training");
+        lead_->set_withdrawn(false);
+    } else if (review.kind == TrainingChoice::Kind::kRefused) {
+        const std::string line = "on a node that has joined late, " + review.lines.front().message.line();
+        if (step <= FirstSteps::kMaxSteps && is_in_first_steps()) {
+            ddlaunch::do_not_retry("snapshots: " + line);
+            throw ddlaunch::CheckpointError("snapshots: " + line);
+        }
+        tell_of_snapshots(LogLevel::kWarning, "going on with a new training, although " + line);
     }
 }
 

@@ -24,6 +24,7 @@ public:
     // `store` may be nullopt if the world has only one rank.
     TrainingStart(Lifecycle& lifecycle, SnapshotSession& session, const ProgramFacts& program,
                   const std::optional<ddlaunch::Store>& store, const WaitLimit& limit);
+    ~TrainingStart();
 
     // Whether --resume=latest has found the training finished, so that the job must end at once without a resume.
     [[nodiscard]] bool is_finished() const {
@@ -45,19 +46,29 @@ public:
     void commit(const ResumeTask& task, std::optional<ddlaunch::Store> store);
     // Reports the verdict of the resume check to the user and to the job's final report. Any rank may call it.
     void report_check(wire::ResumeCheck check, LogLevel level, const UserMessage& verdict);
+    // Call it when a snapshot begins, before the Lifecycle hears of that. It may end the round or the job, if a node
+    // has joined late with the records of a training that this launch should not have passed over.
+    void on_snapshot_begun(std::uint64_t step);
     void on_finish();
 
 private:
     void agree(const std::optional<ddlaunch::Store>& store, const WaitLimit& limit);
     void join_series();
+    void review_late_nodes(std::uint64_t step);
     void put_resume_note(const char* kind) const;
 
     SnapshotSession& session_;
     NodeStorage storage_;
+    const ProcessSeed seed_;
     std::optional<TrainingLead> lead_;
     TrainingDecision decision_;
     wire::ResumeNote resume_;
     std::optional<RecordCopy> record_copy_;
+    // The remaining members are used only on rank 0.
+    std::vector<StoredTraining> late_records_;
+    std::optional<std::size_t> asked_spares_;  // This is set if this round has asked the spares for their records.
+    worker::Deadline::Clock::time_point resumed_at_;
+    bool has_begun_snapshot_ = false;
 };
 
 }  // namespace ddl::state

@@ -37,10 +37,11 @@ public:
     [[nodiscard]] virtual Result<TrainingRecord> read_record(const std::string& path) = 0;
     virtual bool write_record(const std::string& directory, const TrainingRecord& record) = 0;
     virtual void remove_finished_record(const std::string& directory, wire::TrainingKey key) = 0;
+    [[nodiscard]] virtual bool is_running(const std::string& directory, wire::TrainingKey key,
+                                          wire::LaunchId launch) = 0;
     [[nodiscard]] virtual std::optional<OwnerClaim> claim(const std::string& directory, wire::TrainingKey key,
                                                           wire::LaunchId launch) = 0;
 
-    [[nodiscard]] virtual std::uint64_t unix_milliseconds() = 0;
     [[nodiscard]] virtual wire::TrainingKey random_key() = 0;
 };
 

@@ -1,6 +1,7 @@
 #include "state/training/tracker.hpp"
 
 #include <algorithm>
+#include <optional>
 #include <tuple>
 #include <utility>
 
@@ -11,11 +12,9 @@
 namespace ddl::state {
 namespace {
 
-// Advice on how to keep trainings apart. Separate folders are suggested first wherever they are enough, because a
-// program that runs under --snapshots calls no ddlaunch function to which it could pass an identity.
-constexpr char kFolderAdvice[] =
+// A separate folder is suggested first, because a program under --snapshots has no call to which to pass an identity.
+constexpr char kAdvice[] =
     "give each training its own output folder, or a name (`identity=` in ddlaunch.train, fit or Training)";
-constexpr char kNameAdvice[] = "give each training a name (`identity=` in ddlaunch.train, fit or Training)";
 
 bool is_over(const TrainingNote& note) {
     return note.history.has_ended || note.profile.was_left;
@@ -25,9 +24,9 @@ bool is_same_command(const Profile& one, const Profile& other) {
     return (differing_traits(one, other) & trait_set(Trait::kArguments)) == 0;
 }
 
-// Whether `one` is more up to date than `other`, where both are copies of the same training's record. Times alone do
-// not tell, because a replaced node misses the end of the training, yet its copy may have a later time than the
-// finished record. So a finished copy wins, unless a later launch has continued the training and not ended it.
+// Whether `one` is more up to date than `other`, where both are copies of the same training's record. A replaced node
+// misses the end of the training, yet its copy may show a later use than the finished record does. So a finished copy
+// wins, unless a later launch has continued the training and not ended it.
 bool is_later_copy(const StoredTraining& one, const StoredTraining& other) {
     if (one.is_finished != other.is_finished) {
         const TrainingHistory& finished = (one.is_finished ? one : other).record.history;
@@ -52,12 +51,20 @@ TrainingTracker::TrainingTracker(ChoiceRequest request, std::uint64_t generation
       record_{.description = recorded_description(request_.description),
               .profile = request_.call.profile,
               .origin = request_.origin} {
-    // Drop the notes of trainings whose round ended during the resume. Their choice is made again.
-    std::erase_if(launch_,
-                  [generation](const TrainingNote& note) { return !note.has_started && note.generation < generation; });
-    request_.is_first_of_launch = launch_.empty();
+    for (const TrainingNote& other : launch_) {
+        if (other.is_withdrawn) {
+            withdrawn_keys_.insert(other.history.key);
+        }
+    }
+    // Drop the notes of trainings that were withdrawn, or whose round ended during the resume. They are chosen again.
+    std::erase_if(launch_, [generation](const TrainingNote& note) {
+        return note.is_withdrawn || (!note.has_started && note.generation < generation);
+    });
     OpeningCall& call = request_.call;
-    call.has_identity = !request_.description.identity.empty();
+    const bool has_trained = !std::ranges::all_of(launch_, &TrainingNote::was_over);
+    request_.is_first_of_launch = launch_.empty();
+    request_.may_refuse = !has_trained && withdrawn_keys_.empty();
+    request_.may_restart_for_seed = request_.may_restart_for_seed && !has_trained;
     for (const TrainingNote& other : launch_) {
         if (other.generation < generation || request_.is_byte_interface) {
             continue;
@@ -79,26 +86,27 @@ TrainingTracker::TrainingTracker(ChoiceRequest request, std::uint64_t generation
     for (const TrainingNote& other : launch_) {
         if (is_in_same_directory(other)) {
             keys_in_directory_.insert(other.history.key);
+            request_.latest_use = std::max(request_.latest_use, other.history.used_at);
         }
     }
 }
 
-// Returns the note of the training from an earlier round that this call reopens, or null if there is none. Higher bits
-// of a TraitSet stand for more reliable traits, so the match with the numerically smallest set of differences wins.
+// Returns the note of the training from an earlier round that this call reopens, or null if there is none. If a
+// training had to be repeated, its latest start counts.
 const TrainingNote* TrainingTracker::find_restarted() const {
-    const TrainingNote* best = nullptr;
-    TraitSet least_differing = ~TraitSet{0};
-    for (const TrainingNote& known : launch_) {
-        const bool is_open_in_this_round = known.generation >= note_.generation;
-        const bool is_elsewhere =
-            request_.description.named_by == NamedBy::kDirectory && known.directory != note_.directory;
-        if (is_open_in_this_round || is_elsewhere || known.name != note_.name || known.model != note_.model) {
-            continue;
-        }
+    const auto rank = [this](const TrainingNote& known) {
         const TraitSet differing = differing_traits(known.profile, request_.call.profile);
-        if (differing < least_differing && is_recognised(known.profile, known.history.has_ended, request_.call)) {
+        return std::pair((differing & (kInputTraits | kPlaceTraits)) == 0, known.history.used_at);
+    };
+    const bool needs_directory = request_.is_byte_interface && !request_.call.has_identity;
+    const TrainingNote* best = nullptr;
+    for (const TrainingNote& known : launch_) {
+        const bool is_candidate = known.generation < note_.generation && known.name == note_.name &&
+                                  known.model == note_.model &&
+                                  (!needs_directory || known.directory == note_.directory);
+        if (is_candidate && (best == nullptr || rank(known) > rank(*best)) &&
+            doubt_about(known.profile, known.history.has_ended, request_.call, Occasion::kRestart).empty()) {
             best = &known;
-            least_differing = differing;
         }
     }
     return best;
@@ -111,18 +119,19 @@ bool TrainingTracker::is_in_same_directory(const TrainingNote& other) const {
            (differing_traits(other.profile, request_.call.profile) & trait_set(Trait::kDirectory)) == 0;
 }
 
-bool TrainingTracker::is_of_this_launch(wire::TrainingKey key) const {
-    return !request_.is_byte_interface && keys_in_directory_.contains(key);
+bool TrainingTracker::is_of_this_launch(wire::TrainingKey key, wire::LaunchId written_by) const {
+    return (!request_.is_byte_interface && keys_in_directory_.contains(key)) ||
+           (written_by == request_.launch && withdrawn_keys_.contains(key) && !keys_in_directory_.contains(key));
 }
 
-// After a restart, the record is written again only if it has changed, because the disk may still be busy with the last
-// round's snapshot.
-void TrainingTracker::continue_restarted(const TrainingRecord& earlier, const std::vector<StoredTraining>& stored) {
-    continue_description(earlier);
-    continue_origin(earlier);
+// The record is written again only if it has changed, because the disk may still be busy with the last snapshot.
+void TrainingTracker::continue_restarted(const TrainingRecord& earlier, const std::vector<StoredTraining>& stored,
+                                         bool has_exited) {
+    // A program may leave its training at a limit of time or memory, and exit in order to be restarted.
+    note_.profile.was_left = note_.profile.was_left && (!has_exited || note_.history.has_successor);
     record_.history = note_.history;
-    continue_profile(note_.profile);
-    look_for_other_users(stored);
+    continue_record(earlier, note_.profile);
+    look_at_other_users(stored);
     is_record_due_ = !note_.is_recorded || note_.is_record_stale || record_.description != earlier.description ||
                      record_.history.has_ended != earlier.history.has_ended ||
                      (differing_traits(record_.profile, earlier.profile) & kInputTraits) != 0;
@@ -135,50 +144,55 @@ void TrainingTracker::add_records_of_other_nodes(std::vector<StoredTraining>& st
     for (const StoredTraining& copy : copies) {
         const wire::TrainingKey key = copy.record.history.key;
         const auto known = std::ranges::find(stored, key, [](const auto& one) { return one.record.history.key; });
+        if (is_of_this_launch(key, copy.record.history.launch)) {
+            continue;
+        }
         if (known != stored.end()) {
+            const bool was_aborted = known->was_aborted && known->record.history.launch == copy.record.history.launch;
             std::set<std::uint64_t> steps = known->steps;
             const bool are_alike = known->is_finished == copy.is_finished;
             *known = is_later_copy(copy, *known) ? copy : *known;
+            known->was_aborted = known->was_aborted || was_aborted;
             // Merge the steps only if both copies agree on whether the training has finished. A node that missed the
             // end still has snapshots that the rest of the job has removed.
             if (are_alike) {
                 known->steps.merge(steps);
                 known->steps.insert(copy.steps.begin(), copy.steps.end());
             }
-        } else if (!is_of_this_launch(key)) {
+        } else {
             stored.push_back(copy);
         }
     }
 }
 
-// Returns the key for the chosen training. A new training's key is derived from its description, so that jobs which
-// start at the same moment notice each other, and a launch finds the snapshot parts on a node that joins later. The key
-// is `random` if the derived key is taken, under --resume=never, and for siblings, which may share a description. The
-// run after a finished training gets another key, because a node that missed the end still has the old parts.
+// A new training's key is derived from its description, so that jobs which start at the same moment notice each other,
+// and a launch finds the snapshot parts on a node that joins later. The key is `random` under --resume=never, and for
+// siblings, which may share a description. The run after a finished training gets another key, because a node that
+// missed the end still has the old parts.
 wire::TrainingKey TrainingTracker::key_for(const TrainingChoice& choice, const std::vector<StoredTraining>& stored,
                                            wire::TrainingKey random) const {
-    if (choice.continued != nullptr) {
-        return choice.continued->record.history.key;
+    if (choice.subject != nullptr) {
+        return choice.subject->record.history.key;
     }
-    Description stable = request_.description;
-    stable.job.clear();
-    stable.requeues = 0;
-    if (stable.named_by == NamedBy::kIdentity && stable.array_task.empty()) {
-        stable.arguments.clear();
-    }
+    const Description& now = record_.description;
+    Description stable{.identity = now.identity,
+                       .model = now.model,
+                       .checkpoint = now.checkpoint,
+                       .arguments = now.identity.empty() ? now.arguments : std::vector<std::string>(),
+                       .files = now.files,
+                       .array_task = now.array_task};
     for (const Variable& variable : request_.origin.variables) {
         if (variable.value_digest != 0) {
             stable.arguments.push_back(variable.name + std::to_string(variable.value_digest));
         }
     }
-    const bool is_released_rule = request_.is_byte_interface && stable.array_task.empty();
-    const std::string text = is_released_rule ? stable.identity : encode_training_record({stable});
-    const wire::TrainingKey key{
-        checksum_of(choice.predecessor == 0 ? text : concat({text, "\n", wire::training_name(choice.predecessor)}))};
-    const bool is_taken = std::ranges::count(stored, key, [](const auto& one) { return one.record.history.key; }) > 0;
+    wire::TrainingKey key{checksum_of(encode_training_record({stable, {.key = choice.predecessor}}))};
+    while (std::ranges::count(stored, key, [](const auto& one) { return one.record.history.key; }) > 0) {
+        key = wire::TrainingKey{checksum_of(wire::training_name(key))};
+    }
     const bool has_siblings = !request_.call.siblings.empty() || !choice.profile.distinctions.empty();
-    return is_taken || has_siblings || is_of_this_launch(key) || request_.mode.kind == ResumeMode::Kind::kNever ? random
-                                                                                                                : key;
+    const bool is_taken = is_of_this_launch(key, request_.launch);
+    return has_siblings || is_taken || request_.mode.kind == ResumeMode::Kind::kNever ? random : key;
 }
 
 void TrainingTracker::accept(const TrainingChoice& choice, const std::vector<StoredTraining>& stored,
@@ -187,39 +201,39 @@ void TrainingTracker::accept(const TrainingChoice& choice, const std::vector<Sto
     goes_back_ = choice.goes_back;
     // If the nodes have separate disks, a new training keeps the finished records. They are the only evidence that an
     // unfinished copy on a replaced node is out of date.
-    if (!has_separate_disks_ || choice.continued != nullptr) {
+    if (!has_separate_disks_ || choice.subject != nullptr) {
         superseded_ = choice.superseded;
     }
     note_.series = wire::SeriesId{checksum_of(concat({note_.directory, "\n", std::to_string(key)}))};
-    note_.is_inherited = choice.continued != nullptr;
-    note_.is_record_stale = note_.is_inherited;
-    note_.is_key_unique =
-        std::ranges::count(superseded_, key) == 0 && request_.description.named_by != NamedBy::kDirectory;
-    if (choice.continued != nullptr) {
-        record_.history = choice.continued->record.history;
-        record_.history.has_ended = record_.history.has_ended && !goes_back_;
-        is_of_release_0_3_ = record_.history.launch == 0;
-        continue_description(choice.continued->record);
-        continue_origin(choice.continued->record);
-        continue_profile(choice.profile);
-        look_for_other_users(stored);
+    note_.is_record_stale = note_.is_inherited = choice.subject != nullptr;
+    // Up to release 0.6.0, all trainings of the class Snapshots without an identity had the same key.
+    note_.is_key_unique = std::ranges::count(superseded_, key) == 0 && key != checksum_of("");
+    if (choice.subject != nullptr) {
+        const TrainingRecord& earlier = choice.subject->record;
+        record_.history = earlier.history;
+        record_.history.has_ended = earlier.history.has_ended && !goes_back_;
+        is_of_release_0_3_ = earlier.history.launch == 0;
+        continue_record(earlier, choice.profile);
+        // Releases up to 0.6.0 did not count the minutes, so their training may be a long one.
+        minutes_at_resume_ =
+            earlier.profile.traits.size() < kTraitCount && !choice.subject->steps.empty() ? kFirstMinutes : 0;
     } else {
-        record_.history = {.key = key, .has_twin = choice.has_twin};
+        record_.history = {.key = key};
         record_.profile.distinctions = choice.profile.distinctions;
         warn_of_passed_sibling();
     }
+    look_at_other_users(stored);
     record_.history.launch = request_.launch;
     has_effects_ = true;
 }
 
-// Carries the earlier record's files, outputs, checkpoint and remarks over to this call's record. A resumed program may
-// read files that it wrote earlier, and those are removed from the list of settings files.
-void TrainingTracker::continue_description(const TrainingRecord& earlier) {
+// Carries over to this call's record what only the earlier record knows.
+void TrainingTracker::continue_record(const TrainingRecord& earlier, Profile profile) {
     Description& description = record_.description;
     description.outputs = earlier.description.outputs;
+    // A resumed program may read files that it wrote earlier, and may not have imported all its modules yet.
     std::erase_if(description.files,
                   [&earlier](const SourceFile& file) { return is_output_of(earlier.description, file); });
-    // Keep the unchanged modules of the earlier record that this process has not imported yet.
     for (const SourceFile& file : earlier.description.files) {
         const bool is_known = std::ranges::count(description.files, file.path, &SourceFile::path) > 0 ||
                               std::ranges::count(description.files, file.module, &SourceFile::module) > 0;
@@ -227,110 +241,77 @@ void TrainingTracker::continue_description(const TrainingRecord& earlier) {
             description.files.push_back(file);
         }
     }
-    if (description.checkpoint.empty()) {
-        description.checkpoint = earlier.description.checkpoint;
-    }
+    description.checkpoint = description.checkpoint.empty() ? earlier.description.checkpoint : description.checkpoint;
     record_.remarks = earlier.remarks;
-}
-
-// Updates the record with the environment variables of the launch that continues the training. The digests of the
-// initial state stay those of the training's first start.
-void TrainingTracker::continue_origin(const TrainingRecord& earlier) {
-    if (earlier.origin == Origin() || request_.origin == Origin()) {
-        return;
+    for (const Variable& variable : earlier.origin.variables) {
+        on_variable(variable.name);
     }
-    record_.origin = earlier.origin;
-    if (earlier.history.launch != request_.launch) {
-        record_.origin.variables = request_.origin.variables;
-        for (const Variable& variable : earlier.origin.variables) {
-            on_variable(variable.name);
-        }
-    }
-}
 
-// Replaces the stored training's traits by those of this call. It warns the user if the match was a guess, so that the
-// call might in fact be another training.
-void TrainingTracker::continue_profile(const Profile& earlier) {
     const OpeningCall& call = request_.call;
-    Profile& profile = record_.profile;
-    profile = earlier;
-    profile.traits = call.profile.traits;
-    // This process has survived a round, so its state is not the initial one. Keep the stored traits of the initial
-    // state, which a new process would build again.
-    if (call.has_outlived_round && earlier.traits.size() == kTraitCount) {
-        for (const Trait trait : {Trait::kTensors, Trait::kValues}) {
-            profile.traits[static_cast<std::size_t>(trait)] = earlier.traits[static_cast<std::size_t>(trait)];
+    const TraitSet differing =
+        differing_traits(profile, call.profile) & trait_set(Trait::kData, Trait::kSettings, Trait::kDirectory);
+    const bool has_state = note_.is_recorded || note_.is_inherited;
+    if (differing != 0 && has_state && lines_.empty() && !call.has_identity && !call.has_outlived_round) {
+        const bool has_new_folder = (differing & trait_set(Trait::kDirectory)) != 0;
+        lines_.push_back({LogLevel::kWarning,
+                          {.what = concat({"continuing the training in ", note_.directory, ", although ",
+                                           difference_text(differing)}),
+                           .outcome = has_new_folder ? "its results are split between the two folders" : ""}});
+    }
+    // If this process does not have its initial state, keep the traits that a new process would build again.
+    std::vector<std::uint64_t> traits = call.profile.traits;
+    if ((call.has_outlived_round || call.has_loaded_checkpoint) && profile.traits.size() == kTraitCount) {
+        for (const Trait trait : {Trait::kTensors, Trait::kValues, Trait::kSeed}) {
+            traits[static_cast<std::size_t>(trait)] = profile.traits[static_cast<std::size_t>(trait)];
+        }
+        record_.origin.fresh_state = earlier.origin.fresh_state;
+    }
+    profile.traits = std::move(traits);
+    profile.world_size = call.profile.world_size;
+    record_.profile = std::move(profile);
+    note_.was_over = record_.history.has_ended || record_.profile.was_left;
+}
+
+// Compares this training's last use with those of the others. An equal number means that two have run side by side.
+void TrainingTracker::look_at_other_users(const std::vector<StoredTraining>& stored) {
+    const auto look_at = [this](const TrainingHistory& other, bool is_in_directory) {
+        next_use_ = std::max(next_use_, other.used_at + 1);
+        const bool is_later = other.key != record_.history.key && other.used_at >= record_.history.used_at;
+        is_directory_used_by_others_ |= !is_new() && is_in_directory && is_later && other.used_at > 0;
+    };
+    for (const StoredTraining& other : stored) {
+        look_at(other.record.history, true);
+    }
+    for (const TrainingNote& other : launch_) {
+        look_at(other.history, is_in_same_directory(other));
+        // An edit would give up all trainings of the program, so their times count together.
+        minutes_at_resume_ = std::max(minutes_at_resume_, other.history.minutes);
+    }
+    minutes_at_resume_ = std::max(minutes_at_resume_, record_.history.minutes);
+}
+
+// Says why a training starts from its beginning although one from before the restart has saved state. Once the round
+// trains, only a training with this call's inputs is worth a warning.
+void TrainingTracker::warn_of_passed_sibling() {
+    const OpeningCall& call = request_.call;
+    const auto is_similar = [&call](const TrainingNote& other) {
+        return (differing_traits(other.profile, call.profile) & (kInputTraits | kPlaceTraits)) == 0;
+    };
+    const TrainingNote* passed = nullptr;
+    for (const TrainingNote& other : launch_) {
+        const bool has_state = other.generation < note_.generation && (other.is_recorded || other.is_inherited);
+        if (other.name == note_.name && has_state &&
+            (is_similar(other) || (!call.follows_steps && passed == nullptr))) {
+            passed = &other;
         }
     }
-    profile.world_size = call.profile.world_size;
-    note_.was_over = record_.history.has_ended || profile.was_left;
-    const bool has_state = note_.is_recorded || note_.is_inherited || note_.was_over;
-    if (!has_state || call.has_identity || request_.is_byte_interface || goes_back_) {
-        return;
-    }
-    TraitSet differing = differing_traits(earlier, call.profile);
-    if (call.has_loaded_checkpoint || call.has_outlived_round) {
-        differing &= ~(kFreshStateTraits | trait_set(Trait::kArguments));
-    }
-    // The record may list no siblings although the program has some, because the earlier launch may have ended before
-    // the program opened its second training.
-    const bool has_unknown_siblings = !is_restart_ && profile.distinctions.empty() &&
-                                      std::ranges::count(launch_, note_.name, &TrainingNote::name) > 0;
-    const bool is_sole = profile.distinctions.empty() && call.siblings.empty() && !has_unknown_siblings;
-    const bool has_only_other_values =
-        differing == trait_set(Trait::kValues) && earlier.world_size == profile.world_size;
-    const std::string continuing = "continuing the interrupted training in " + note_.directory;
-    if (!note_.was_over && is_sole && (differing & ~kFreshStateTraits) == 0 && !has_only_other_values) {
-        profile.was_taken_on_trust = profile.was_taken_on_trust || differing != 0;
-    } else if (!note_.was_over && differing != 0) {
-        const bool has_new_folder = (differing & trait_set(Trait::kDirectory)) != 0;
-        warn_of_guess(
-            {continuing, "the program seems to run the same one again, apart from its " + traits_text(differing),
-             has_new_folder ? "its results are now split between the old folder and the new one" : ""},
-            kNameAdvice);
-    } else if (!call.siblings.empty() && !call.follows_steps) {
-        return;  // The user was already warned when this round skipped an earlier training.
-    } else if (note_.was_over) {
-        warn_of_guess({"skipping a training, and restoring its result from " + note_.directory,
-                       "it looks like one that had already finished there"},
-                      kFolderAdvice);
-    } else if (is_known_only_by_fresh_state(profile)) {
-        warn_of_guess(
-            {continuing,
-             "it seems to be the same one, but only its initial weights tell it from the program's other trainings"},
-            kFolderAdvice);
-    } else if (has_unknown_siblings) {
-        warn_of_guess(
-            {continuing,
-             "it seems to be the same one, but the program runs several trainings, and this may be a later one"},
-            kFolderAdvice);
-    }
-}
-
-void TrainingTracker::look_for_other_users(const std::vector<StoredTraining>& stored) {
-    const std::uint64_t used_at = record_.history.used_at;
-    const auto has_stored_later = [used_at](const StoredTraining& other) {
-        return other.record.history.used_at > used_at;
-    };
-    const auto has_opened_later = [this, used_at](const TrainingNote& other) {
-        return is_in_same_directory(other) && other.history.used_at > used_at;
-    };
-    is_directory_used_by_others_ =
-        std::ranges::any_of(stored, has_stored_later) || std::ranges::any_of(launch_, has_opened_later);
-}
-
-// Warns that a new training starts although a training from before the restart has saved state. Only the first new
-// training of a round gives this warning.
-void TrainingTracker::warn_of_passed_sibling() {
-    const bool passes_state = std::ranges::any_of(launch_, [this](const TrainingNote& other) {
-        return other.name == note_.name && other.generation < note_.generation &&
-               (other.is_recorded || other.is_inherited);
-    });
-    if (passes_state && !request_.call.follows_steps && !request_.is_byte_interface) {
+    if (passed != nullptr && !request_.is_byte_interface) {
+        const std::string doubt = doubt_about(passed->profile, passed->history.has_ended, call, Occasion::kRestart);
         lines_.push_back({LogLevel::kWarning,
-                          {.what = "starting a new training in " + note_.directory,
-                           .why = "ddlaunch cannot tell whether it is one of those that ran before the restart",
-                           .remedy = concat({"to resume after a restart, ", kFolderAdvice})}});
+                          {.what = concat({"starting a new training in ", note_.directory,
+                                           ", and continuing none from before the restart"}),
+                           .why = doubt.empty() ? "its model has other parameters" : doubt,
+                           .remedy = concat({"to resume after a restart, ", kAdvice})}});
     }
 }
 
@@ -342,11 +323,13 @@ void TrainingTracker::restrict(ResumeRules& rules) const {
     rules.went_back_to = history.went_back_to;
     rules.has_ended = history.has_ended;
     rules.is_key_unique = note_.is_key_unique && record_.profile.distinctions.empty();
-    rules.is_resume_explicit = request_.mode.is_explicit();
+    rules.must_resume = note_.is_inherited && request_.may_refuse;
+    rules.must_have_snapshots = history.must_have_snapshots();
+    rules.has_late_nodes = !withdrawn_keys_.empty();
     rules.is_new_training = !note_.is_inherited;
 }
 
-void TrainingTracker::on_resumed(const ResumeTask& task, std::uint64_t now) {
+void TrainingTracker::on_resumed(const ResumeTask& task) {
     TrainingHistory& history = record_.history;
     const wire::SnapshotId& loaded = task.chosen;
     if (goes_back_) {
@@ -357,7 +340,7 @@ void TrainingTracker::on_resumed(const ResumeTask& task, std::uint64_t now) {
     history.resumes = !loaded ? 0 : loaded.step == history.resumed_step ? history.resumes + 1 : 1;
     history.resumed_step = loaded.step;
     if (!note_.was_over || request_.is_byte_interface) {
-        history.used_at = now;
+        history.used_at = next_use_;
     }
     note_.has_started = true;
     has_resumed_ = has_effects_ = true;
@@ -395,9 +378,15 @@ void TrainingTracker::set_remarks(std::string remarks) {
 
 void TrainingTracker::on_variable(const std::string& name) {
     std::vector<Variable>& variables = record_.origin.variables;
-    if (record_.origin != Origin() && may_be_setting(name) &&
-        std::ranges::count(variables, name, &Variable::name) == 0) {
+    if (may_be_setting(name) && std::ranges::count(variables, name, &Variable::name) == 0) {
         variables.push_back({name, request_.digest_of_variable(name)});
+    }
+}
+
+void TrainingTracker::on_minutes(std::uint64_t minutes_since_resume) {
+    const std::uint64_t minutes = std::min(minutes_at_resume_ + minutes_since_resume, kFirstMinutes);
+    if (std::exchange(record_.history.minutes, minutes) != minutes) {
+        on_record_changed();
     }
 }
 
@@ -422,10 +411,13 @@ void TrainingTracker::on_leave() {
     on_record_changed();
 }
 
-// Treats a training that the program left just before it exited as interrupted, unless another training followed. A
-// program may stop by itself at a limit of time or memory, and exit in order to be restarted.
-void TrainingTracker::on_exit_after_leave() {
-    note_.profile.was_left = note_.profile.was_left && note_.history.has_successor;
+// This fact is needed only where nothing else shows whether the program has further trainings (recognition.cpp).
+void TrainingTracker::on_close() {
+    const bool is_needed = request_.call.site == CallSite::kUnknown && !request_.call.has_identity &&
+                           !request_.is_byte_interface && record_.profile.distinctions.empty();
+    if (is_needed && record_.history.has_ended && !std::exchange(record_.profile.was_closed, true)) {
+        on_record_changed();
+    }
 }
 
 void TrainingTracker::on_record_changed() {
@@ -439,12 +431,10 @@ bool TrainingTracker::introduce_to(TrainingNote& other) {
     const bool is_of_this_round = other.generation >= note_.generation;
     const bool gets_successor = is_of_this_round && is_over(other) && !std::exchange(other.history.has_successor, true);
     const TraitSet distinction = differing_traits(record_.profile, other.profile);
-    // If `other` is from an earlier round, had no siblings and has the same inputs, it was most likely this same
-    // training, which the restart failed to recognise. It then does not count as a sibling.
-    const bool was_sole = other.profile.distinctions.empty();
-    const bool is_another = !was_sole || (distinction & kInputTraits) != 0;
-    const bool is_sibling = other.name == note_.name && (is_of_this_round || (is_another && other.has_started));
-    const bool have_met = is_restart_ && !was_sole && !note_.profile.distinctions.empty();
+    const bool is_sibling =
+        other.name == note_.name &&
+        (is_of_this_round || (other.has_started && is_sibling_of_earlier(other.profile, record_.profile)));
+    const bool have_met = is_restart_ && !other.profile.distinctions.empty() && !note_.profile.distinctions.empty();
     if (!is_sibling || have_met || (distinction == 0 && request_.is_byte_interface)) {
         return gets_successor;
     }
@@ -452,19 +442,12 @@ bool TrainingTracker::introduce_to(TrainingNote& other) {
     if (!add_distinction(other.profile, distinction)) {
         return gets_successor;
     }
-    if (distinction == 0) {
+    if (are_lookalikes(distinction) && is_of_this_round) {
         lines_.push_back(
             {LogLevel::kWarning,
              {.what = concat({"two trainings in ", note_.directory, " will start from the beginning after a failure"}),
               .why = "they look alike, so ddlaunch cannot tell whose snapshot is whose",
-              .remedy = kFolderAdvice}});
-    }
-    if (std::exchange(other.profile.was_taken_on_trust, false)) {
-        lines_.push_back(
-            {LogLevel::kWarning,
-             {.what = concat({"the training in ", other.directory, " may have been resumed from the wrong snapshot"}),
-              .why = "its initial weights had changed, and the program turns out to run several trainings",
-              .remedy = concat({"to be safe, launch again with --resume=never, and ", kNameAdvice})}});
+              .remedy = kAdvice}});
     }
     return true;
 }
@@ -481,7 +464,7 @@ TrainingTracker::Effects TrainingTracker::take_effects(std::vector<TrainingNote>
             record_.history.has_successor = record_.history.has_successor || known.history.has_successor;
             continue;
         }
-        const bool has_changed = !is_introduced_ && introduce_to(known);
+        const bool has_changed = !is_introduced_ && !known.is_withdrawn && introduce_to(known);
         const bool is_stale = (has_changed || known.is_record_stale) && known.has_started;
         known.is_record_stale = is_stale && !may_amend;
         if (is_stale && may_amend) {
@@ -506,7 +489,7 @@ TrainingTracker::Effects TrainingTracker::take_effects(std::vector<TrainingNote>
 }
 
 // Returns the record of another training of this launch, updated from its note. If an earlier launch wrote the record,
-// as for a completed stage that this launch has skipped, it also gets this launch's arguments and file digests.
+// as for a completed stage that this launch has skipped, it also gets this launch's arguments, variables and files.
 TrainingRecord TrainingTracker::amended(TrainingRecord record, const TrainingNote& note) const {
     const Description& now = record_.description;
     if (record.history.launch != request_.launch && is_same_command(note.profile, record_.profile)) {
@@ -514,6 +497,10 @@ TrainingRecord TrainingTracker::amended(TrainingRecord record, const TrainingNot
         record.description.job = now.job;
         record.description.requeues = now.requeues;
         record.description.array_task = now.array_task;
+        record.description.host = now.host;
+        for (Variable& variable : record.origin.variables) {
+            variable.value_digest = request_.digest_of_variable(variable.name);
+        }
     }
     if (record.history.launch != request_.launch) {
         for (SourceFile& file : record.description.files) {
@@ -524,11 +511,6 @@ TrainingRecord TrainingTracker::amended(TrainingRecord record, const TrainingNot
     record.history = note.history;
     record.profile = note.profile;
     return record;
-}
-
-void TrainingTracker::warn_of_guess(UserMessage guess, std::string_view prevention) {
-    guess.remedy = concat({"if that is wrong, launch again with --resume=never, and ", prevention});
-    lines_.push_back({LogLevel::kWarning, std::move(guess)});
 }
 
 }  // namespace ddl::state

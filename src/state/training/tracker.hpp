@@ -8,7 +8,6 @@
 #pragma once
 
 #include <cstdint>
-#include <optional>
 #include <set>
 #include <string>
 #include <vector>
@@ -34,11 +33,13 @@ struct TrainingNote {
     bool has_started = false;      // Whether a round of this launch has completed the training's resume.
     bool is_recorded = false;      // Whether this launch has written the training's record.
     bool is_record_stale = false;  // Whether the record on disk lacks something that this note has.
+    // Whether the launch has given this training up, because a node has joined late with a further one.
+    bool is_withdrawn = false;
     TrainingHistory history{};
     Profile profile{};
 };
 DDL_FIELDS(TrainingNote, series, directory, name, model, generation, was_over, is_inherited, is_key_unique, has_started,
-           is_recorded, is_record_stale, history, profile)
+           is_recorded, is_record_stale, is_withdrawn, history, profile)
 
 class TrainingTracker {
 public:
@@ -59,17 +60,14 @@ public:
     TrainingTracker(ChoiceRequest request, std::uint64_t generation, std::vector<TrainingNote> launch);
 
     // The next functions are called while a training is being opened. Their parameter `stored` lists the trainings in
-    // the directory, except those that this launch has opened already, for which is_of_this_launch() returns true.
-    [[nodiscard]] bool is_of_this_launch(wire::TrainingKey key) const;
+    // the directory, except those whose record is_of_this_launch().
+    [[nodiscard]] bool is_of_this_launch(wire::TrainingKey key, wire::LaunchId written_by) const;
     [[nodiscard]] bool is_restart() const {
         return is_restart_;
     }
-    // Reports that the last round's workers exited by themselves after leaving the training, and were not killed. Call
-    // it before continue_restarted().
-    void on_exit_after_leave();
-    // Continues the training after a restart. `earlier` is the training's record. If this node has no record, only the
-    // remarks in `earlier` are set.
-    void continue_restarted(const TrainingRecord& earlier, const std::vector<StoredTraining>& stored);
+    // Continues the training after a restart. `earlier` is the training's record, of which only the remarks are set if
+    // this node has none. `has_exited` says that the last round's workers exited by themselves, and were not killed.
+    void continue_restarted(const TrainingRecord& earlier, const std::vector<StoredTraining>& stored, bool has_exited);
     // Merges the records from other nodes' disks into `stored`, for a call that is not a restart. If several nodes have
     // a copy of the same record, the most up-to-date copy is kept.
     void add_records_of_other_nodes(std::vector<StoredTraining>& stored, const std::vector<StoredTraining>& copies);
@@ -84,9 +82,8 @@ public:
     // Adds to `rules` the limits that the training's history and --resume put on the choice of a snapshot.
     void restrict(ResumeRules& rules) const;
 
-    // The next functions report what happens after the training has been opened. `now` is the Unix time in
-    // milliseconds.
-    void on_resumed(const ResumeTask& task, std::uint64_t now);
+    // The next functions report what happens after the training has been opened.
+    void on_resumed(const ResumeTask& task);
     // Reports that the program writes this file, which therefore does not count as a settings file.
     void on_output(const std::string& path);
     // Reports a module that the program has imported after opening the training.
@@ -94,9 +91,11 @@ public:
     void set_remarks(std::string remarks);
     // Reports an environment variable that the program has read after opening the training, but before its first step.
     void on_variable(const std::string& name);
+    void on_minutes(std::uint64_t minutes_since_resume);
     void on_snapshot();
     void on_finish();
     void on_leave();
+    void on_close();
 
     [[nodiscard]] bool has_effects() const {
         return has_effects_;
@@ -129,24 +128,25 @@ public:
 private:
     [[nodiscard]] const TrainingNote* find_restarted() const;
     [[nodiscard]] bool is_in_same_directory(const TrainingNote& other) const;
-    void continue_description(const TrainingRecord& earlier);
-    void continue_origin(const TrainingRecord& earlier);
-    void continue_profile(const Profile& earlier);
-    void look_for_other_users(const std::vector<StoredTraining>& stored);
+    void continue_record(const TrainingRecord& earlier, Profile profile);
+    void look_at_other_users(const std::vector<StoredTraining>& stored);
     void warn_of_passed_sibling();
     bool introduce_to(TrainingNote& other);
     void on_record_changed();
-    void warn_of_guess(UserMessage guess, std::string_view prevention);
 
     ChoiceRequest request_;
     std::vector<TrainingNote> launch_;  // the launch's notes when this call opened
     // This training's note. take_effects() copies the history and the profile of `record_` into it.
     TrainingNote note_;
     TrainingRecord record_;
-    // The keys of the trainings that this launch has opened in this call's directory.
+    // The keys of the trainings that this launch has opened in this call's directory, and of those that it has
+    // withdrawn.
     std::set<wire::TrainingKey> keys_in_directory_;
+    std::set<wire::TrainingKey> withdrawn_keys_;
     std::vector<wire::TrainingKey> superseded_;
     std::vector<UserLine> lines_;
+    std::uint64_t next_use_ = 1;  // The value of TrainingHistory::used_at that makes this training the latest.
+    std::uint64_t minutes_at_resume_ = 0;
     bool is_restart_ = false;
     bool goes_back_ = false;
     bool is_of_release_0_3_ = false;

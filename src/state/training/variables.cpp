@@ -3,14 +3,16 @@
 #include <algorithm>
 
 #include "base/concat.hpp"
+#include "base/secrets.hpp"
 #include "base/text.hpp"
 #include "state/format/checksum.hpp"
+#include "state/training/arguments.hpp"
 
 namespace ddl::state {
 namespace {
 
-// The environment variables that say where a job runs, and so never count as settings of a training. A name that ends
-// with "*" is a prefix. SM_* is not listed as a whole, because SageMaker passes hyperparameters as SM_HP_*.
+// The environment variables that say where a job runs, and so never count as settings of a training. A "*" stands
+// for any text. SM_* is not listed as a whole, because SageMaker passes hyperparameters as SM_HP_*.
 constexpr std::string_view kPlacementVariables =
     "DDLAUNCH_* DDL_* PET_* TORCHELASTIC_* TORCH_NCCL_* TORCH_TCPSTORE_* NCCL_* GLOO_* OMP_* HOROVOD_* "
     "RANK WORLD_SIZE LOCAL_RANK LOCAL_SIZE LOCAL_WORLD_SIZE GROUP_RANK GROUP_WORLD_SIZE ROLE_NAME ROLE_RANK "
@@ -18,20 +20,32 @@ constexpr std::string_view kPlacementVariables =
     "OMPI_* PMI_* PMIX_* MPI_* I_MPI_* MV2_* PALS_* JSM_* FLUX_JOB_* FLUX_TASK_* FLUX_URI "
     "SLURM* PBS_* LSB_* LSF_* SGE_* PE_HOSTFILE JOB_ID NSLOTS NHOSTS NCPUS "
     "AWS_BATCH_* AZUREML_* KUBERNETES_* JOB_COMPLETION_INDEX VC_TASK_INDEX SKYPILOT_* CLUSTER_SPEC SM_CURRENT_HOST "
-    "SM_HOSTS TRAINING_JOB_* HOSTNAME TMPDIR SSH_* LD_PRELOAD PYTHONPATH _";
+    "SM_HOSTS TRAINING_JOB_* HOSTNAME TMPDIR SSH_* LD_PRELOAD PYTHONPATH _ "
+    "HOST *_HOST *_HOSTS *_HOSTNAME *NODELIST HEAD_NODE MASTER_NODE *_ADDR *_ADDRESS *_IP *_PORT *_VISIBLE_DEVICES";
+constexpr std::uint64_t kUncompared = UINT32_MAX;
 
 }  // namespace
 
 bool may_be_setting(std::string_view name) {
     const auto fits = [name](std::string_view listed) {
+        if (listed.starts_with('*')) {
+            return name.ends_with(listed.substr(1));
+        }
         return listed.ends_with('*') ? name.starts_with(listed.substr(0, listed.size() - 1)) : name == listed;
     };
-    return !name.ends_with("_VISIBLE_DEVICES") && std::ranges::none_of(split(kPlacementVariables, ' '), fits);
+    return !is_credential(name, "") && std::ranges::none_of(split(kPlacementVariables, ' '), fits);
+}
+
+bool speaks_of_seed(std::string_view name) {
+    return name.find("SEED") != std::string_view::npos || name.find("seed") != std::string_view::npos;
 }
 
 // The value may be a password, so the digest must not reveal it. Hashing many times makes each guess slow, and the
 // digest has only 24 bits, so that many wrong guesses match it too.
-std::uint64_t digest_of_value(std::string_view name, std::string_view value) {
+std::uint64_t digest_of_value(std::string_view name, const std::string& value, const std::string& host) {
+    if (is_credential(name, value) || without_host(value, host) != value) {
+        return kUncompared;
+    }
     constexpr int kRounds = 100'000;
     constexpr std::uint64_t kDigests = 1U << 24U;
     std::uint64_t word = checksum_of(concat({name, "=", value}));
@@ -44,7 +58,9 @@ std::uint64_t digest_of_value(std::string_view name, std::string_view value) {
 std::vector<std::string> changed_variables(const Origin& earlier, const VariableLookup& present) {
     std::vector<std::string> names;
     for (const Variable& variable : earlier.variables) {
-        if (present(variable.name) != variable.value_digest) {
+        const bool is_compared = may_be_setting(variable.name) && variable.value_digest != kUncompared;
+        if (const std::uint64_t now = is_compared ? present(variable.name) : kUncompared;
+            now != kUncompared && now != variable.value_digest) {
             names.push_back(variable.name);
         }
     }
@@ -53,6 +69,9 @@ std::vector<std::string> changed_variables(const Origin& earlier, const Variable
 
 std::string change_text(std::vector<std::string> names) {
     constexpr std::size_t kMaxShownNames = 8;
+    if (names.empty()) {
+        return "";
+    }
     if (names.size() > kMaxShownNames) {
         names.resize(kMaxShownNames);
         names.back() = "...";

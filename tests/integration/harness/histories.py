@@ -16,20 +16,21 @@ import pytest
 from .history_table import (
     CALLS,
     HISTORIES,
-    KNOWN_BY_STATE,
     NEW,
+    NOT_TOLD_APART,
     RESUMED,
     SPARED,
     STEPS,
     KillAfterSnapshot,
     Launch,
+    Refusal,
     Stop,
 )
 from .launching import agent
 from .snapshots import mount
 from .waiting import TIME_SCALE, wait_until
 
-STOPPED = 66
+STOPPED, REFUSED = 66, 67
 LIMIT_S = 200
 SNAPSHOT_INTERVAL_S = 1
 
@@ -39,7 +40,6 @@ class Program:
     command: list
     env: dict = field(default_factory=dict)
     is_trainer: bool = False  # the others have snapshots under any ddlaunch, and the same results at any world size
-    shows_data: bool = True
     references: dict = field(default_factory=dict)  # the results of all calls, by world size
 
     def with_calls(self, names):
@@ -102,11 +102,16 @@ class Player:
             entries, code = self._end_round(one.end, restarts[0].end if restarts else None)
             for launcher in [] if restarts else started:
                 launcher.expect(code, LIMIT_S)
-            assert self._courses(entries, saved) == one.calls, f"round {number}: {self._courses(entries, saved)}"
+            expected = dict.fromkeys(one.calls, NEW) if self._do_seeds_look_alike() else one.calls
+            assert self._courses(entries, saved) == expected, f"round {number}: {self._courses(entries, saved)}"
             wrong = [entry for entry in entries if entry.result not in ("", results[entry.call])]
             assert not wrong, f"round {number}: {wrong}, but the reference has {results}"
             self.earlier_entries += len(entries)
-        self._check_warnings()
+        if not self._do_seeds_look_alike():
+            self._check_warnings()
+
+    def _do_seeds_look_alike(self):
+        return self.history.relies_on_seeds and NOT_TOLD_APART in self.agents[0].err
 
     def _launch(self, launch, restarts):
         if launch.is_edited:
@@ -133,7 +138,7 @@ class Player:
         return self.folder / f"hold.{call}.{point}"
 
     def _prepare(self, end):
-        if end:
+        if end and not isinstance(end, Refusal):
             self._hold(end.call, end.at).touch()
         if isinstance(end, KillAfterSnapshot) and end.beside:
             self._hold(end.beside, 1).touch()
@@ -151,9 +156,9 @@ class Player:
     def _end_round(self, end, end_of_restart):
         """Returns the round's entries, and the launcher's exit code if no restart follows."""
         launcher = self.agents[-1]
-        if not end:
+        if not end or isinstance(end, Refusal):
             launcher.wait(LIMIT_S)
-            return self._entries(), 0
+            return self._entries(), REFUSED if end else 0
         pid, point = self._await(end.call, end.at), end.at
         if isinstance(end, Stop):
             launcher.signal(signal.SIGTERM)
@@ -211,8 +216,6 @@ class Player:
 
     def _check_warnings(self):
         lines = [line for launcher in self.agents for line in re.findall(r"warning: .*snapshots: .*", launcher.err)]
-        if self.history.relies_on_data and not self.program.shows_data:
-            lines = [line for line in lines if KNOWN_BY_STATE not in line]
         found = [next((words for words in self.history.warnings if words in line), line) for line in lines]
         assert found == self.history.warnings, "\n".join(["the warnings were:", *lines])
 

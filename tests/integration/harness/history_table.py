@@ -34,10 +34,8 @@ NEW = "begins with its first step"
 RESUMED = "goes on from the state that it had saved"
 SPARED = "returns without a step"
 
-TAKEN_FOR_FINISHED = "had already finished"
-KNOWN_BY_STATE = "only its initial weights"
 NOT_TOLD_APART = "they look alike"
-NOT_RECOGNISED = "cannot tell whether"
+NOT_RECOGNISED = "continuing none from"
 PASSED_OVER = "not using the snapshot"
 EDIT_EXCUSED = "as --resume asks"
 
@@ -69,6 +67,11 @@ class Stop:
 
 
 @dataclass(frozen=True)
+class Refusal:
+    """The launch ends with 67 by itself."""
+
+
+@dataclass(frozen=True)
 class Launch:
     flags: str = ""  # of the launcher
     arguments: str = ""  # of the program
@@ -80,7 +83,7 @@ class Launch:
 @dataclass(frozen=True)
 class Round:
     calls: dict[str, str]
-    end: Kill | KillAfterSnapshot | Stop | None = None  # None: the job succeeds
+    end: Kill | KillAfterSnapshot | Stop | Refusal | None = None  # None: the job succeeds
     launch: Launch | None = None  # a new launch begins with this round
 
 
@@ -91,8 +94,8 @@ class History:
     rounds: list[Round]
     warnings: list[str] = field(default_factory=list)
     ranks: int = 2
-    # A round's first call may continue a fold. Where the data cannot be seen, that adds the warning KNOWN_BY_STATE.
-    relies_on_data: bool = False
+    # Whether the calls differ only in their seeds. A program that does not show its seed then trains each call again.
+    relies_on_seeds: bool = False
 
     @property
     def needs_hosts(self):
@@ -110,32 +113,35 @@ def in_chain(job):
 HISTORIES = {
     "sole-unseeded": History("first", "--unseeded", [
         Round({"first": NEW}, KillAfterSnapshot("first")),
-        Round({"first": RESUMED}, Kill("first", "returns")),
-        Round({"first": SPARED}),
-    ], [TAKEN_FOR_FINISHED]),
+        Round({"first": RESUMED}),
+    ]),
     "stages": History("first stage", "", [
         Round({"first": NEW}, Kill("stage", "opens")),
         Round({"first": SPARED, "stage": NEW}, KillAfterSnapshot("stage")),
         Round({"first": SPARED, "stage": RESUMED}),
-    ], [TAKEN_FOR_FINISHED] * 2),
+    ]),
     "folds": History("first fold1 fold2", "", [
         Round({"first": NEW, "fold1": NEW}, Kill("fold1", "returns")),
         Round({"first": SPARED, "fold1": SPARED, "fold2": NEW}, Stop("fold2")),
         Round({"first": SPARED, "fold1": SPARED, "fold2": RESUMED}, launch=Launch()),
-    ], [TAKEN_FOR_FINISHED] * 2),
+    ]),
     "folds-skipped": History("first fold1 fold2", "--skip-done", [
         Round({"first": NEW, "fold1": NEW}, KillAfterSnapshot("fold1")),
         Round({"fold1": RESUMED}, Kill("fold2", "opens")),
         Round({"fold2": NEW}),
-    ], [NOT_RECOGNISED], relies_on_data=True),
+    ], [NOT_RECOGNISED]),
     "seeds": History("first seed2 seed3", "", [
         Round({"first": NEW, "seed2": NEW}, Kill("seed3", "opens")),
         Round({"first": SPARED, "seed2": SPARED, "seed3": NEW}),
-    ], [TAKEN_FOR_FINISHED]),
+    ], relies_on_seeds=True),
     "seeds-skipped": History("first seed2 seed3", "--skip-done", [
         Round({"first": NEW, "seed2": NEW}, KillAfterSnapshot("seed2")),
         Round({"seed2": RESUMED, "seed3": NEW}),
-    ], [KNOWN_BY_STATE]),
+    ], relies_on_seeds=True),
+    "kill-before-the-second-seed": History("first seed2", "--skip-done", [
+        Round({"first": NEW}, Kill("seed2", "opens")),
+        Round({"seed2": NEW}),
+    ], [NOT_RECOGNISED]),
     "kill-before-the-second-fold": History("first fold1", "--skip-done", [
         Round({"first": NEW}, Kill("fold1", "opens")),
         Round({"fold1": NEW}),
@@ -143,7 +149,7 @@ HISTORIES = {
     "equal": History("first equal", "", [
         Round({"first": NEW, "equal": NEW}, Kill("equal", "returns")),
         Round({"first": NEW, "equal": NEW}),
-    ], [NOT_TOLD_APART, NOT_RECOGNISED]),
+    ], [NOT_TOLD_APART, NOT_RECOGNISED, NOT_RECOGNISED]),
     "named": History("first equal", "--named --skip-done --unseeded", [
         Round({"first": NEW}, Kill("equal", "opens")),
         Round({"equal": NEW}, KillAfterSnapshot("equal")),
@@ -156,15 +162,15 @@ HISTORIES = {
     "children": History("first fold1 fold2", "--children", [
         Round({"first": NEW, "fold1": NEW}, KillAfterSnapshot("fold1")),
         Round({"first": SPARED, "fold1": RESUMED, "fold2": NEW}),
-    ], [TAKEN_FOR_FINISHED], ranks=1),
+    ], ranks=1),
     "children-side-by-side": History("first fold1", "--children --side-by-side", [
         Round({"first": NEW, "fold1": NEW}, KillAfterSnapshot("fold1", beside="first")),
         Round({"first": SPARED, "fold1": RESUMED}),
-    ], [TAKEN_FOR_FINISHED], ranks=1, relies_on_data=True),
+    ], ranks=1),
     "early-stopping": History("early", "", [
         Round({"early": NEW}, Kill("early", "returns")),
         Round({"early": SPARED}),
-    ], [TAKEN_FOR_FINISHED]),
+    ]),
     "own-checkpoint": History("saves", "", [
         Round({"saves": NEW}, KillAfterSnapshot("saves")),
         Round({"saves": RESUMED}, Kill("saves", 52, saved=50)),
@@ -173,7 +179,7 @@ HISTORIES = {
     "requeue-with-the-time-in-an-argument": History("first stage", "", [
         Round({"first": NEW, "stage": NEW}, Stop("stage"), Launch(in_job(4711), "--run-name=20260301-235958")),
         Round({"first": SPARED, "stage": RESUMED}, None, Launch(in_job(4711, 1), "--run-name=20260302-001207")),
-    ], [TAKEN_FOR_FINISHED]),
+    ]),
     "requeue-with-the-time-in-the-folder": History("first", "--unseeded", [
         Round({"first": NEW}, Stop("first"), Launch(in_job(4711), output="2026-03-01_23-59-58")),
         Round({"first": RESUMED}, None, Launch(in_job(4711, 1), output="2026-03-02_00-12-07")),
@@ -185,11 +191,12 @@ HISTORIES = {
     ]),
     "false-start": History("first", "", [
         Round({"first": NEW}, Stop("first")),
-        Round({"first": NEW}, Kill("first", 1), Launch(is_edited=True)),
+        Round({}, Refusal(), Launch(is_edited=True)),
+        Round({"first": NEW}, Kill("first", 1), Launch("--resume=never")),
         Round({"first": RESUMED}, None, Launch("--resume=latest")),
     ], [PASSED_OVER, EDIT_EXCUSED]),
     "rank-0-has-an-empty-disk": History("first stage", "", [
         Round({"first": NEW, "stage": NEW}, Stop("stage")),
         Round({"first": SPARED, "stage": RESUMED}, None, Launch(has_new_first_node=True)),
-    ], [TAKEN_FOR_FINISHED]),
+    ]),
 }

@@ -124,8 +124,9 @@ class Probes:
 
     @staticmethod
     def program(script):
-        return ["--no-python", "/usr/bin/env", f"PYTHONPATH={python_package()}:{WORKERS}", PYTHON, "-B", "-c",
-                PRELUDE + script]
+        """The script is no argument of Python, so that all launches have the same command and name one training."""
+        return ["--no-python", "/usr/bin/env", f"PYTHONPATH={python_package()}:{WORKERS}", f"PROBE={PRELUDE + script}",
+                PYTHON, "-B", "-c", "import os; exec(os.environ['PROBE'])"]
 
     def _forget(self):
         self.log.path.unlink(missing_ok=True)

@@ -459,15 +459,18 @@ TEST_F(OutOfReach, ANewLaunchAsksForMoreNodes) {
     EXPECT_EQ(plan().needed.least_nodes, 3);
 }
 
-TEST_F(OutOfReach, AnOwnCheckpointANewTrainingAndDamageNeedNoWait) {
-    rules_.is_resume_explicit = true;
+TEST_F(OutOfReach, AnOwnCheckpointAndANewTrainingNeedNoWaitAndDamageIsRefusedAtOnce) {
+    rules_.must_resume = true;
     for (bool* const rule : {&rules_.has_own_checkpoint, &rules_.is_new_training}) {
         *rule = true;
+        rules_.must_resume = !rules_.is_new_training;
         EXPECT_EQ(plan().error, "");
         *rule = false;
     }
+    rules_.must_resume = true;
     offers_[1].unusable = {{{far_, 1}, 1, true}};
-    EXPECT_EQ(plan().error, "");
+    EXPECT_THAT(plan().error, HasSubstr("--resume=never"));
+    EXPECT_EQ(plan().needed.least_nodes, 0);
 }
 
 TEST_F(OutOfReach, AnOlderSnapshotServesIfAsLargeAWorldHasWrittenIt) {
@@ -479,34 +482,44 @@ TEST_F(OutOfReach, AnOlderSnapshotServesIfAsLargeAWorldHasWrittenIt) {
     EXPECT_EQ(plan().chosen, far_);
 }
 
-TEST_F(OutOfReach, AHalfCopiedOrUnreadableDirectoryStopsOnlyAnExplicitResume) {
+TEST_F(OutOfReach, AHalfCopiedOrUnreadableDirectoryStopsALaunchThatMustResume) {
     offers_[0].on_disk = offers_[1].on_disk;
     EXPECT_EQ(plan().error, "");
-    rules_.is_resume_explicit = true;
+    rules_.must_resume = true;
     EXPECT_NE(plan().error, "");
     EXPECT_EQ(plan().needed.least_nodes + plan().needed.nodes, 0);
     offers_[0].unfinished = {far_};
-    EXPECT_EQ(plan().error, "") << "it was never complete";
+    EXPECT_NE(plan().error, "") << "an earlier snapshot was complete";
     offers_[1].disk_error = "no access";
     EXPECT_THAT(plan().error, HasSubstr("no access"));
-    rules_.is_resume_explicit = false;
+    rules_.must_resume = false;
     EXPECT_EQ(plan().error, "");
 }
 
 TEST_F(OutOfReach, ATrainingsFirstSnapshotMayNeverHaveBeenComplete) {
-    rules_.is_resume_explicit = true;
+    rules_.must_resume = true;
     for (const std::uint64_t count : {1U, 2U}) {
         offers_ = nodes_of(2);
         SnapshotId id = train_to(3);
         id.nonce += count;
         offers_[0].on_disk = offers_[1].on_disk = {{id, 0, 1}};
         relaunch();
+        EXPECT_NE(plan().error, "");
+        offers_[0].unfinished = {id};
         EXPECT_EQ(plan().error.empty(), count == 1);
     }
 }
 
+TEST_F(OutOfReach, ALaunchIsRefusedIfAllPartsOfALongTrainingAreGone) {
+    offers_ = nodes_of(2);
+    rules_.must_resume = true;
+    EXPECT_EQ(plan().error, "");
+    rules_.must_have_snapshots = true;
+    EXPECT_THAT(plan().error, HasSubstr("no complete snapshot"));
+}
+
 TEST_F(OutOfReach, AJobThatLosesNodesGoesOnAndTakesTheSnapshotUpLater) {
-    rules_.is_resume_explicit = true;
+    rules_.must_resume = true;
     offers_.back().mark = {.training = kTraining, .run = 1, .step = 100};
     train_to(5);
     relaunch();

@@ -40,6 +40,20 @@ TEST(TrainingArguments, AShortTimeCountsOnlyInALabel) {
     }
 }
 
+TEST(TrainingArguments, CredentialsAndHostsNeverCount) {
+    const auto are_same = [](const char* flag, const char* earlier, const char* now) {
+        return are_same_arguments({.arguments = comparable_arguments({"t.py", flag, earlier}, {}), .host = "gpu1.lab"},
+                                  {.arguments = comparable_arguments({"t.py", flag, now}, {}), .host = "gpu22.lab"});
+    };
+    EXPECT_TRUE(are_same("--hf_token", "one", "other"));
+    EXPECT_TRUE(are_same("--db-password", "hunter2", "swordfish"));
+    EXPECT_TRUE(are_same("--redis-host", "red", "blue"));
+    EXPECT_TRUE(are_same("--run_name", "exp-gpu1", "exp-gpu22"));
+    EXPECT_FALSE(are_same("--label_key", "label1", "label2"));
+    EXPECT_FALSE(are_same("--placeholder_token", "<cat>", "<dog>"));
+    EXPECT_FALSE(are_same("--tasks_per_node", "1", "2"));
+}
+
 TEST(TrainingArguments, AJobsIdCountsOnlyAsAWholeNumberOfItsOwnJob) {
     const Description first = job_with("--cache", "j4711", "4711");
     EXPECT_TRUE(differ_only_in_time_or_job(first, job_with("--cache", "j10002", "10002")));

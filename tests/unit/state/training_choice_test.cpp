@@ -25,17 +25,42 @@ protected:
         request.names_a_path = [](const std::string& argument) {
             return argument.ends_with(".pt");
         };
+        request.call.profile = {std::vector<std::uint64_t>(kTraitCount), 1};
+        request.origin.variables = {{"SEED", 1}, {"LOG", 1}};
+        request.digest_of_variable = [this](const std::string& name) {
+            return std::ranges::find(request.origin.variables, name, &Variable::name)->value_digest;
+        };
         stored.reserve(8);
         add({100, 500});
     }
 
     StoredTraining& add(std::set<std::uint64_t> steps) {
         const std::uint64_t number = stored.size() + 1;
-        return stored.emplace_back(StoredTraining{
-            {now, {wire::TrainingKey{number}, wire::LaunchId{number}, number}}, false, std::move(steps)});
+        return stored.emplace_back(StoredTraining{{now,
+                                                   {wire::TrainingKey{number}, wire::LaunchId{number}, number},
+                                                   "",
+                                                   request.call.profile,
+                                                   request.origin},
+                                                  false,
+                                                  std::move(steps)});
     }
-    void name_by(NamedBy named_by) {
-        now.named_by = then().named_by = named_by;
+    void name_by_identity() {
+        now.named_by = NamedBy::kIdentity;
+        now.identity = "name";
+        now.files.clear();
+        then() = now;
+    }
+    void change(Trait trait) {
+        ++request.call.profile.traits[static_cast<std::size_t>(trait)];
+        ++request.origin.fresh_state;
+    }
+    [[nodiscard]] bool is_refused(ResumeMode mode = {}) {
+        choose(mode);
+        return choice.kind == ChoiceKind::kRefused;
+    }
+    [[nodiscard]] bool starts_anew(ResumeMode mode = {}) {
+        choose(mode);
+        return choice.kind == ChoiceKind::kNew;
     }
     Description& then() {
         return stored.front().record.description;
@@ -48,7 +73,7 @@ protected:
         for (const UserLine& line : choice.lines) {
             said += line.message.line() + "\n";
         }
-        return choice.continued != nullptr ? choice.continued->record.history.key : wire::TrainingKey();
+        return choice.kind == ChoiceKind::kContinue ? choice.subject->record.history.key : wire::TrainingKey();
     }
 
     ChoiceRequest request;
@@ -67,6 +92,7 @@ TEST_F(TrainingChoiceTest, ContinuesInSilenceIfNothingHasChanged) {
 // Release 0.4.0 stored no traits, and numbered the equal trainings of a program instead.
 TEST_F(TrainingChoiceTest, StagesWithoutTraitsAreToldApartByTheirNumbers) {
     add({7}).record.description.call = 1;
+    stored[0].record.profile = stored[1].record.profile = {};
     EXPECT_EQ(choose(), 1U);
     request.call_number_of_0_4 = 1;
     EXPECT_EQ(choose(), 2U);
@@ -76,10 +102,10 @@ TEST_F(TrainingChoiceTest, StagesWithoutTraitsAreToldApartByTheirNumbers) {
 
 TEST_F(TrainingChoiceTest, NamesWhatDiffersAndTheWayToGoOn) {
     now.files.back() = {"other/net.py", "net", "c"};
-    EXPECT_EQ(choose(), 0U);
-    EXPECT_THAT(said, AllOf(HasSubstr("net.py"), HasSubstr("--resume=500")));
+    EXPECT_TRUE(is_refused());
+    EXPECT_THAT(said, AllOf(HasSubstr("net.py"), HasSubstr("--resume=latest"), HasSubstr("--resume=never")));
     now.arguments.back() = "2";
-    EXPECT_EQ(choose(), 0U);
+    EXPECT_TRUE(starts_anew());
     EXPECT_THAT(said, AllOf(HasSubstr("--seed 1"), HasSubstr("--seed 2")));
     EXPECT_EQ(choose({ModeKind::kStep, 500}), 1U);
     EXPECT_EQ(choose({ModeKind::kLatest}), 1U);
@@ -131,7 +157,6 @@ TEST_F(TrainingChoiceTest, APortedLoopTakesOverOnlyATrainingOfResumable) {
     EXPECT_EQ(choose({ModeKind::kLatest}), 0U);
     request.continues_resumable = true;
     EXPECT_EQ(choose(), 0U);
-    EXPECT_THAT(said, HasSubstr("--resume=500"));
     EXPECT_EQ(choose({ModeKind::kLatest}), 1U);
     stored.front().record.remarks = "{}";
     EXPECT_EQ(choose({ModeKind::kLatest}), 0U) << "a trainer's record";
@@ -151,7 +176,7 @@ TEST_F(TrainingChoiceTest, ARequeueNeedsOnlyTheSameArguments) {
 }
 
 TEST_F(TrainingChoiceTest, AnIdentityNamesTheTrainingUnlessTheUserNamesACheckpoint) {
-    name_by(NamedBy::kIdentity);
+    name_by_identity();
     now.arguments.insert(now.arguments.end(), {"--resume", "good.pt"});
     EXPECT_EQ(choose(), 1U);
     request.call.has_loaded_checkpoint = true;
@@ -162,55 +187,101 @@ TEST_F(TrainingChoiceTest, AnIdentityNamesTheTrainingUnlessTheUserNamesACheckpoi
     EXPECT_EQ(choose({ModeKind::kLatest}), 0U);
 }
 
-TEST_F(TrainingChoiceTest, TheDirectoryNamesTheTrainingOnlyOutsideArrays) {
-    name_by(NamedBy::kDirectory);
-    now.arguments.back() = "2";
-    EXPECT_EQ(choose(), 1U);
-    EXPECT_EQ(choice.lines.at(0).level, LogLevel::kWarning);
-    now.array_task = then().array_task = "1";
-    EXPECT_EQ(choose(), 0U);
-}
-
-TEST_F(TrainingChoiceTest, ATaskContinuesItsOwnOrAnEndedOneWithTheSameCommand) {
-    then().array_task = "1";
-    now.array_task = "2";
-    EXPECT_EQ(choose(), 1U);
-    EXPECT_THAT(said, AllOf(HasSubstr("task 1"), HasSubstr("task 2")));
-    stored.front().is_running = true;
-    EXPECT_EQ(choose({ModeKind::kLatest}), 0U);
-    EXPECT_EQ(choice.kind, ChoiceKind::kNew);
-    stored.front().is_running = false;
-    add({5}).record.history.has_twin = true;
-    EXPECT_EQ(choose(), 2U);
-    now.array_task = "3";
-    EXPECT_EQ(choose(), 0U) << "tasks 1 and 2 ran side by side, so this is no chain";
-    EXPECT_EQ(choose({ModeKind::kLatest}), 0U);
-}
-
-TEST_F(TrainingChoiceTest, SeparateTasksNeitherContinueNorMentionEachOther) {
-    then().array_task = "1";
-    now.array_task = "2";
-    request.ignores_other_tasks = true;
-    EXPECT_EQ(choose(), 0U);
-    EXPECT_EQ(said, "");
-    stored.front().is_finished = true;
-    EXPECT_EQ(choose({ModeKind::kLatest}), 0U);
-    EXPECT_EQ(choice.kind, ChoiceKind::kNew);
-}
-
-TEST_F(TrainingChoiceTest, TwinsAreKeptApartAndLaterNeedAChoice) {
-    stored.front().is_running = true;
-    EXPECT_EQ(choose(), 0U);
-    EXPECT_TRUE(choice.has_twin);
-    EXPECT_EQ(choose({ModeKind::kLatest}), 0U);
-    EXPECT_EQ(choice.kind, ChoiceKind::kRefused);
-    stored.front().is_running = false;
-    add({40}).record.history.has_twin = true;
-    EXPECT_EQ(choose(), 0U);
-    EXPECT_EQ(choose({ModeKind::kStep, 40}), 2U);
+TEST_F(TrainingChoiceTest, OtherSettingsOrDataAreRefusedEvenWithAnIdentityOrAfterARequeue) {
+    name_by_identity();
     now.job = then().job = "7";
-    now.requeues = 1;
+    for (const Trait trait : {Trait::kData, Trait::kSettings, Trait::kSeed}) {
+        request.call.profile = stored.front().record.profile;
+        change(trait);
+        for (now.requeues = 0; now.requeues < 2; ++now.requeues) {
+            EXPECT_TRUE(is_refused());
+            EXPECT_EQ(choose({ModeKind::kLatest}), 1U);
+        }
+    }
+    now.requeues = 0;
+    stored.front().record.profile.traits.resize(7);
+    EXPECT_EQ(choose(), 1U) << "release 0.6.0 has not kept the script's seed";
+}
+
+TEST_F(TrainingChoiceTest, AnEditReplacesOnlyATrainingThatWasAbortedEarly) {
+    stored.front().was_aborted = true;
+    change(Trait::kData);
+    EXPECT_TRUE(is_refused()) << "no file is edited";
+    now.files.front().digest = "edited";
+    EXPECT_TRUE(starts_anew());
+    stored.front().record.history.minutes = kFirstMinutes;
+    EXPECT_TRUE(is_refused());
+}
+
+TEST_F(TrainingChoiceTest, AVariableMakesAnotherTrainingOnlyIfItVisiblyChangesASeededOne) {
+    request.origin.variables[1].value_digest = 2;
+    EXPECT_TRUE(is_refused());
+    EXPECT_THAT(said, HasSubstr("LOG"));
+    change(Trait::kTensors);
+    EXPECT_TRUE(is_refused()) << "a native program may be unseeded";
+    stored.front().record.origin.seed = 5;
+    EXPECT_TRUE(starts_anew());
+    stored.front().record.origin.seed = 0;
+    request.origin.variables[0].value_digest = 2;
+    EXPECT_TRUE(starts_anew());
+    request.origin.has_drawn = true;
+    EXPECT_TRUE(is_refused());
+}
+
+TEST_F(TrainingChoiceTest, AnUnseededScriptGetsTheStoredSeedOnlyIfItMayContinue) {
+    stored.front().record.origin.seed = 5;
+    request.origin.seed = 6;
+    request.may_restart_for_seed = true;
     EXPECT_EQ(choose(), 1U);
+    request.origin.has_drawn = true;
+    change(Trait::kData);
+    choose();
+    EXPECT_EQ(choice.kind, ChoiceKind::kNeedsSeed);
+    EXPECT_TRUE(starts_anew({ModeKind::kNever}));
+    stored.front().is_finished = true;
+    EXPECT_TRUE(starts_anew());
+}
+
+TEST_F(TrainingChoiceTest, ArrayTasksFormAChainOnlyIfAskedAndIfTheyIgnoreTheirIndex) {
+    then().array_task = "1";
+    now.array_task = "2";
+    EXPECT_TRUE(starts_anew());
+    EXPECT_EQ(choose({ModeKind::kLatest}), 1U);
+    request.reads_array_index = true;
+    EXPECT_TRUE(starts_anew({ModeKind::kLatest}));
+    request.reads_array_index = false;
+    stored.front().is_running = true;
+    EXPECT_TRUE(starts_anew({ModeKind::kLatest}));
+}
+
+TEST_F(TrainingChoiceTest, OnlyALaunchThatDiffersStartsBesideARunningTraining) {
+    stored.front().is_running = true;
+    EXPECT_TRUE(is_refused());
+    EXPECT_TRUE(is_refused({ModeKind::kLatest}));
+    EXPECT_TRUE(starts_anew({ModeKind::kNever}));
+    now.files.front().digest = "edited";
+    EXPECT_TRUE(starts_anew());
+}
+
+TEST_F(TrainingChoiceTest, ATrainingThatWasPassedOverOnceStopsNoLaterLaunch) {
+    now.files.front().digest = "second";
+    add({}).is_finished = true;
+    now.files.front().digest = "third";
+    EXPECT_TRUE(starts_anew());
+    EXPECT_THAT(said, HasSubstr("--resume=500"));
+}
+
+TEST_F(TrainingChoiceTest, ALaunchThatHasTrainedIsNotRefused) {
+    request.may_refuse = false;
+    change(Trait::kData);
+    EXPECT_TRUE(starts_anew());
+    EXPECT_THAT(said, HasSubstr("its data"));
+}
+
+TEST_F(TrainingChoiceTest, TheUserDecidesOnATrainingThatItsProgramHasStopped) {
+    stored.front().record.profile.was_left = true;
+    EXPECT_TRUE(is_refused());
+    EXPECT_EQ(choose({ModeKind::kLatest}), 1U);
 }
 
 TEST_F(TrainingChoiceTest, AfterAFreshStartTheFurtherSnapshotIsNamed) {
@@ -225,9 +296,10 @@ TEST_F(TrainingChoiceTest, AFinishedTrainingEndsAChain) {
     EXPECT_EQ(choose(), 0U);
     EXPECT_THAT(said, HasSubstr("finished"));
     EXPECT_THAT(choice.superseded, ::testing::ElementsAre(1U));
-    now.files.front().digest = "edited";
     choose({ModeKind::kLatest});
     EXPECT_EQ(choice.kind, ChoiceKind::kFinished);
+    now.files.front().digest = "edited";
+    EXPECT_TRUE(is_refused({ModeKind::kLatest}));
     now.arguments.back() = "2";
     choose({ModeKind::kLatest});
     EXPECT_EQ(choice.kind, ChoiceKind::kNew);
@@ -250,7 +322,7 @@ TEST_F(TrainingChoiceTest, AfterAnEditAStepIsStillForTheInterruptedStage) {
 }
 
 TEST_F(TrainingChoiceTest, ASkippedFoldIsNeitherOfferedNorGivenToAnotherIdentity) {
-    name_by(NamedBy::kIdentity);
+    name_by_identity();
     now.identity = "the next fold";
     stored.front().record.history.has_ended = stored.front().record.history.has_successor = true;
     EXPECT_EQ(choose(), 0U);

@@ -12,7 +12,7 @@ TrainingRecord sample_record() {
     return {{.named_by = NamedBy::kCommand,
              .arguments = {"train.py", "", "two\nlines\r", "back\\n", "checksum=1"},
              .files = {{"a b.py", "__main__", "17"}, {"c.yaml"}}},
-            {.key = wire::TrainingKey{UINT64_MAX}, .has_twin = true},
+            {.key = wire::TrainingKey{UINT64_MAX}, .has_ended = true},
             "{\"notes\": \"\xff\"}"};
 }
 
@@ -83,8 +83,7 @@ TEST(TrainingRecord, ArgumentsForPlacementAndSecretsStayOut) {
             {"t.py", "--local-rank=0", "--world_size", "8", "--rank", "4", "--num-nodes=5", "--resume", "a.pt"}, {"8"}),
         ::testing::ElementsAre("t.py", "--rank", "4", "--num-nodes=5", "--resume", "a.pt"));
     const auto hidden = comparable_arguments({"--hub_token", "hf_abc", "db.password=hunter2", "--max-tokens=5"}, {"8"});
-    EXPECT_THAT(command_text(hidden),
-                ::testing::MatchesRegex(R"(--hub_token \*+.{5} db.password=\*+.{5} --max-tokens=5)"));
+    EXPECT_THAT(command_text(hidden), ::testing::MatchesRegex(R"(--hub_token \*+ db.password=\*+ --max-tokens=5)"));
     EXPECT_NE(comparable_arguments({"--pad-token=a"}, {"8"}), comparable_arguments({"--pad-token=b"}, {"8"}));
 }
 

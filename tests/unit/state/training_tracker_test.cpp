@@ -1,4 +1,4 @@
-// Which key a new training gets, which of the nodes' copies of a record counts, and what a guess tells the user.
+// Which key a new training gets, which of the nodes' copies of a record counts, and what a restart continues.
 #include <gmock/gmock.h>
 
 #include "state/training/tracker.hpp"
@@ -17,10 +17,8 @@ protected:
 
     // Opens a new launch whose rank 0 has `stored` on its disk, and returns the key of its training.
     wire::TrainingKey open(Stored stored, const Stored& of_other_nodes = {}) {
-        tracker_.emplace(ChoiceRequest{.description = description(),
-                                       .launch = wire::LaunchId{99},
-                                       .is_byte_interface = GetParam() == NamedBy::kDirectory},
-                         1, std::vector<TrainingNote>());
+        tracker_.emplace(ChoiceRequest{.description = description(), .launch = wire::LaunchId{99}}, 1,
+                         std::vector<TrainingNote>());
         tracker_->add_records_of_other_nodes(stored, of_other_nodes);
         const TrainingChoice choice = choose_training(stored, tracker_->request());
         const wire::TrainingKey key = tracker_->key_for(choice, stored, kRandomKey);
@@ -37,7 +35,7 @@ protected:
 
     // Returns the finished records that the training's first snapshot removes.
     std::vector<wire::TrainingKey> removed_records() {
-        tracker_->on_resumed({}, 1000);
+        tracker_->on_resumed({});
         tracker_->on_snapshot();
         return tracker_->take_effects({}).superseded;
     }
@@ -80,25 +78,81 @@ TEST_P(TrainingTrackerTest, AFinishedRecordStaysOnlyOnSeparateDisks) {
     EXPECT_THAT(removed_records(), ::testing::IsEmpty());
 }
 
-INSTANTIATE_TEST_SUITE_P(EachWayOfNaming, TrainingTrackerTest,
-                         ::testing::Values(NamedBy::kCommand, NamedBy::kIdentity, NamedBy::kDirectory));
+TEST_P(TrainingTrackerTest, ANewTrainingIsLaterThanAllStoredOnesWhateverTheClockShows) {
+    open({finished(wire::TrainingKey{1}, 1, UINT64_MAX / 2)});
+    removed_records();
+    EXPECT_GT(tracker_->record().history.used_at, UINT64_MAX / 2);
+}
 
-TEST(TrainingWarnings, ARestartInAnotherFolderSaysThatTheResultsAreSplit) {
-    ChoiceRequest request{.description = {.named_by = NamedBy::kCommand}, .directory = "exp"};
-    request.call.profile = {std::vector<std::uint64_t>(kTraitCount), 1};
-    TrainingTracker first(request, 1, {});
-    first.accept({}, {}, wire::TrainingKey{1});
-    first.on_resumed({}, 1);
-    first.on_snapshot();
-    const std::vector<TrainingNote> notes = first.take_effects({}).notes;
-    request.directory = "exp2";
-    request.call.profile.traits[static_cast<std::size_t>(Trait::kDirectory)] = 2;
-    TrainingTracker second(request, 2, notes);
-    second.continue_restarted(first.record(), {});
-    const UserMessage warning = second.take_effects(notes).lines.at(0).message;
-    EXPECT_EQ(warning.what, "continuing the interrupted training in exp");
-    EXPECT_THAT(warning.outcome, ::testing::HasSubstr("split between the old folder and the new one"));
-    EXPECT_THAT(warning.remedy, ::testing::HasSubstr("--resume=never"));
+TEST_P(TrainingTrackerTest, TheMinutesOfAllLaunchesAddUp) {
+    StoredTraining earlier = unfinished(wire::TrainingKey{1}, 1, 1);
+    earlier.steps.clear();
+    earlier.record.history.minutes = 6;
+    open({earlier});
+    tracker_->on_minutes(3);
+    EXPECT_EQ(tracker_->record().history.minutes, 9U);
+    open({unfinished(wire::TrainingKey{1}, 1, 1)});
+    tracker_->on_minutes(0);
+    EXPECT_EQ(tracker_->record().history.minutes, kFirstMinutes) << "an old record has not counted them";
+}
+
+INSTANTIATE_TEST_SUITE_P(EachWayOfNaming, TrainingTrackerTest,
+                         ::testing::Values(NamedBy::kCommand, NamedBy::kIdentity));
+
+// A call has taken a snapshot, and the restarted program makes a call that differs from it in one trait.
+struct Restart {
+    CallSite site = CallSite::kUnknown;
+    Trait differing{};
+    bool has_ended = false;
+    bool is_closed = false;
+
+    [[nodiscard]] bool continues() {
+        ChoiceRequest request{.description = {.named_by = NamedBy::kCommand}, .directory = "exp"};
+        request.call = {.profile = {std::vector<std::uint64_t>(kTraitCount), 1}, .site = site};
+        TrainingTracker first(request, 1, {});
+        first.accept({}, {}, wire::TrainingKey{1});
+        first.on_resumed({});
+        first.on_snapshot();
+        has_ended ? first.on_finish() : void();
+        is_closed ? first.on_close() : void();
+        const std::vector<TrainingNote> notes = first.take_effects({}).notes;
+        request.call.profile.traits[static_cast<std::size_t>(differing)] = 2;
+        TrainingTracker second(request, 2, notes);
+        second.is_restart() ? second.continue_restarted(first.record(), {}, false)
+                            : second.accept({}, {}, wire::TrainingKey{2});
+        for (const UserLine& line : second.take_effects(notes).lines) {
+            said += line.message.line();
+        }
+        return second.is_restart();
+    }
+
+    std::string said{};
+};
+
+TEST(TrainingRestart, ACallThatCannotBeRepeatedAlwaysContinues) {
+    for (const Trait trait : {Trait::kData, Trait::kSettings, Trait::kDirectory, Trait::kTensors}) {
+        EXPECT_TRUE((Restart{CallSite::kOnce, trait}.continues()));
+        EXPECT_TRUE((Restart{CallSite::kOnce, trait, true, true}.continues()));
+    }
+    EXPECT_FALSE((Restart{CallSite::kOnce, Trait::kSite, true}.continues())) << "this is the next stage";
+}
+
+TEST(TrainingRestart, AnyOtherCallTrainsFromItsStartInDoubtAndSaysWhy) {
+    for (const CallSite site : {CallSite::kUnknown, CallSite::kInLoop}) {
+        Restart next_trial{site, Trait::kSettings};
+        EXPECT_FALSE(next_trial.continues());
+        EXPECT_THAT(next_trial.said, ::testing::HasSubstr("its settings"));
+        EXPECT_TRUE((Restart{site, Trait::kTensors}.continues()));
+        EXPECT_FALSE((Restart{site, Trait::kTensors, true, true}.continues()));
+    }
+    EXPECT_TRUE((Restart{CallSite::kUnknown, Trait::kTensors, true}.continues())) << "it has failed in its last save";
+    EXPECT_FALSE((Restart{CallSite::kInLoop, Trait::kDirectory}.continues()));
+}
+
+TEST(TrainingRestart, InAnotherFolderItSaysThatTheResultsAreSplit) {
+    Restart restart{CallSite::kUnknown, Trait::kDirectory};
+    EXPECT_TRUE(restart.continues());
+    EXPECT_THAT(restart.said, ::testing::HasSubstr("split between the two folders"));
 }
 
 }  // namespace

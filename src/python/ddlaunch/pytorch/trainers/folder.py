@@ -3,9 +3,6 @@
 The snapshots of the output folder `out` belong in out/_snapshots. But many scripts refuse an output folder that has
 files and no checkpoint. So while `out` is empty, they are kept beside it, in .out.snapshots. Once `out` has content,
 they are moved in, and .out.snapshots becomes a symlink, because the agents use one path for the whole launch.
-
-The empty `out` is marked with the sticky bit. If the user removes it and it is created again, the missing bit shows
-that the snapshots beside it belong to an earlier training.
 """
 from __future__ import annotations
 
@@ -13,13 +10,11 @@ import atexit
 import contextlib
 import errno
 import os
-import shutil
-import stat
 from collections.abc import Iterator
 from pathlib import Path
 
 from ..._collectives import barrier, broadcast
-from ..._lines import warn, warn_once
+from ..._lines import warn_once
 from ..._snapshots import is_debugging
 
 INSIDE = "_snapshots"  # Trainer does not upload files whose names begin with an underscore to the Hub.
@@ -128,8 +123,8 @@ class _Places:
         with _warning_of_faults():  # After an error, the snapshots stay where they are.
             self._output.mkdir(parents=True, exist_ok=True)
             is_empty = self._is_empty()
-            if self.has_path_beside() and self._was_output_removed():
-                self._set_aside()
+            if self.has_path_beside() and not self._beside.exists():
+                self._beside.unlink()  # This link led to snapshots that were removed with the output folder.
                 # The script itself may have removed the output folder during this launch. The agents then still write
                 # to the path beside it, so that path must exist.
                 needs_link = True
@@ -157,41 +152,11 @@ class _Places:
                 file.rename(self._inside / file.name)
             self._beside.rmdir()
         self._link()
-        self._output.chmod(self._output.stat().st_mode & ~stat.S_ISVTX)
         return True
 
     def _is_empty(self) -> bool:
         with os.scandir(self._output) as entries:
             return next(entries, None) is None
-
-    def _was_output_removed(self) -> bool:
-        """Returns whether the output folder was removed after the snapshots beside it were made.
-
-        A missing sticky bit suggests that, but chmod can clear the bit too. So an empty folder that is older than the
-        snapshots counts as not removed.
-        """
-        if self._beside.is_symlink():
-            return not self._beside.exists()
-        output = self._output.stat()
-        is_untouched = self._is_empty() and output.st_mtime_ns < self._beside.stat().st_mtime_ns
-        return not (output.st_mode & stat.S_ISVTX or is_untouched)
-
-    def _set_aside(self) -> None:
-        """Clears the path beside an output folder that seems to have been removed.
-
-        Snapshots there are renamed to *.old rather than deleted, since the guess may be wrong: copying a project can
-        also drop an empty folder or its sticky bit.
-        """
-        if self._beside.is_symlink():
-            self._beside.unlink()
-        elif any(name.startswith("run") for name in os.listdir(self._beside)):
-            old = self._beside.with_name(self._beside.name + ".old")
-            shutil.rmtree(old, ignore_errors=True)
-            self._beside.rename(old)
-            warn(f"{self._output} seems to have been removed, so a new launch starts anew; its snapshots are now in "
-                 f"{old}, and --resume=STEP goes on from them if you move that folder to {self._inside}")
-        else:
-            shutil.rmtree(self._beside)
 
     def _create_beside(self) -> None:
         """Creates the snapshots' folder beside the output folder, if it can be moved inside later.
@@ -199,19 +164,12 @@ class _Places:
         To test that, the folder is created inside and then moved out. That move fails wherever the move back would
         fail, for example if the output folder is a mount point.
         """
-        mode = self._output.stat().st_mode
-        # A folder that others can write to needs its sticky bit for protection, so the bit cannot serve as a mark.
-        if mode & stat.S_ISVTX and mode & (stat.S_IWGRP | stat.S_IWOTH):
-            return
-        self._output.chmod(mode | stat.S_ISVTX)
         try:
-            if self._output.stat().st_mode & stat.S_ISVTX:  # some file systems ignore modes
-                self._inside.mkdir(mode & 0o777)
-                self._inside.rename(self._beside)
+            self._inside.mkdir(self._output.stat().st_mode & 0o777)
+            self._inside.rename(self._beside)
         except FileExistsError:
             pass  # Another job is creating the same folder.
         except OSError:
-            self._output.chmod(mode)
             self._inside.rmdir()
 
     def _link(self) -> None:
