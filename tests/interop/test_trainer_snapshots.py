@@ -139,6 +139,16 @@ def test_a_launch_at_another_world_size_continues_and_one_after_the_end_starts_a
 
 
 @release
+@pytest.mark.parametrize(("framework", "word"), [("trainer", "sums"), ("lightning", "validated")])
+def test_the_state_of_callbacks_comes_back(framework, word, folders):
+    """Trainer's has a state_dict(). Lightning's ModelCheckpoint has chosen its folder in an earlier validate()."""
+    job, reference = folders(framework)
+    job.launch(f"{word} snapshots=all die=step13", ranks=1, restarts=1)
+    assert job.first_steps() == [1, 13], job.err
+    assert job.digests() == reference.launch(f"{word} reference", ranks=1).digests()
+
+
+@release
 @both
 def test_an_unsupported_training_is_refused_without_a_restart(framework, folders):
     job, _ = folders(framework)

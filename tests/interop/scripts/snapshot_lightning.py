@@ -211,6 +211,8 @@ def main():
     if "trials" in CASE:
         lightning.Trainer(accelerator="cpu", fast_dev_run=True).fit(model)
         lightning.tuner.Tuner(trainer).lr_find(model, num_training=3, update_attr=False)
+    if "validated" in CASE:
+        trainer.validate(model, verbose=False)
     earlier = set(multiprocessing.active_children())
     if step_log.IS_REFERENCE or "reference" in CASE:
         trainer.fit(model, ckpt_path=CASE.get("resume"))

@@ -10,6 +10,24 @@ from trainer_cases import CASE, WORLD_SIZE, Net, Samples, Stream, reach
 from transformers import Trainer, TrainingArguments
 from transformers.trainer_callback import ExportableState
 
+sums = {"steps": torch.zeros(()), "epochs": 0}
+
+
+class Sums(transformers.TrainerCallback):
+    """Keeps its state in a global variable, which only its state_dict() can bring back."""
+
+    def state_dict(self):
+        return sums
+
+    def load_state_dict(self, state):
+        sums.update(state)
+
+    def on_epoch_begin(self, *_, **__):
+        sums["epochs"] += 1
+
+    def on_step_begin(self, *_, **__):
+        sums["steps"] += 1
+
 
 class Watch(transformers.TrainerCallback, ExportableState):
     def __init__(self):
@@ -40,7 +58,7 @@ class Watch(transformers.TrainerCallback, ExportableState):
 
     def everything(self):
         return [*trainer.model.state_dict().values(), trainer.lr_scheduler.get_last_lr(), trainer.state.best_metric,
-                trainer.state.best_model_checkpoint, self.epochs, self.evaluations]
+                trainer.state.best_model_checkpoint, self.epochs, self.evaluations, *sums.values()]
 
 
 def save_or_die(state, path, *args, save=torch.save, **kwargs):
@@ -78,6 +96,7 @@ def main():
         auto_find_batch_size="unsupported" in CASE)
     watch = Watch()
     callbacks = [watch, transformers.EarlyStoppingCallback(2, 1e9)] if "early" in CASE else [watch]
+    callbacks += [Sums()] * ("sums" in CASE)
     trainer = Trainer(make_model(), settings, train_dataset=Stream() if "stream" in CASE else Samples(),
                       eval_dataset=Samples(4), callbacks=callbacks)
     if "scaler" in CASE:  # Trainer makes one only for a GPU

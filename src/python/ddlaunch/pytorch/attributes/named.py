@@ -207,7 +207,6 @@ def _is_named_by_itself(value: Any) -> bool:
     return has_state(value) if isinstance(value, torch.utils.data.DataLoader) else needs_a_holder(value)
 
 
-@functools.lru_cache(maxsize=1024)
 def _is_open_class(kind: type) -> bool:
     """Returns whether the objects of a class have all their state in attributes."""
     if kind in (types.SimpleNamespace, argparse.Namespace):

@@ -102,8 +102,14 @@ def loads_by_itself(owner: Any, name: str) -> bool:
     """Returns whether the load_state_dict() of a callback or a data module deals with its attribute `name`."""
     if not chooses_its_state(owner.__class__):
         return False
-    methods = [vars(base).get("load_state_dict") for base in type(owner).__mro__]
-    return any(name in one.__code__.co_names for one in methods if inspect.isfunction(one))
+    loaded, saved = (_names_in(type(owner), method) for method in ("load_state_dict", "state_dict"))
+    # A method such as `vars(self).update(state)` loads whatever state_dict() has read.
+    return name in loaded or (name in saved and not loaded.isdisjoint(("vars", "__dict__", "setattr")))
+
+
+def _names_in(kind: type, method: str) -> set[str]:
+    functions = filter(inspect.isfunction, (vars(base).get(method) for base in kind.__mro__))
+    return {name for one in functions for name in one.__code__.co_names}
 
 
 def shape_of(array: Any) -> Any:
