@@ -160,3 +160,37 @@ def test_a_spare_gives_the_parts_of_an_earlier_launch_and_removes_them_at_the_su
         agent.expect(0, 60)
     assert not parts_on_disk(probes.folder / "disk-h1")
     assert not list(probes.folder.glob("disk-*/*.record"))
+
+
+BEGINS_ANEW = """
+Path("settings.json").read_text()
+probe = Probe()
+if not probe.resume():
+    probe.note("began")
+    for step in range(FIRST, 400):
+        probe.take_all(step)
+        time.sleep(0.5)
+probe.idle()
+"""
+
+
+@pytest.mark.parametrize(("flag", "settings", "first"), [("auto", "", 1), ("never", "", 20), ("auto", "edited", 1),
+                                                         ("auto", "edited", 20)])
+def test_a_late_nodes_records_are_held_to_the_same_rule(probes, cluster, flag, settings, first):
+    hosts = probes.with_own_disks(cluster(2))
+    (probes.folder / "settings.json").write_text("")
+    start_in_order(probes, hosts, "Path('settings.json').read_text()\n" + holding(steps="499, 500"), [1],
+                   f"--resume={flag}", nodes=1)
+    probes.next_round(1)
+    probes.stop()
+    (probes.folder / "settings.json").write_text(settings)
+    script = BEGINS_ANEW.replace("FIRST", str(first))
+    start_in_order(probes, hosts, script, [0], nodes=1)
+    wait_until(lambda: probes.log.lines("began"), probes.describe, 30)
+    probes.agents.append(probes.job.start(1))
+    if not settings:
+        wait_until(lambda: [note["step"] for note in probes.log.lines("resumed")] == [0, 500], probes.describe, 30)
+    elif first == 1:
+        assert "settings.json has changed" in probes.agents[0].expect(67, 30).err
+    else:
+        probes.agents[0].wait_for_text("going on with a new training", 30)

@@ -195,26 +195,6 @@ def test_a_node_that_has_missed_the_end_does_not_bring_the_training_back(tmp_pat
     assert [launch(), launch()] == [{0}, {10}]
 
 
-@pytest.mark.parametrize("is_edited", [False, True])
-def test_a_late_nodes_records_are_held_to_the_same_rule(tmp_path, ddlaunch, run, loopback_port, is_edited):
-    nodes = []
-    for folder in (tmp_path / "new", tmp_path / "former"):
-        folder.mkdir()
-        nodes.append(Project(folder, ddlaunch, functools.partial(run, cwd=folder)))
-        (folder / "train.py").write_text(TRAIN.replace("step + 10", "step + int(steering.get(b'STEPS', 1))"))
-    new, former = nodes
-    assert former.launch(STEPS="500") == [0]
-    (new.folder / "net.py").write_text("# edited" * is_edited)
-    wait = "while not step: time.sleep(0.1); snapshots.take(2, seed); snapshots.wait()"
-    command = [ddlaunch, "--nnodes=1:1", f"--rdzv-endpoint=127.0.0.1:{loopback_port}", "--rdzv-backend=c10d",
-               "--rdzv-id=late", f"--python={PYTHON}", "train.py", "--more=more.txt", "losses.json"]
-    env = {"PYTHONPATH": python_package(), "PYTHONDONTWRITEBYTECODE": "1", "THEN": wait}
-    job = new.run(command, env=env)
-    job.wait_for_text("0 1", 60, "out")
-    former.run(command, env=env)
-    assert job.expect(67 if is_edited else 0, 60).out == "0 1\n" + "500 1\n" * (not is_edited)
-
-
 def test_a_cpp_program_ends_at_once_after_its_training_has_finished(run, ddlaunch):
     command = [ddlaunch, "--nproc-per-node=2", "--max-restarts=2", "--restart-backoff=0", "--resume=latest",
                os.path.join(os.path.dirname(ddlaunch), "tests/integration/snapshot_probe")]

@@ -478,20 +478,21 @@ private:
     }
 
     // Tells the user about a further snapshot that this call does not use, and prefers one of its own name. Once a
-    // call has found its own training, only other starts of that training are worth a word.
+    // call has found its own snapshots, only other starts of that training are worth a word.
     void name_what_is_passed_over() {
-        const StoredTraining* const own = choice_.subject;
+        const bool has_steps = choice_.subject != nullptr && !choice_.subject->steps.empty();
+        const StoredTraining* const own = has_steps ? choice_.subject : nullptr;
         const auto is_passed = [this, own](const StoredTraining& one) {
             const TrainingHistory& history = one.record.history;
             const bool has_same_identity =
                 one.record.description.identity == recorded_identity(request_.description.identity);
             const bool is_related =
                 own == nullptr ? has_same_identity || !history.has_successor : compare_.difference(one).empty();
-            return is_related && !one.is_finished && history.launch != request_.launch &&
+            return is_related && &one != choice_.subject && !one.is_finished && history.launch != request_.launch &&
                    one.furthest_step() > (own != nullptr ? own->furthest_step() : 0);
         };
         const StoredTraining* one = first_that([&](auto& other) { return is_passed(other) && has_same_name(other); });
-        one = one != nullptr || request_.call.follows_steps ? one : first_that(is_passed);
+        one = one != nullptr || (request_.call.follows_steps && request_.latest_use > 0) ? one : first_that(is_passed);
         if (one == nullptr) {
             return;
         }
@@ -503,8 +504,8 @@ private:
         const bool can_load = compare_.has_same_model(*one) && compare_.is_own_task(*one) && !one->is_running &&
                               is_told_from_siblings(compare_.profile_of(*one), request_.call);
         say(compare_.is_own_task(*one) ? LogLevel::kWarning : LogLevel::kInfo,
-            {.what = concat({own == nullptr ? "starting a new training, and " : "", "not using the snapshot of step ",
-                             step, " in ", request_.directory, ": ", why}),
+            {.what = concat({choice_.kind == Kind::kNew ? "starting a new training, and " : "",
+                             "not using the snapshot of step ", step, " in ", request_.directory, ": ", why}),
              .remedy = concat({can_load ? concat({"to continue from it, pass --resume=", step, "; "}) : "",
                                "to delete it, run `ddlaunch snapshots discard ", command_text({request_.directory}),
                                " ", wire::training_name(one->record.history.key), "`"})});
