@@ -1,5 +1,6 @@
 #include "ddlaunch/training.hpp"
 
+#include <algorithm>
 #include <array>
 #include <atomic>
 #include <optional>
@@ -36,6 +37,12 @@ bool do_all_ranks_name_the_same_shards(const std::vector<NamedState>& state, Sto
     return greatest == ~inverted_least;
 }
 
+// A Sampler is the only state that saves a batch size as a setting (detail/state_adapters.hpp).
+bool has_sampler(const state::StateListing& listing) {
+    return std::ranges::any_of(listing.settings,
+                               [](const state::ListedSetting& one) { return one.name.ends_with(".batch_size"); });
+}
+
 // Returns the tensors that the resume check compares. It skips saved settings, whose names begin with a dot, because
 // they are not restored and the load has already compared them.
 std::vector<state::CheckedTensor> tensors_to_check(const state::StateListing& listing) {
@@ -59,6 +66,8 @@ struct __attribute__((visibility("hidden"))) Training::State {
           timing(options.overlap ? state::CopyTiming::kOverlapped : state::CopyTiming::kAtOnce),
           step(options.first_step) {
         describe(options);
+        // A named Sampler gives the loop its position, as step() does.
+        has_read_step = engine.enabled() && world.rank == 0 && has_sampler(state::list_state(named, world.rank));
         resume(options);
     }
 
