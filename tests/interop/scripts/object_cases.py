@@ -23,7 +23,7 @@ class Task:
 class Pole:
     def __init__(self):
         self.generator, self.lazy, self.is_done = numpy.random.default_rng(0), None, False
-        self.prices = numpy.arange(40.0)
+        self.prices, self.bonus = numpy.arange(40.0), 5
         self.tasks = [Task(1.0), Task(2.0), Task(3.0)]
         self.task, self.window = self.tasks[0], self.prices[:2]
         self.lock, self.began, self.scale = threading.Lock(), time.time(), lambda value: value / 2
@@ -35,7 +35,7 @@ class Pole:
         for start in self.generator.integers(30, size=2):
             self.window = self.prices[start:start + 2]
         self.is_done = not self.is_done
-        return self.scale(self.lazy.random()) + self.task.goal
+        return self.scale(self.lazy.random()) + self.task.goal + vars(self).pop("bonus", 0)
 
 
 class Wrapper:

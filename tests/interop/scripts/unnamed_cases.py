@@ -324,6 +324,19 @@ def what_each_step_derives_anew_is_not_refused(model, optimizer):
         teacher(ROWS + step)
 
 
+@warns_of("module `old`")
+def a_copy_of_the_weights_before_each_update_is_not_refused(model, _optimizer):
+    old, optimizer = copy_of(model.eval()), Adam(model.parameters(), 0.0001)
+    training = Training("", model=model, optimizer=optimizer)
+    for step in range(4):
+        optimizer.param_groups[0]["lr"] = 0.00001 * 10**step
+        for mine, theirs in pairs(old, model):
+            mine.data.copy_(theirs.data)
+        train(model, optimizer, ROWS)
+        training.step_done()
+    training.finish()
+
+
 @warns_of("scheduler `decay`", refused=["scheduler `decay`"])
 def a_scheduler_that_counts(model, optimizer):
     decay = StepLR(optimizer, 30)

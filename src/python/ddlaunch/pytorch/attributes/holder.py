@@ -52,6 +52,7 @@ class Form(enum.IntEnum):
     CONSTANT = 4
     LOST = 5  # The attribute has changed but cannot be saved, so the snapshot holds no data for it.
     REFERENCE = 6  # The attribute now refers to an object whose members are saved under the path in the data.
+    DELETED = 7  # The training has deleted the attribute.
 
 
 @dataclasses.dataclass
@@ -433,6 +434,9 @@ class Attributes(Holder):
 
     def _put_back(self, place: Place, saved: Saved, present: Any, refill: values.Refill) -> bool:
         try:
+            if saved.form is Form.DELETED:
+                delattr(self._owners.parent_of(place), place.key)
+                return True
             if saved.form is Form.STATE:
                 state, made = saved.data
                 value = present if made is None else made

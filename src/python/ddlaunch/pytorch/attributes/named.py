@@ -140,6 +140,9 @@ class NamedObject(Attributes):
 
     def capture(self) -> dict[str, Any]:
         found = self._capture_all()
+        for place in self._first.keys() - self._owners.visited:
+            if place.parent in self._owners.parents:
+                found[place] = Saved(Form.DELETED)
         unsaved = [str(place) for place, saved in found.items() if saved.form is Form.LOST]
         if unsaved:
             warn_on_this_rank(f"snapshots cannot hold {some_names(unsaved)}; if that has state which the training "

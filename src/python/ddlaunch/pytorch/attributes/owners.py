@@ -62,6 +62,7 @@ class Owners:
         self.inspector = values.Inspector(held, packages)
         self.parents: dict[str, Any] = {}  # The objects whose members the last walk() has visited, by path.
         self.places: dict[int, Place] = {}  # The place of each of those objects by its id, except for the roots.
+        self.visited: set[Place] = set()  # All places that the last walk() has come across.
         # The model layers whose plain data is saved and restored, by path. watched() fills this dict.
         self.layers: dict[str, Any] = {}
         # The further models that were found in attributes, by path. The caller must save these too.
@@ -73,7 +74,7 @@ class Owners:
         `opened` may describe each object that an earlier walk descended into, by its path. This walk then descends into
         only those.
         """
-        self.parents, self.places = dict(self._roots), {}
+        self.parents, self.places, self.visited = dict(self._roots), {}, set()
         for name, owner in self._roots.items():
             yield from self._walk(name, owner, opened, self.max_depth)
 
@@ -122,6 +123,7 @@ class Owners:
         self.parents[path] = parent
         for key, value in self._members_of(parent).items():
             place = Place(path, key)
+            self.visited.add(place)
             if opened is None:
                 is_opened = depth > 0 and self._has_members(value)
             else:

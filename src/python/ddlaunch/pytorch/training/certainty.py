@@ -19,7 +19,9 @@ from ... import _program_files
 
 _MIN_VALUES = 4  # Fewer values could lie on one line by chance.
 _MAX_DEVIATION = 0.02  # An average's step may deviate from its direction by this fraction, for rounding.
-_MAX_RATE = 0.95  # A module that moves further than this fraction of the way to a model may just be a copy of it.
+# A copy that the loop takes during each step also moves towards the model, by about half the way or more. An average
+# moves by less than this fraction.
+_MAX_RATE = 0.25
 
 
 def is_average(old: torch.Tensor, new: torch.Tensor, named: list[torch.Tensor]) -> bool:

@@ -104,7 +104,8 @@ class ModuleWatch:
         self._classes: set[type] = set()
         # The lowest total reference count of the module classes in `_classes` since the last search.
         self._references = -1
-        self._searches = self._searched_step = 0
+        self._searches = self._searched_step = self._step = 0
+        self._named_at_search: set[bytes] = set()  # Samples of the named models, taken at the last search.
 
     def after_step(self, step: int) -> list[tuple[Any, bool]]:
         """Returns what find_changed() does, if a comparison is due. `step` is 1 after this process's first step.
@@ -113,7 +114,7 @@ class ModuleWatch:
         its class, so that reveals a new copy of a model. A search takes up to a tenth of a second, so only one more
         search is allowed each time that the number of steps doubles.
         """
-        references = self._count_references()
+        references, self._step = self._count_references(), step
         searches = self._searches < step.bit_length() and references > self._references
         self._references = min(self._references, references)
         changed = self.find_changed() if searches or step - self._searched_step in _STEPS_TO_COMPARE else []
@@ -144,7 +145,10 @@ class ModuleWatch:
         self._samples = [one for one in self._samples if settled.isdisjoint((id(one), id(one.outermost)))]
         modules = {id(one.module()): one.module() for one in lost}
         self._reported.update(modules)
-        certain = {id(one.module()) for one in lost if one.builds_on_itself(named)}
+        # Only a single step tells how a module changes. One that has the model's earlier weights is a copy.
+        telling = [one for one in lost if self._step == self._searched_step + 1]
+        telling = [one for one in telling if one.values not in self._named_at_search]
+        certain = {id(one.module()) for one in telling if one.builds_on_itself(named)}
         return [(module, key in certain) for key, module in modules.items()]
 
     def _named_values(self, forms: set[tuple[Any, Any]]) -> set[bytes]:
@@ -175,6 +179,8 @@ class ModuleWatch:
             self._samples += random.Random(0).sample(others, min(len(others), _MAX_TENSORS // len(groups)))
         for sample in self._samples:
             sample.renew()
+        forms = {one.form[:2] for one in self._samples if one.form}
+        self._named_at_search = self._named_values(forms) if forms else set()
 
 
 def _samples_in(outermost: Any, seen_ids: set[int]) -> Iterator[_Sample]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 import contextlib
 import copy
 import os
+from collections.abc import Callable
 from typing import Any
 
 import transformers
@@ -32,7 +33,7 @@ def capture(trainer: Any, history: History) -> dict[str, Any]:
             "sums": {name: getattr(trainer, name) for name in _SUMS if hasattr(trainer, name)},
             "scheduler": trainer.lr_scheduler.state_dict(), "scaler": scaler and scaler.state_dict(),
             "callbacks": {name: [one.state() for one in same] for name, same in _stateful_callbacks(trainer).items()},
-            "own_states": {name: one.state_dict() for name, one in _callbacks_with_state_dict(trainer).items()},
+            "own_states": _own_states(trainer),
             "config": {name: one for name, one in _config_of(trainer).items() if isinstance(one, str)},
             "validation": {key: PersistentWorkers(loader).state_dict() for key, loader in loaders.items()}}
 
@@ -45,9 +46,7 @@ def permits_of(trainer: Any) -> Permits:
     """Returns what the trainer's snapshots may hold. A scheduler that the program has made may have functions in it."""
     scheduler = getattr(trainer.lr_scheduler, "__dict__", {})
     samples = [one for name, one in scheduler.items() if name not in ("optimizer", "lr_lambdas")]
-    for callback in _callbacks_with_state_dict(trainer).values():
-        with contextlib.suppress(Exception):  # A callback may have no state before the training begins.
-            samples.append(callback.state_dict())
+    samples += _own_states(trainer).values()
     return Permits.of_program([trainer, trainer.model, *trainer.callback_handler.callbacks], samples)
 
 
@@ -93,11 +92,13 @@ def restore_callbacks(trainer: Any, states: dict[str, Any]) -> None:
                 setattr(callback, attribute, copy.deepcopy(value))
 
 
-def load_own_states(trainer: Any, kept: dict[str, Any]) -> None:
+def load_own_states(trainer: Any, kept: dict[str, Any], doubt: Callable[[str], None]) -> None:
     """Passes each callback that has a state_dict() a copy of its saved state, which may be loaded a second time."""
-    for name, callback in _callbacks_with_state_dict(trainer).items():
-        if name in kept.get("own_states", {}):
+    for name, callback in _callbacks_with_state_dict(trainer).items() if "own_states" in kept else ():
+        if name in kept["own_states"]:
             callback.load_state_dict(copy.deepcopy(kept["own_states"][name]))
+        else:
+            doubt(f"the snapshot lacks the state_dict() of `{name}`")
 
 
 def start_validation_workers(trainer: Any, kept: dict[str, Any]) -> None:
@@ -115,6 +116,14 @@ def start_validation_workers(trainer: Any, kept: dict[str, Any]) -> None:
 def _config_of(trainer: Any) -> dict[str, Any]:
     config = getattr(trainer.model, "config", None)
     return vars(config) if isinstance(config, transformers.PretrainedConfig) else {}
+
+
+def _own_states(trainer: Any) -> dict[str, Any]:
+    states = {}
+    for name, callback in _callbacks_with_state_dict(trainer).items():
+        with contextlib.suppress(Exception):  # A callback may have no state before a certain step.
+            states[name] = callback.state_dict()
+    return states
 
 
 def _callbacks_with_state_dict(trainer: Any) -> dict[str, Any]:

@@ -147,7 +147,7 @@ class Run:
     def _restore_callbacks(self) -> None:
         of_checkpoint = self._trainer.state.stateful_callbacks if self._training.is_continued else {}
         counters.restore_callbacks(self._trainer, self._kept.get("callbacks", of_checkpoint))
-        counters.load_own_states(self._trainer, self._kept)
+        counters.load_own_states(self._trainer, self._kept, self._training.check.doubt)
 
     def _on_epoch_begin(self, plain: Method, args: Any, state: Any, control: Any, **named: Any) -> Any:
         self._epochs.restore_length()
