@@ -243,6 +243,13 @@ Origin origin_of_call(const ProgramFacts& program) {
 
 }  // namespace
 
+std::vector<SourceFile> files_of_program(ProgramFacts program) {
+    if (program.arguments.empty()) {
+        add_native_facts(program);
+    }
+    return source_files(program, program.arguments);
+}
+
 ChoiceRequest describe_call(ProgramFacts program, const std::string& identity, const std::string& directory,
                             int world_size) {
     if (program.arguments.empty()) {

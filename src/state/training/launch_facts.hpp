@@ -40,6 +40,8 @@ struct ProgramFacts {
 // Describes this process's call, and the launch that it belongs to.
 [[nodiscard]] ChoiceRequest describe_call(ProgramFacts program, const std::string& identity,
                                           const std::string& directory, int world_size);
+// Returns the program's files with their digests. The description of a training with an identity lacks them.
+[[nodiscard]] std::vector<SourceFile> files_of_program(ProgramFacts program);
 // Returns the traits of a call, whose other members `request` has already.
 [[nodiscard]] OpeningCall opening_call(const ProgramFacts& program, const ChoiceRequest& request, int world_size);
 [[nodiscard]] std::string resume_flag_of_launch();

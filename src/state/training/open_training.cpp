@@ -15,12 +15,13 @@ namespace ddl::state {
 namespace {
 
 // Adds the program's arguments, files and variables to the setup of this run. A file without a digest matches no other.
-void describe_program(const ChoiceRequest& call, SnapshotNotes& notes) {
+void describe_program(const ChoiceRequest& call, const ProgramFacts& program, SnapshotNotes& notes) {
     const auto add = [&notes](const std::string& name, const std::string& value) {
         notes.describe(setup_item(SetupPart::kProgram, name, value));
     };
     add("arguments", command_text(call.description.arguments));
-    for (const SourceFile& file : call.description.files) {
+    const bool has_identity = call.description.named_by == NamedBy::kIdentity;
+    for (const SourceFile& file : has_identity ? files_of_program(program) : call.description.files) {
         add("file " + file.path, file.digest.empty() ? std::to_string(random_word()) : file.digest);
     }
     for (const Variable& variable : call.origin.variables) {
@@ -109,7 +110,7 @@ std::unique_ptr<LoadedSnapshot> OpenTraining::resume(std::uint64_t at_least, ddl
 
 void OpenTraining::prepare_check(const wire::SnapshotId& found, const wire::SnapshotId& next) {
     if (const TrainingTracker* const tracker = lifecycle_.tracker()) {
-        describe_program(tracker->request(), check_.notes());
+        describe_program(tracker->request(), program_, check_.notes());
     }
     check_.notes().share_setup();
     if (found) {
