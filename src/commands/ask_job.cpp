@@ -13,6 +13,7 @@
 #include "commands/job_client.hpp"
 #include "commands/slurm/relay_step.hpp"
 #include "commands/subcommands.hpp"
+#include "core/agent/departure.hpp"
 #include "core/live/resume_wait.hpp"
 #include "os/clock.hpp"
 #include "os/terminal.hpp"
@@ -200,9 +201,31 @@ core::ResumeWait::Outcome await_resume(const JobAddress& job, const control::Req
     }
 }
 
-int restart_job(const JobAddress& job, const control::Request& request, const plan::AskJob& wish) {
-    // Send GetResumes before the restart. That request makes the agent stay until we have fetched the result of the
-    // resume, even if the restarted workers finish at once.
+// Returns what went wrong with the drain, or an empty text if the node has left and nothing was lost.
+std::string await_drain(const JobAddress& job, const control::Request& request, const control::Done& done) {
+    // The margin is for the last snapshot and the workers' exit, which come before the node begins to wait.
+    constexpr Duration kLimit = core::kLongestDrain + std::chrono::minutes(10);
+    for (const Instant began = os::now(); os::now() < began + kLimit;) {
+        const JobAnswer answer = ask_for(job, request, control::GetResumes{done.generation, false, done.drain});
+        if (!answer && !answer.error().may_be_there) {
+            return "cannot tell whether the node has left: " + answer.error().message;
+        }
+        if (const auto* const news = answer ? &std::get<control::Resumes>(*answer) : nullptr;
+            news != nullptr && (news->drain_outcome || news->exit_code)) {
+            ask_for(job, request, control::GetResumes{done.generation, true});
+            return news->drain_outcome.value_or(news->exit_code == 0 ? "" : "the agent that was asked has ended first");
+        }
+        // A short drain is reported promptly, and a long one costs the agent little.
+        std::this_thread::sleep_for(
+            std::clamp<Duration>((os::now() - began) / 500, std::chrono::milliseconds(20), std::chrono::seconds(1)));
+    }
+    return "the node has not reported that it has left; see ddlaunch status";
+}
+
+// Carries out `restart` and `drain`, which wait for the job to resume.
+int steer_and_wait(const JobAddress& job, const control::Request& request, const plan::AskJob& wish) {
+    // Send GetResumes first. That request makes the agent stay until we have fetched the result, even if it is the one
+    // that leaves, or if the restarted workers finish at once.
     JobAnswer answer = ask_for(job, request, control::GetResumes{});
     answer = answer ? ask_job(job, request) : answer;
     if (!answer) {
@@ -210,6 +233,10 @@ int restart_job(const JobAddress& job, const control::Request& request, const pl
     }
     const auto& done = std::get<control::Done>(*answer);
     static_cast<void>(print(printable(done.summary) + "\n"));
+    if (wish.verb == "drain") {
+        const std::string problem = done.drain == 0 ? "" : await_drain(job, request, done);
+        return problem.empty() ? 0 : not_done(wish, problem);
+    }
     const auto [code, lines] = await_resume(job, request, done.generation);
     for (const std::string& line : lines) {
         static_cast<void>(code == core::ResumeWait::ExitCode::kUnknown ? not_done(wish, line)
@@ -251,8 +278,8 @@ int perform(const plan::AskJob& wish, const plan::HostFacts& host) {
     if (wish.watch) {
         return watch_job(jobs->front(), request, wish, ended);
     }
-    if (wish.verb == "restart") {
-        return restart_job(jobs->front(), request, wish);
+    if (wish.verb == "restart" || wish.verb == "drain") {
+        return steer_and_wait(jobs->front(), request, wish);
     }
     int exit_code = 0;
     for (const JobAddress& job : *jobs) {

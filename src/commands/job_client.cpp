@@ -29,6 +29,9 @@ constexpr std::uint16_t kUsualPort = 29400;
 constexpr const char* kSilentHere = "the agent on this machine does not answer";
 
 std::chrono::seconds patience_for(const control::Request& request) {
+    if (std::holds_alternative<control::StopJob>(request.command)) {
+        return control::kWaitForStopConfirmations + std::chrono::seconds(4);
+    }
     return std::chrono::seconds(request.wants_stacks() ? 15 : 5);
 }
 

@@ -27,6 +27,12 @@ std::unique_ptr<Election> make_election(const NodeSettings& settings) {
 
 }  // namespace
 
+std::optional<std::string> stop_request_in(const NodeEvent& event) {
+    const auto* said = std::get_if<CallSaid>(&event);
+    const auto* stopped = said != nullptr ? std::get_if<wire::JobStopped>(&said->message) : nullptr;
+    return stopped != nullptr && stopped->incarnation == said->incarnation ? std::optional(stopped->why) : std::nullopt;
+}
+
 Node::Node(const NodeSettings& settings, Instant now)
     : settings_(settings), now_(now), agent_(settings.agent, now), election_(make_election(settings)) {
 }
@@ -157,6 +163,9 @@ void Node::on_agent_event(const AgentEvent& event) {
         (checked != nullptr && agent_.leaves_for(checked->fault)) || std::holds_alternative<NodeCheckFailed>(event)) {
         to_election(LeavingJob{});
     }
+    if (signal != nullptr && signal->job_stops) {
+        stop_request_ = signal->request;
+    }
     if (signal != nullptr && coordinator_) {
         SignalCame with_round = *signal;
         with_round.coordinated_round = coordinator_->round_without_own_workers();
@@ -168,7 +177,15 @@ void Node::on_agent_event(const AgentEvent& event) {
 
 void Node::on_port_said(PeerId id, const wire::Message& message) {
     const auto caller = callers_.find(id);
-    if (caller == callers_.end() || (finished_ && is_any_of<wire::VoteRequest>(message))) {
+    if (caller == callers_.end()) {
+        return;
+    }
+    if (!stop_request_.empty() && is_any_of<wire::VoteRequest, wire::Seek, wire::Redirect>(message)) {
+        emit(ToPort{id, wire::JobStopped{settings_.coordinator.self.incarnation, stop_request_}});
+    }
+    // A coordinator that stops the job does not make way for a successor, whose nodes it may still have to tell.
+    if ((agent_.has_left() && is_any_of<wire::VoteRequest>(message)) ||
+        (coordinator_ && !stop_request_.empty() && is_any_of<wire::Redirect>(message))) {
         return;
     }
     if (!coordinator_ || is_any_of<wire::VoteRequest, wire::Seek, wire::Redirect>(message)) {
@@ -226,6 +243,9 @@ void Node::on_coordinator_said(const wire::Message& message) {
         on_link_down("its name still resolves to a pod of another job", false);
     } else if (is_any_of<wire::Redirect>(message)) {
         to_election(CallSaid{"", message});
+    } else if (is_any_of<wire::JobStopped>(message) ||
+               (agent_.has_left() && is_any_of<wire::VoteRequest, wire::Propose>(message))) {
+        return;
     } else if (is_any_of<wire::VoteRequest>(message)) {
         to_election(LeaderSaid{message});
     } else if (const auto* retire = std::get_if<wire::Retire>(&message)) {
@@ -385,8 +405,13 @@ void Node::perform(CoordinatorEffect&& effect) {
         [this](TermLost& e) { to_election(e); },
         [this](HandedOver& e) {
             coordinator_.reset();
+            e.node_stays = !finished_;
             to_election(e);
             emit(MayLeave{});
+            if (e.node_stays) {
+                dial();
+                to_agent(SessionDown{"this node has handed the coordinator role over", true});
+            }
         },
         [this](auto& outward) { emit(std::move(outward)); },
     };

@@ -39,6 +39,10 @@ struct NodeSettings {
     bool shares_ports = false;             // the endpoints' follow from the job's number: another job may have the same
 };
 
+// If the event is a voter's word that `ddlaunch stop` has stopped the job, returns the request. The owner of the node
+// obeys it like an order from the coordinator.
+[[nodiscard]] std::optional<std::string> stop_request_in(const NodeEvent& event);
+
 class Node {
 public:
     Node(const NodeSettings& settings, Instant now);
@@ -61,6 +65,10 @@ public:
     }
     [[nodiscard]] const std::string& fault() const {
         return agent_.fault();
+    }
+    // Whether the job has trainings that have not resumed without this node.
+    [[nodiscard]] bool are_parts_needed() const {
+        return agent_.are_parts_needed();
     }
     [[nodiscard]] const std::string& job_id() const {
         return settings_.coordinator.terms.job_id;
@@ -126,8 +134,9 @@ private:
     std::unique_ptr<Election> election_;
     std::unique_ptr<Coordinator> coordinator_;
     bool greeted_ = false;       // the coordinator here, by the agent here
-    bool finished_ = false;      // the agent here: its vote has gone with its last word
+    bool finished_ = false;      // the agent here
     Instant suspended_until_{};  // a lease from when this process went on after it had been stopped
+    std::string stop_request_;   // the `ddlaunch stop` that this node has obeyed, if any
     Chronicle chronicle_;
     std::optional<int> resized_to_;  // also for a later coordinator here
     SnapshotNeeds snapshot_needs_;   // likewise

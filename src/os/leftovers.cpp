@@ -15,6 +15,7 @@
 
 #include "os/fd.hpp"
 #include "os/host.hpp"
+#include "os/ports.hpp"
 #include "os/unix_socket.hpp"
 
 namespace ddl::os {
@@ -176,6 +177,7 @@ void clear_leftovers(const std::string& folder, std::time_t now) {
             remove_private_directory(path.substr(0, path.size() - kSocket.size()));
             remove_mpi_directory(mpi_directory_of(path));
             remove_private_directory(staging_directory_of(path));
+            remove_unused_port_locks();
             remove_socket(path);
         }
     }

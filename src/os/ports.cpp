@@ -9,6 +9,7 @@
 
 #include <cerrno>
 #include <cstdlib>
+#include <filesystem>
 #include <string>
 #include <utility>
 #include <vector>
@@ -189,6 +190,17 @@ Result<PortReservation> PortReservation::take(std::uint16_t first, std::uint16_t
                     (directory.empty() ? "" : " (locks in " + directory + ")") + (given ? "; give a wider range" : ""));
     }
     return PortReservation(static_cast<std::uint16_t>(found.port), std::move(found.lock));
+}
+
+void remove_unused_port_locks() {
+    const std::string directory = lock_directory();
+    std::error_code ignored;
+    for (std::filesystem::directory_iterator file(directory, ignored); file != decltype(file)();
+         file.increment(ignored)) {
+        if (const auto port = parse_integer(file->path().filename().native())) {
+            try_lock(directory, static_cast<int>(*port)).lock = PortLock();  // Releasing a lock removes its file.
+        }
+    }
 }
 
 PortLock& PortLock::operator=(PortLock&& other) noexcept {

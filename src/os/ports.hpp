@@ -27,6 +27,9 @@ struct PortRange {
 // Returns the range from which the kernel takes the ports that nobody has chosen. It is empty if it is unknown.
 [[nodiscard]] PortRange local_port_range();
 
+// Removes the lock files that no process holds. A killed agent leaves such files behind.
+void remove_unused_port_locks();
+
 // A locked file that is removed when the lock ends; empty: none.
 class PortLock {
 public:

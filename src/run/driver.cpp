@@ -261,8 +261,8 @@ SnapshotService::Callbacks Driver::snapshot_callbacks() {
         if (!view) {
             return std::nullopt;
         }
-        return static_cast<std::uint64_t>(
-            std::ranges::count(view->status.nodes, wire::NodeState::kSpare, &wire::NodeStatus::state));
+        return view->leavers + static_cast<std::uint64_t>(std::ranges::count(
+                                   view->status.nodes, wire::NodeState::kSpare, &wire::NodeStatus::state));
     };
     return {[this](core::Party to, control::Message message) { live_.send(to, std::move(message)); },
             [this] { return live_.follows(); },
@@ -271,7 +271,10 @@ SnapshotService::Callbacks Driver::snapshot_callbacks() {
                 perform(core::Say{level, message});
             },
             [this](const core::SnapshotKeeper::Warning& warning) { warn_of_state(warning); },
-            [this](const core::SnapshotNeeds& needs) { happened(needs); },
+            [this](const core::SnapshotNeeds& needs) {
+                put(core::AgentEvent(core::SnapshotsHeld{snapshots_.notes().holding_round()}));
+                happened(needs);
+            },
             [this](const wire::JobNote& note) {
                 happened(core::RestartRequested{printable(note.text), note.generation});
             }};
@@ -446,7 +449,8 @@ void Driver::pass_signal(int signal) {
         workers_.signal(workers_.ranks_that_catch(decision.signal), decision.signal, true);
     } else if (!exit_code_) {
         put(core::AgentEvent(core::SignalCame{decision.signal, workers_.order_steps({}).able,
-                                              exit_context_.order_to_leave, workers_.catcher_of(decision.signal)}));
+                                              exit_context_.order_to_leave, workers_.catcher_of(decision.signal),
+                                              std::nullopt, exit_context_.is_stopped_by_command}));
     } else if (decision.is_impatient) {  // only others are waited for
         leave();
     }
@@ -733,7 +737,6 @@ void Driver::perform(const core::Finish& effect) {
     live_.on_job_end(*exit_code_);
     live_.flush_events(true);
     parts_.events.divert(nullptr);
-    rendezvous_.close_when_sent();
 }
 
 void Driver::perform(const core::ExamineJob& effect) {
@@ -747,9 +750,15 @@ void Driver::perform(const core::MayLeave& /*effect*/) {
 // ---- leaving ----------------------------------------------------------------------------------------------------
 
 // The coordinator's process stays until the other agents have left; every process stays until its last words are sent,
-// and until a waiting `ddlaunch restart` has fetched its verdict.
+// and until a waiting command has got its result.
 void Driver::leave_when_told() {
-    if (!exit_code_ || (node_.coordinates() && !may_leave_) || (!leave_by_ && live_.is_awaited())) {
+    if (!exit_code_ || (!has_hung_up_ && live_.owes_answer_to_stop())) {
+        return;
+    }
+    if (!std::exchange(has_hung_up_, true)) {
+        rendezvous_.close_when_sent();
+    }
+    if ((node_.coordinates() && !may_leave_) || (!leave_by_ && live_.is_awaited())) {
         return;
     }
     if (!leave_by_) {

@@ -184,6 +184,7 @@ private:
     bool has_job_succeeded_ = false;
     ReportLines stop_report_;  // a stopped job's report, which is printed once its snapshots are on disk
     bool may_leave_ = false;
+    bool has_hung_up_ = false;
     bool loop_stopped_ = false;
 };
 

@@ -24,13 +24,13 @@ using nlohmann::json;
 // ---- names on the wire ------------------------------------------------------------------------------------------
 
 constexpr std::array<const char*, std::variant_size_v<Message::Variant>> kTypeNames = {
-    "hello",         "ready",    "failed",          "first_exit",      "finished",      "leaving",
-    "beat",          "accepted", "checkpoint_done", "checkpoint_wish", "step_report",   "in_vain",
-    "welcome",       "refused",  "notice",          "assignment",      "stop",          "job_over",
-    "lease",         "propose",  "step_order",      "retire",          "seek",          "vote_request",
-    "vote",          "redirect", "silent",          "unable",          "still_running", "store_clients",
-    "who_runs",      "aside",    "resume",          "round_progress",  "job_key",       "key_refused",
-    "advance_signal"};
+    "hello",          "ready",      "failed",          "first_exit",      "finished",      "leaving",
+    "beat",           "accepted",   "checkpoint_done", "checkpoint_wish", "step_report",   "in_vain",
+    "welcome",        "refused",    "notice",          "assignment",      "stop",          "job_over",
+    "lease",          "propose",    "step_order",      "retire",          "seek",          "vote_request",
+    "vote",           "redirect",   "silent",          "unable",          "still_running", "store_clients",
+    "who_runs",       "aside",      "resume",          "round_progress",  "job_key",       "key_refused",
+    "advance_signal", "job_stopped"};
 
 // ---- messages ---------------------------------------------------------------------------------------------------
 

@@ -149,6 +149,7 @@ struct Hello {
     Term followed = 0;                   // the latest term of a coordinator that it was told of
     bool handed_over = false;            // the coordinator of that round has left in order
     std::optional<JobRecord> record{};   // unset: it knows of no round
+    bool has_left = false;               // it takes part in no more rounds, and only stays as Retire::stays says
 
     [[nodiscard]] Generation latest() const {
         return accepted.empty() ? config.generation : accepted.back().generation;
@@ -234,6 +235,9 @@ struct Leaving {
     std::string unfit;         // why; empty: a signal it was
     bool by_hardware = false;  // `unfit` is a fault that this pod has found after a failure
     std::string request{};     // the `ddlaunch stop` or `drain` that `signal` stands for, with who asked
+    bool job_stops = false;    // `request` is a stop, so no other round may follow
+    // The node's workers have all finished, and it waits for the job's verdict. If none comes, it says Leaving again.
+    bool awaits_verdict = false;
 
     friend bool operator==(const Leaving&, const Leaving&) = default;
 };
@@ -381,6 +385,7 @@ struct Notice {
     bool is_recipient = false;          // that node
     std::optional<JobSettings> settings{};  // of the job, for a node that has others
     bool wants_snapshots = false;           // to a spare: the round may need the parts that it holds
+    bool lacks_nodes = false;               // to a node that has left but stays: no round will need its parts soon
 
     friend bool operator==(const Notice&, const Notice&) = default;
 };
@@ -432,6 +437,8 @@ struct Lease {
     Duration limit{};
     bool leaving = false;      // the coordinator's own node is: whatever ends it now is no failure
     bool others_save = false;  // as their last Beat has said
+    // Only for a node that has left but stays: the workers have been asked to save, so the job may be about to end.
+    bool round_ends = false;
 
     friend bool operator==(const Lease&, const Lease&) = default;
 };
@@ -472,6 +479,7 @@ struct Retire {
     std::vector<std::string> votes = {};   // incarnations of others that have left so: theirs go with it
     int agents = 0;                        // that are still there, spares included: the successor hears from them all
     std::vector<RoundConfig> rounds = {};  // as Propose::basis: the votes are for a successor that knows them
+    bool stays = false;                    // the node stays connected for a while (core/agent/departure.hpp)
 
     friend bool operator==(const Retire&, const Retire&) = default;
 };
@@ -565,6 +573,14 @@ struct Redirect {
     friend bool operator==(const Redirect&, const Redirect&) = default;
 };
 
+// Answers whoever calls an agent that has obeyed `ddlaunch stop`. The caller may have missed the order.
+struct JobStopped {
+    std::string incarnation;  // of the sender, because its address may be that of an earlier job's voter
+    std::string why;
+
+    friend bool operator==(const JobStopped&, const JobStopped&) = default;
+};
+
 // ---- beside membership ----------------------------------------------------------------------------------------
 
 // A piece of a question, an order or an answer about the running job (wire/control/message.hpp). core::Node never sees
@@ -614,7 +630,7 @@ struct Message
     : OneOf<Hello, Ready, Failed, FirstExit, Finished, Leaving, Beat, Accepted, CheckpointDone, CheckpointWish,
             StepReport, DoNotRetry, Welcome, Refused, Notice, Assignment, Stop, JobOver, Lease, Propose, StepOrder,
             Retire, Seek, VoteRequest, Vote, Redirect, Silent, Unable, StillRunning, StoreClients, WhoRuns,
-            ControlChunk, Resume, RoundProgress, JobKey, KeyRefused, AdvanceSignal> {
+            ControlChunk, Resume, RoundProgress, JobKey, KeyRefused, AdvanceSignal, JobStopped> {
     using OneOf::OneOf;
     Message() = default;
     Message(const Message&);

@@ -57,7 +57,7 @@ DDL_FIELDS(RoundConfig, generation, voters, nodes, largest_round, origin, is_fin
 // ---- agent -> coordinator -------------------------------------------------------------------------------------
 
 DDL_FIELDS(Hello, release, terms, node, last, last_group_rank, restart_count, restart_ages, config, accepted, promised,
-           followed, handed_over, record)
+           followed, handed_over, record, has_left)
 DDL_FIELDS(Ready, ended, store_port, deaths, kept, traces, kept_rounds, hardware)
 DDL_FIELDS(Failed, generation, death)
 DDL_FIELDS(FirstExit, generation)
@@ -66,7 +66,7 @@ DDL_FIELDS(Beat, number, saving, tearing_down)
 DDL_FIELDS(Accepted, generation, agreed, promised, revision)
 DDL_FIELDS(CheckpointDone, generation)
 DDL_FIELDS(Silent, generation, lasted)
-DDL_FIELDS(Leaving, signal, unfit, by_hardware, request)
+DDL_FIELDS(Leaving, signal, unfit, by_hardware, request, job_stops, awaits_verdict)
 DDL_FIELDS(CheckpointWish, generation, left)
 DDL_FIELDS(StepReport, generation, number, able, last_step, accepted, passed, longest_pause)
 DDL_FIELDS(Unable, job_id, node, exit_code, why)
@@ -81,23 +81,25 @@ DDL_FIELDS(AdvanceSignal, generation, signal, is_stop)
 
 DDL_FIELDS(Welcome, job_id, term, coordinator, opened, interim)
 DDL_FIELDS(Refused, reason, job_id, endpoint_name, remedy_bytes, release)
-DDL_FIELDS(Notice, message, warning, common, cause, record, excluded, is_recipient, settings, wants_snapshots)
+DDL_FIELDS(Notice, message, warning, common, cause, record, excluded, is_recipient, settings, wants_snapshots,
+           lacks_nodes)
 DDL_FIELDS(Assignment, generation, restart_count, group_rank, group_world_size, base_rank, world_size, base_role_rank,
            role_world_size, master_addr, master_port, serves_store, store_clients, config, lease_beat, lease_limit,
            restart_ages, state_source, record, without_forks)
 DDL_FIELDS(WhoRuns, generation)
 DDL_FIELDS(JobKey, key, joining)
 DDL_FIELDS(KeyRefused, remedy, may_retry)
-DDL_FIELDS(Lease, number, limit, leaving, others_save)
+DDL_FIELDS(Lease, number, limit, leaving, others_save, round_ends)
 DDL_FIELDS(Propose, config, basis, agreed, restart_count, restart_ages, record)
 DDL_FIELDS(StepOrder, generation, number, action, step, left, is_rehearsal)
-DDL_FIELDS(Retire, term, successor, why, votes, agents, rounds)
+DDL_FIELDS(Retire, term, successor, why, votes, agents, rounds, stays)
 DDL_FIELDS(Stop, generation, reason, why, trace, last, signal, ends_processes, is_requested)
 DDL_FIELDS(JobOver, exit_code, origin, why, deaths, restart_count, traces, without_quorum, account, signal,
            remedy_bytes, program_code)
 
 // ---- between any two agents -----------------------------------------------------------------------------------
 
+DDL_FIELDS(JobStopped, incarnation, why)
 DDL_FIELDS(Seek, job_id, incarnation, release)
 DDL_FIELDS(VoteRequest, job_id, term, trial, last, candidate, voter, origin, revision, release)
 DDL_FIELDS(Vote, term, trial, granted, promised)

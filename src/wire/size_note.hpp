@@ -24,9 +24,14 @@ struct SizeNote {
     // If this is not 0, nodes that are now absent may hold parts of the snapshot, and a round with at least this many
     // nodes should try to load it.
     int least_nodes = 0;
+    // Whether the round may still read parts from nodes that take no part in it.
+    bool needs_other_nodes = false;
+    // Whether the round has gone back to an earlier step, because parts of the job's latest snapshot were missing.
+    bool has_lost_steps = false;
 
     friend bool operator==(const SizeNote&, const SizeNote&) = default;
 };
-DDL_FIELDS(SizeNote, is_finished, world_size, nodes, cause, has_own_checkpoint, least_nodes)
+DDL_FIELDS(SizeNote, is_finished, world_size, nodes, cause, has_own_checkpoint, least_nodes, needs_other_nodes,
+           has_lost_steps)
 
 }  // namespace ddl::wire

@@ -78,7 +78,7 @@ def test_hangs_are_named_and_ended_and_pauses_are_spared(start, run, ddlaunch, m
     working = [start(kind, AUTO) for kind in ("tokenise", "download", "working_gpu", "debug")]
     open_waits = [start(kind, AUTO) for kind in ("await_server", "busy_gpu")]
     by_default, printing = start("deadlock", f"--rdzv-id={mark}"), start("deadlock", "--hang-timeout=1h")
-    ended = [start("deadlock", f"{AUTO},1h"), start("idle_gpu", AUTO)]
+    ended = [start("deadlock", f"{AUTO},1h"), start("idle_gpu", AUTO), start("many_children", AUTO)]
 
     place = f"rank 1 is in deadlock ({SOURCE}:{marked_line(SOURCE, 'deadlock')})"
     assert warning_of(by_default).count(f" wait for rank 1; {place}; nothing outside the job") == 1

@@ -122,9 +122,9 @@ def test_neighbours_that_leave_hand_their_parts_on(probes, cluster, ddlaunch):
 
 
 def test_a_resume_waits_for_leavers_that_still_write(probes, cluster, ddlaunch, gated_disk, gate):
-    """The program has closed its snapshots, so only the agents can pass the parts on."""
+    """The program has closed its snapshots, and the leavers have no time to serve their parts."""
     script = "probe = Probe()\nprobe.resume() or probe.take_all(1)\nprobe.snapshots.close()\nprobe.note('closed')\n"
-    probes.launch_on(cluster(5), script + "time.sleep(600)", workers=[1, 1, 1], env=gated_disk)
+    probes.launch_on(cluster(5), script + "time.sleep(600)", "--shutdown-timeout=0", workers=[1, 1, 1], env=gated_disk)
     probes.next_round(3, "closed")
     let_two_neighbours_leave(probes, ddlaunch)
     wait_until(lambda: probes.lines_with("waiting for the writes"), probes.describe, 60)

@@ -59,8 +59,9 @@ def test_a_multiple_sets_nodes_aside_when_the_coordinator_goes(probes, cluster, 
     if how == "crash":
         probes.lose(victim)
     else:
-        hosts[0].run([ddlaunch, "drain", f"h{victim}"]).expect(0)
+        drain = hosts[0].run([ddlaunch, "drain", f"h{victim}"])
     assert found(probes.next_round(3)) == {("memory", 2)}
+    assert how == "crash" or drain.running, "the smaller job has no snapshot of its own yet"
 
 
 @pytest.mark.tier("release")

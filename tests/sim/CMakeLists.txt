@@ -4,7 +4,8 @@ add_executable(random_job_test random_job_test.cpp)
 target_link_libraries(random_job_test PRIVATE ddl_scenario GTest::gmock GTest::gtest_main)
 ddl_test_code(random_job_test)
 
-add_executable(takeover_test budget_test.cpp every_order_test.cpp interruption_test.cpp spare_test.cpp takeover_test.cpp network_world.cpp network_world_wires.cpp network_world_workers.cpp)
+add_executable(takeover_test budget_test.cpp every_order_test.cpp interruption_test.cpp spare_test.cpp stop_test.cpp
+  takeover_test.cpp network_world.cpp network_world_commands.cpp network_world_wires.cpp network_world_workers.cpp)
 target_include_directories(takeover_test PRIVATE ${PROJECT_SOURCE_DIR}/tests)
 target_link_libraries(takeover_test PRIVATE ddl_core GTest::gtest_main)
 ddl_test_code(takeover_test)

@@ -65,6 +65,13 @@ void World::when_it_runs(int slot, std::function<void()> happen) {
 
 void World::step(int slot, const core::NodeEvent& event) {
     Process& process = processes_[static_cast<std::size_t>(slot)];
+    if (take_control_message(slot, event)) {
+        return;
+    }
+    if (const auto* said = std::get_if<core::LinkSaid>(&event)) {
+        const auto* welcome = std::get_if<wire::Welcome>(&said->message);
+        process.welcomed_by = welcome != nullptr ? welcome->coordinator.incarnation : process.welcomed_by;
+    }
     if (process.node->coordinates()) {
         process.leased_at = now_;
     }
@@ -203,6 +210,7 @@ void World::resume(int slot) {
 
 void World::terminate(int slot) {
     say(slot, "gets SIGTERM");
+    processes_[static_cast<std::size_t>(slot)].is_signalled = true;
     deliver(slot, processes_[static_cast<std::size_t>(slot)].incarnation,
             core::AgentEvent(core::SignalCame{SIGTERM, settings_.saves && works(slot)}));
 }
@@ -370,6 +378,13 @@ void World::perform(int slot, const core::SweepFamilies& /*effect*/) {
 
 void World::perform(int slot, const core::Say& effect) {
     say(slot, "says: " + effect.message.line());
+    for (int other = 0; other < settings_.slots; ++other) {
+        const Process& named = processes_[static_cast<std::size_t>(other)];
+        const bool is_lost = !named.node && named.incarnation == processes_[static_cast<std::size_t>(slot)].welcomed_by;
+        if (is_lost && effect.message.line().ends_with("(" + host_name(other) + ") coordinates now")) {
+            violate(host_name(slot) + " announces the coordinator that it has lost");
+        }
+    }
 }
 
 void World::perform(int slot, const core::Report& effect) {

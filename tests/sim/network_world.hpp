@@ -22,6 +22,7 @@
 #include <utility>
 #include <vector>
 
+#include "core/live/stop_wait.hpp"
 #include "core/node.hpp"
 
 namespace ddl::sim {
@@ -38,6 +39,8 @@ struct WorldSettings {
     bool stays = false;  // workers can stay when their round is broken; some don't answer
     bool saves = false;  // workers ask before each step whether to save, and do so
     int node_failure_limit = 0;
+    // If this is set, the program has a training, which it resumes this long after the start of a round.
+    std::optional<Duration> resumes_after{};
 };
 
 class World {
@@ -49,8 +52,10 @@ public:
     void kill(int slot);
     void pause(int slot);
     void resume(int slot);
-    void terminate(int slot);      // SIGTERM
-    void restart(int slot);        // `ddlaunch restart`, if this node coordinates
+    void terminate(int slot);  // SIGTERM
+    void restart(int slot);    // `ddlaunch restart`, if this node coordinates
+    void drain(int slot);
+    void stop();                   // `ddlaunch stop` on the coordinator's node
     void block(int from, int to);  // this direction only
     void heal_all();
     void reset_connections(int a, int b);   // both ends notice, in their own time
@@ -58,6 +63,7 @@ public:
     void end_worker(int slot, int status);
     void ignore_term(int slot, bool ignores);
     void finish_workers();  // from now on workers end with 0 after a moment
+    void finish_workers_of(int slot);
 
     void run(Duration time);
 
@@ -81,6 +87,17 @@ public:
     [[nodiscard]] int coordinators() const;
     [[nodiscard]] std::optional<int> coordinator() const;        // the first of them
     [[nodiscard]] std::optional<int> exit_code(int slot) const;  // of its last process
+    // Whether `ddlaunch stop` has reported success. It is unset until the command has its answer.
+    [[nodiscard]] std::optional<bool> is_stop_confirmed() const {
+        return is_stop_confirmed_;
+    }
+    // The hosts that held parts of the training, but were out of a round's reach when that round resumed.
+    [[nodiscard]] const std::set<int>& missed_holders() const {
+        return missed_holders_;
+    }
+    [[nodiscard]] int holders_that_served() const {  // after they had left
+        return holders_that_served_;
+    }
     [[nodiscard]] const std::string& violation() const {
         return violation_;
     }
@@ -112,6 +129,8 @@ private:
         bool finished = false;
         bool may_leave = false;
         bool ignores_term = false;
+        bool is_signalled = false;
+        std::string welcomed_by;                   // the incarnation of its last remote coordinator
         bool retired_before = false;               // the one before it in this slot had left in order
         std::vector<std::function<void()>> inbox;  // what happens when it goes on
         std::vector<Worker> workers;
@@ -157,6 +176,10 @@ private:
     void deliver(int slot, const std::string& incarnation, const core::NodeEvent& event);
     void when_it_runs(int slot, std::function<void()> happen);
     void step(int slot, const core::NodeEvent& event);
+    [[nodiscard]] bool take_control_message(int slot, const core::NodeEvent& event);
+    void order_to_leave(int slot, const std::string& request, bool job_stops);
+    void take_answer_to_stop();
+    void resume_training(int slot, Generation generation);
     void arm(int slot);
     [[nodiscard]] Duration delay();
     void over_network(int from, int to, Instant earliest, std::function<void()> happen);
@@ -230,6 +253,12 @@ private:
     bool finishing_ = false;
     int workers_stopped_ = 0;
     int workers_stopped_unsaved_ = 0;
+    core::StopWait stop_wait_;
+    std::optional<int> stopped_at_;  // the slot on which the command has run
+    std::optional<bool> is_stop_confirmed_;
+    std::map<int, std::string> holders_;  // the incarnations in the last round that has resumed
+    std::set<int> missed_holders_;
+    int holders_that_served_ = 0;
     std::string violation_;
     std::deque<std::string> log_;
 

@@ -57,6 +57,13 @@ void World::perform(int slot, const core::StartWorkers& effect) {
             }
         });
     }
+    if (is_stop_confirmed_.value_or(false)) {
+        violate(host_name(slot) + " starts workers after `stop` has reported success");
+    }
+    if (settings_.resumes_after && round.base_rank == 0) {
+        at(now_ + *settings_.resumes_after,
+           [this, slot, generation = round.generation] { resume_training(slot, generation); });
+    }
     if (finishing_) {
         finish_workers();
     }
@@ -335,16 +342,20 @@ void World::ignore_term(int slot, bool ignores) {
 void World::finish_workers() {
     finishing_ = true;
     for (int slot = 0; slot < settings_.slots; ++slot) {
-        const Process& process = processes_[static_cast<std::size_t>(slot)];
-        for (std::size_t local = 0; local < process.workers.size(); ++local) {
-            at(now_ + milliseconds(100 + below(200)),
-               [this, slot, local, generation = process.generation, incarnation = process.incarnation] {
-                   const Process& same = processes_[static_cast<std::size_t>(slot)];
-                   if (same.node && same.incarnation == incarnation && same.generation == generation) {
-                       worker_ended(slot, static_cast<int>(local), false, 0);
-                   }
-               });
-        }
+        finish_workers_of(slot);
+    }
+}
+
+void World::finish_workers_of(int slot) {
+    const Process& process = processes_[static_cast<std::size_t>(slot)];
+    for (std::size_t local = 0; local < process.workers.size(); ++local) {
+        at(now_ + milliseconds(100 + below(200)),
+           [this, slot, local, generation = process.generation, incarnation = process.incarnation] {
+               const Process& same = processes_[static_cast<std::size_t>(slot)];
+               if (same.node && same.incarnation == incarnation && same.generation == generation) {
+                   worker_ended(slot, static_cast<int>(local), false, 0);
+               }
+           });
     }
 }
 

@@ -54,6 +54,9 @@ private:
         settings_.stays = below(3) == 0;
         settings_.interruption = below(2) == 0 ? Duration::zero() : Duration(seconds(1 + below(10)));
         settings_.slots += settings_.max_nodes == 2 ? below(2) : 0;  // the third vote can pass to another spare
+        if (below(2) == 0) {                                         // nodes that leave then stay to serve their parts
+            settings_.resumes_after = milliseconds(below(3000));
+        }
         return settings_;
     }
 

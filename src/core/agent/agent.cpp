@@ -76,6 +76,7 @@ std::vector<AgentEffect> Agent::step(const AgentEvent& event, Instant now) {
         [this](const ProgressSeen& e) { on_progress_seen(e.progress); },
         [this](const NodeCheckFailed& e) { leave_as_faulty(e.why); },
         [this](const HardwareChecked& e) { on_hardware_checked(e.fault); },
+        [this](const SnapshotsHeld& e) { departure_.on_snapshots_held(e); },
         [this](const AgentTime&) { on_time(); },
     };
     context_.now = now;
@@ -88,6 +89,9 @@ std::vector<AgentEffect> Agent::step(const AgentEvent& event, Instant now) {
     }
     if (state_ != State::kOver) {
         check_interruption();
+    }
+    if (state_ == State::kStaying && !departure_.goes_on_staying(context_)) {
+        finish();
     }
     // Killed workers do nothing any more, and only beats tell a new coordinator to wait for them.
     if (ending_ && ending_->next() == Next::kSeek && ending_->is_slow() && session_ == Session::kUp) {
@@ -132,6 +136,9 @@ void Agent::on_time() {
     if (checkpoint_.on_time(context_, round_)) {
         end_wait_for_checkpoint();
     }
+    if (state_ == State::kInRound && departure_.is_verdict_overdue(context_)) {
+        resume_leaving();
+    }
     store_.on_time(context_, state_ == State::kInRound);
     if (ending_) {
         give_up_on(ending_->on_time(view()));
@@ -155,10 +162,12 @@ std::optional<Instant> Agent::next_deadline() const {
     if (state_ == State::kOver) {
         return std::nullopt;
     }
+    const bool departs = state_ == State::kStaying || (state_ == State::kInRound && departure_.awaits_verdict());
     return earliest({search_.next_deadline(), lease_.next_deadline(), interruption_.next_deadline(context_),
                      store_.next_deadline(), checkpoint_.next_deadline(), stop_notice_.next_deadline(),
                      checkpoint_.catcher_while_waiting() ? std::nullopt : held_exits_.next_deadline(),
-                     planned_stop_.next_deadline(round_), ending_ ? ending_->next_deadline() : std::nullopt});
+                     planned_stop_.next_deadline(round_), ending_ ? ending_->next_deadline() : std::nullopt,
+                     departs ? departure_.next_deadline() : std::nullopt});
 }
 
 bool Agent::idle() const {
@@ -179,13 +188,16 @@ void Agent::seek() {
 }
 
 void Agent::greet() {
-    state_ = ending_ ? state_ : State::kJoining;
+    const bool has_left = state_ == State::kStaying;
+    state_ = ending_ || has_left ? state_ : State::kJoining;
     session_ = Session::kGreeted;
     if (context_.leased() && !local_) {
         lease_.expect_answer(context_);
     }
     wire::Hello hello;
     hello.terms = context_.settings.terms;
+    hello.terms.job_id = has_left ? job_.id : hello.terms.job_id;
+    hello.has_left = has_left;
     hello.node = context_.settings.node;
     hello.last = round_.generation();
     hello.last_group_rank = round_.group_rank();
@@ -203,7 +215,7 @@ void Agent::on_session_up(const SessionUp& event) {
     session_ = Session::kUp;
     local_ = event.local;
     context_.settings.node.connection_address = event.own_address;
-    if (state_ == State::kSeeking) {
+    if (state_ == State::kSeeking || state_ == State::kStaying) {
         greet();
     }
 }
@@ -237,6 +249,10 @@ void Agent::on_welcome(const wire::Welcome& welcome) {
         job_.id = welcome.job_id;
         ending_->get_ready_instead();
         lease_.start_beats(context_);
+    } else if (state_ == State::kStaying) {
+        departure_.on_welcome();
+        lease_.start_beats(context_);
+        context_.send(wire::Ready{});  // The coordinator's node then passes the job's notes on to this one.
     }
 }
 
@@ -247,7 +263,7 @@ void Agent::on_refused(const wire::Refused& refused) {
                                    ? wire::release_mismatch("it", refused.release, "this node")
                                    : with_remedy_at_end(refused.reason, static_cast<std::size_t>(refused.remedy_bytes));
     // A member's job goes on without the node that has come to its endpoint, so the member keeps looking.
-    if (is_of_other_release && search_.member()) {
+    if ((is_of_other_release && search_.member()) || state_ == State::kStaying) {
         drop_session(reason.line());
         return;
     }
@@ -268,6 +284,10 @@ void Agent::on_session_down(const SessionDown& event) {
     interruption_.on_session_down();
     held_assignment_.reset();
     resume_leaving();
+    if (state_ == State::kStaying) {
+        lease_.stop_beats();
+        departure_.on_coordinator_lost(context_);
+    }
     if (outcome_) {  // on the way out no coordinator is needed
         // But nobody waits for a leaving node's workers any more; nor for those of a coordinator that was replaced.
         if (may_be_replaced() && (outcome_->leaving || local_)) {
@@ -311,6 +331,7 @@ void Agent::on_round_awaited(const RoundAwaited& event) {
 
 void Agent::on_lease(const wire::Lease& lease) {
     lease_.on_lease(context_, lease, local_);
+    departure_.on_lease(lease);
     if (ending_) {
         ending_->note_others_save(lease.others_save);
     }
@@ -494,6 +515,10 @@ void Agent::on_progress_seen(const wire::RoundProgress& progress) {
 }
 
 void Agent::on_notice(const wire::Notice& notice) {
+    if (notice.lacks_nodes) {
+        departure_.on_lack_of_nodes();
+        return;
+    }
     if (notice.record) {
         ledger_.adopt_if_later(*notice.record, context_.now);
     }
@@ -721,10 +746,7 @@ void Agent::go_on_if_ended() {
                                               : round_.say_ready(context_, store_.port(), {});
             break;
         case Next::kFinish:
-            if (outcome_->leaving && session_ == Session::kGreeted) {
-                context_.send(wire::Retire{});
-            }
-            finish();
+            outcome_->leaving ? retire() : finish();
             break;
     }
 }
@@ -738,27 +760,43 @@ void Agent::on_signal(const SignalCame& event) {
         return;
     }
     request_ = event.request;
-    const bool job_ends = state_ == State::kAwaitingVerdict || (ending_ && ending_->next() == Next::kVerdict);
-    const Duration grace = grace_after(event.signal);
     const StopSignals::Meaning meaning = stop_signals_.next(event.signal, context_.now);
     if (meaning == StopSignals::Meaning::kKill) {
+        departure_.stop_waiting();
         if (resume_leaving()) {
             kill_workers();
         } else if (ending_) {
             ending_->hurry(view());
-        } else {
+        } else if (state_ != State::kStaying) {
             leave_by_signal(event.signal, {.grace = Duration::zero()});
         }
-    } else if (meaning == StopSignals::Meaning::kStop && job_ends && session_ == Session::kGreeted) {
-        context_.send(wire::Leaving{event.signal, "", false, request_});  // answered by the end of the job
-        context_.say(request_.empty() ? Severity::kWarning : Severity::kDebug,
-                     {.what = signal_name(event.signal), .why = "the job is already ending", .remedy = kHowToKill});
-    } else if (meaning == StopSignals::Meaning::kStop &&
-               (planned_stop_.has_relayed(event.signal) || !checkpoint_.ask(context_, round_, event, grace))) {
-        obey_stop_signal(event.signal, event.catcher, {.grace = grace});
+    } else if (meaning == StopSignals::Meaning::kStop) {
+        on_stop_signal(event);
     } else if (meaning == StopSignals::Meaning::kRequest) {
         context_.say(Severity::kWarning,
                      {.what = signal_name(event.signal), .why = "this node is already leaving", .remedy = kHowToKill});
+    }
+}
+
+void Agent::on_stop_signal(const SignalCame& event) {
+    const Duration grace = grace_after(event.signal);
+    departure_.on_signal(context_, event, grace);
+    const bool is_relayed = planned_stop_.has_relayed(event.signal);
+    const bool job_ends = state_ == State::kAwaitingVerdict || (ending_ && ending_->next() == Next::kVerdict);
+    const bool has_finished = state_ == State::kInRound && round_.workers().all_succeeded() && !is_relayed;
+    if ((job_ends || has_finished) && session_ == Session::kGreeted) {
+        // The end of the job is the answer.
+        context_.send(wire::Leaving{event.signal, "", false, request_, event.job_stops, has_finished});
+        const bool is_quiet = !request_.empty() || (has_finished && context_.settings.stops_in_one_line());
+        UserMessage line{.what = signal_name(event.signal), .why = "the job is already ending", .remedy = kHowToKill};
+        if (has_finished) {
+            departure_.await_verdict();
+            line.why = "the workers here have finished, so this node waits for the job's result";
+            line.remedy = "send another signal to leave now";
+        }
+        context_.say(is_quiet ? Severity::kDebug : Severity::kWarning, line);
+    } else if (is_relayed || !checkpoint_.ask(context_, round_, event, grace)) {
+        obey_stop_signal(event.signal, event.catcher, {.grace = grace});
     }
 }
 
@@ -852,9 +890,13 @@ void Agent::on_system_failed(const SystemFailed& event) {
     finish_with(own_verdict(kExitInternal, event.what));
 }
 
-// Obeys a signal that was put off for a checkpoint or for a planned stop. False: there is none.
+// Obeys a signal that was put off for a checkpoint, a planned stop or the verdict. False: there is none.
 bool Agent::resume_leaving() {
     const std::optional<Duration> for_checkpoint = checkpoint_.stop_waiting(context_);
+    if (const int signal = departure_.take_put_off_signal(); signal != 0 && !outcome_) {
+        leave_by_signal(signal, {.grace = context_.settings.restart_grace, .announced = true});
+        return true;
+    }
     const int signal = for_checkpoint ? SIGTERM : planned_stop_.take_put_off_signal();
     if (signal != 0) {
         const Duration grace = for_checkpoint.value_or(planned_stop_.time_left(context_.now).value_or(Duration()));
@@ -866,7 +908,7 @@ bool Agent::resume_leaving() {
 void Agent::leave_by_signal(int signal, const WorkerEnding::Order& order) {
     const int exit_code = round_.generation().counter > 0 ? kExitStopped : kExitSignalBase + signal;
     const std::string name = signal_name(signal);
-    leave({signal, "", false, request_}, own_verdict(exit_code, "stopped by " + name),
+    leave({signal, "", false, request_, departure_.job_stops()}, own_verdict(exit_code, "stopped by " + name),
           request_.empty() ? "received " + name : "received a stop or drain request", order);
 }
 
@@ -903,6 +945,31 @@ void Agent::leave(const wire::Leaving& word, wire::JobOver over, const std::stri
     // A command's line does not name the grace period, so workers that take long get a line of their own.
     order.announced = !by_command || context_.settings.stops_in_one_line();
     end_workers(order);
+}
+
+// Gives this node's vote to the coordinator, now that nothing of a round runs here.
+void Agent::retire() {
+    const bool stays = departure_.begin_stay(context_, round_.generation());
+    if (session_ == Session::kGreeted) {
+        wire::Retire word;
+        word.stays = stays;
+        context_.send(std::move(word));
+    }
+    if (!stays) {
+        finish();
+        return;
+    }
+    state_ = State::kStaying;
+    if (search_.member()) {  // A spare gives the same code as the members, even if no verdict reaches it.
+        outcome_->over.exit_code = kExitStopped;
+    }
+    if (session_ != Session::kGreeted) {
+        lease_.stop_beats();
+        departure_.on_coordinator_lost(context_);
+    }
+    if (session_ == Session::kUp) {
+        greet();
+    }
 }
 
 void Agent::finish_with(wire::JobOver over) {

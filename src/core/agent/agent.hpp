@@ -14,6 +14,7 @@
 //   in round         | Stop, even if all workers have ended   | ending
 //   ending           | the end of workers and their families  | preparing; awaiting verdict after the last round
 //   awaiting verdict | JobOver                                | over
+//   staying          | the end of its Departure               | over
 //
 // JobOver and Refused lead from any state through ending to over. tests/unit/core/agent_table_test.cpp has each pair
 // of state and event.
@@ -36,7 +37,8 @@
 //  1. After a SIGTERM, workers that ask for checkpoints write one first. Those that have just ended count as
 //     stopped (core/agent/held_exits.hpp).
 //  2. The agent says Leaving and ends its workers within the shutdown timeout. A second signal kills them at once.
-//  3. It says Retire and finishes with kExitStopped, or with 128 + the signal before its first round.
+//  3. It says Retire, and stays while the job needs it (core/agent/departure.hpp).
+//  4. It finishes with kExitStopped, or with 128 + the signal before its first round, unless a verdict has come.
 //
 // Under Slurm, a signal that the program handles itself stops all nodes together (core/agent/local_planned_stop.hpp).
 #pragma once
@@ -49,6 +51,7 @@
 #include "core/agent/agent_context.hpp"
 #include "core/agent/agent_events.hpp"
 #include "core/agent/coordinator_search.hpp"
+#include "core/agent/departure.hpp"
 #include "core/agent/held_exits.hpp"
 #include "core/agent/interruption.hpp"
 #include "core/agent/last_checkpoint.hpp"
@@ -73,6 +76,13 @@ public:
     [[nodiscard]] const std::string& fault() const {  // why this node is excluded; empty: it is not
         return fault_;
     }
+    // Whether this node has left the job for good, although its agent may still serve parts. It has no vote any more.
+    [[nodiscard]] bool has_left() const {
+        return state_ == State::kStaying || state_ == State::kOver;
+    }
+    [[nodiscard]] bool are_parts_needed() const {
+        return departure_.are_parts_needed(round_.generation());
+    }
     [[nodiscard]] bool leaves_for(const wire::HardwareFault& fault) const;
     [[nodiscard]] wire::JobAccount account(Instant now) const {
         return ledger_.record(now).account;
@@ -87,6 +97,7 @@ private:
         kInRound,
         kEnding,
         kAwaitingVerdict,
+        kStaying,
         kOver
     };
     enum class Session : std::uint8_t { kDown, kUp, kGreeted };
@@ -152,6 +163,7 @@ private:
 
     // Leaving.
     void on_signal(const SignalCame& event);
+    void on_stop_signal(const SignalCame& event);
     void forward(const SignalCame& event);
     void judge_held_exits();
     void on_step_order(const wire::StepOrder& order);
@@ -163,6 +175,7 @@ private:
     bool resume_leaving();
     void leave_by_signal(int signal, const WorkerEnding::Order& order);
     void leave(const wire::Leaving& word, wire::JobOver over, const std::string& cause, WorkerEnding::Order order);
+    void retire();
     void finish_with(wire::JobOver over);
     void give_up_on(const std::optional<std::string>& unkillable);
     void finish();
@@ -202,6 +215,7 @@ private:
     HeldExits held_exits_;
     LocalPlannedStop planned_stop_;
     StopSignals stop_signals_;
+    Departure departure_;
     StopNotice stop_notice_;
     std::optional<WorkerEnding> ending_;  // in State::kEnding
 };

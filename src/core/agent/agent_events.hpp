@@ -146,6 +146,11 @@ struct SignalCame {
     SignalCatcher catcher = SignalCatcher::kNone;
     // Node sets this to the running round if this node coordinates it without having workers in it.
     std::optional<Generation> coordinated_round{};
+    bool job_stops = false;  // `request` is a stop
+};
+// The result of JobNotes::holding_round() has changed.
+struct SnapshotsHeld {
+    std::optional<std::uint64_t> generation;
 };
 struct ProgressSeen {
     wire::RoundProgress progress;
@@ -161,7 +166,7 @@ struct AgentEvent
     : OneOf<SessionUp, SessionDown, RoundAwaited, SessionRetry, JoinForbidden, FromCoordinator, StorePrepared,
             WorkerStarted, StartFailed, WorkerEnded, WorkerRegistered, WorkerReleased, WorkerWroteCheckpoint,
             WorkerPassedStep, StepsHeard, WorkerJudged, WorkersHung, WorkersSilent, StoreUsed, WorkerSeen, SavesSeen,
-            Swept, SystemFailed, SignalCame, ProgressSeen, NodeCheckFailed, HardwareChecked, AgentTime> {
+            Swept, SystemFailed, SignalCame, ProgressSeen, NodeCheckFailed, HardwareChecked, SnapshotsHeld, AgentTime> {
     using OneOf::OneOf;
     AgentEvent() = default;
     AgentEvent(const AgentEvent&);

@@ -100,6 +100,9 @@ struct TermLost {
     std::optional<wire::RoundConfig> round{};  // a round that the coordinator of the later term has opened, if known
 };
 // The coordinator in this process has handed over its leadership in an orderly way, and has dropped every remote agent.
-struct HandedOver {};
+struct HandedOver {
+    // Whether this node goes on serving parts of snapshots, and so has to find the next coordinator.
+    bool node_stays = false;
+};
 
 }  // namespace ddl::core

@@ -36,8 +36,8 @@ std::vector<ElectionEffect> ServiceElection::step(const ElectionEvent& event, In
         lapsed_.reset();
         return {step_down_aloud("another node is now the coordinator"), StandDown{false}};
     }
-    if (std::holds_alternative<HandedOver>(event)) {
-        return {StandDown{true}};
+    if (const auto* handover = std::get_if<HandedOver>(&event)) {
+        return {StandDown{!handover->node_stays}};
     }
     if (const auto* lost = std::get_if<LeaderLost>(&event)) {
         return on_leader_lost(*lost);

@@ -58,6 +58,9 @@ std::vector<ElectionEffect> VoterElection::step(const ElectionEvent& event, Inst
     } else if (std::holds_alternative<LeavingJob>(event)) {
         is_host_ = false;
         campaign_.withdraw();
+    } else if (const auto* handover = std::get_if<HandedOver>(&event); handover != nullptr && handover->node_stays) {
+        hang_up();
+        search(kHeadStart);
     } else if (std::holds_alternative<ElectionTime>(event)) {
         on_time();
     }
@@ -139,6 +142,7 @@ void VoterElection::on_welcome(const wire::Welcome& welcome) {
     const Generation awaits = leader_ && leader_->term == term && !welcome.opened ? leader_->awaits : Generation{};
     leader_ = {welcome.coordinator, term, welcome.opened, awaits};
     note_other(*leader_);
+    welcomed_by_ = welcome.coordinator.incarnation;
     terms_.job_id = welcome.job_id;
     state_ = Following{};
     campaign_.stop();
@@ -296,7 +300,9 @@ void VoterElection::follow(const Claim& claim) {
     note_other(claim);
     searching().welcome_by = now_ + kWelcomeLimit;
     campaign_.plan(ballot_, now_ + kWelcomeLimit);
-    if (claim.term > 0 || ballot_.latest().counter > 0) {  // the job's very first coordinator is not worth a message
+    // The job's very first coordinator is not worth a message. A claim for the one that this node has just lost comes
+    // from a node that has not noticed the loss yet, or else is no news.
+    if ((claim.term > 0 || ballot_.latest().counter > 0) && claim.leader.incarnation != welcomed_by_) {
         emit(Say{Severity::kInfo, {"node " + claim.leader.name + " (" + claim.leader.address + ") coordinates now"}});
     }
     // The new leader does not wait for the node that coordinated the last round, because that node counts as lost.

@@ -137,6 +137,7 @@ private:
     // A leader that has just ended, and until when redirects to it are ignored. Other nodes may not have noticed yet.
     std::optional<std::pair<Claim, Instant>> ended_;
     // The incarnation of the last leader that was ignored for its release. Each such leader is named only once.
+    std::string welcomed_by_;  // the incarnation of the coordinator that this node has followed last
     std::string ignored_leader_;
     Term highest_term_seen_ = 0;
     // The voters of the leader's last round. This node asks them who leads when the leader is lost.

@@ -53,6 +53,8 @@ Envelopes Inquiries::begin(Party asker, std::uint64_t id, const control::Request
     open.answer = {asker,
                    {control::Refusal{"the coordinator has not answered, but may still carry out the request"}, id}};
     open.until = now + std::chrono::seconds(pass_on ? 3 : 2);
+    open.is_stop = std::holds_alternative<control::StopJob>(request.command);
+    open.until += open.is_stop ? control::kWaitForStopConfirmations : std::chrono::seconds(0);
     Envelopes envelopes;
     if (const auto* wanted = std::get_if<control::GetStatus>(&request.command)) {
         open.stacks = wanted->stacks;
@@ -171,6 +173,10 @@ Envelopes Inquiries::on_time(Instant now) {
         }
     }
     return envelopes;
+}
+
+bool Inquiries::has_open_stop() const {
+    return std::ranges::any_of(open_, [](const auto& entry) { return entry.second.is_stop; });
 }
 
 std::optional<Instant> Inquiries::next_deadline() const {

@@ -34,6 +34,7 @@ public:
     [[nodiscard]] Envelopes begin_examination(Party asker, Overview view, bool inspects, Instant now);
     [[nodiscard]] Envelopes on_answer(Party from, control::Message answer);
     [[nodiscard]] Envelopes on_time(Instant now);
+    [[nodiscard]] bool has_open_stop() const;
     [[nodiscard]] std::optional<Instant> next_deadline() const;
 
 private:
@@ -46,6 +47,7 @@ private:
         // How long the ranks are sampled for a diagnosis. It is unset if this node is not to make a diagnosis.
         std::optional<Duration> window;
         bool stacks = false;
+        bool is_stop = false;
         // Maps a snapshot's step to the number of ranks whose nodes have written that snapshot to disk.
         std::map<std::int64_t, int> ranks_on_disk;
     };

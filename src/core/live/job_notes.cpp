@@ -34,6 +34,8 @@ bool JobNotes::merge(const wire::JobNote& note) {
         last_start_ = std::max(last_start_, note.generation);
         if (!is_new) {
             returned_.insert(note.key);
+        } else if (note.time() >= last_training_.time()) {
+            last_training_ = note;
         }
     }
     if (!is_new) {
@@ -79,6 +81,25 @@ SnapshotNeeds JobNotes::snapshot_needs() const {
         }
     }
     return needs;
+}
+
+// A finished training other than the last one does not count, because a restarted program may skip it.
+std::optional<std::uint64_t> JobNotes::holding_round() const {
+    std::optional<std::uint64_t> round;
+    for (const wire::JobNote& note : with_prefix(wire::kSizeNotePrefix)) {
+        const auto size = wire::decode_fields<wire::SizeNote>(note.text);
+        if (size && !is_passed_over(note) && (!size->is_finished || note.key == last_training_.key)) {
+            round = std::min(round.value_or(UINT64_MAX), size->needs_other_nodes ? 0 : note.generation);
+        }
+    }
+    return round;
+}
+
+bool JobNotes::has_lost_steps_after(std::uint64_t generation) const {
+    return std::ranges::any_of(with_prefix(wire::kSizeNotePrefix), [generation](const wire::JobNote& note) {
+        const auto size = wire::decode_fields<wire::SizeNote>(note.text);
+        return size && size->has_lost_steps && note.generation > generation;
+    });
 }
 
 // Whether to ignore a training's size note, because a later round has started another training without opening this

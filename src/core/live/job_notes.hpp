@@ -7,6 +7,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <string_view>
@@ -36,6 +37,11 @@ public:
 
     [[nodiscard]] std::vector<wire::JobNote> with_prefix(std::string_view prefix) const;
     [[nodiscard]] SnapshotNeeds snapshot_needs() const;
+    // Returns the generation of the latest round whose own nodes hold the snapshots of the job's last training, and of
+    // all unfinished ones. It is 0 while a round still reads from other nodes, and unset if the job has no training.
+    [[nodiscard]] std::optional<std::uint64_t> holding_round() const;
+    // Whether a round after `generation` has gone back to an earlier step because parts were missing.
+    [[nodiscard]] bool has_lost_steps_after(std::uint64_t generation) const;
     [[nodiscard]] std::uint64_t newest_generation() const {
         return newest_generation_;
     }
@@ -66,6 +72,8 @@ private:
     std::uint64_t last_start_ = 0;
     // The keys of the size notes of trainings that a round has skipped and a later round has opened again.
     std::set<std::string> returned_;
+    // The first size note of the training that the program has opened last.
+    wire::JobNote last_training_;
 };
 
 }  // namespace ddl::core

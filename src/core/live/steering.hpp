@@ -1,8 +1,8 @@
 // Handles `ddlaunch stop`, `restart`, `drain` and `resize` on the coordinator's node. It decides whether to accept the
 // request, and returns the orders to send to the nodes.
 //
-// A node that is ordered to leave acts as if it had received SIGTERM, so the membership code needs no special rules for
-// stop and drain. A new size is sent to every node, because any of them may become the next coordinator. run::LiveJob
+// A node that is ordered to leave acts as if it had received SIGTERM, and tells the membership code whether the whole
+// job stops. A new size is sent to every node, because any of them may become the next coordinator. run::LiveJob
 // owns this class, which does no I/O.
 #pragma once
 

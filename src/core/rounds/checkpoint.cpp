@@ -19,7 +19,9 @@ void order_steps(Job& job, wire::StepOrder order) {
 void Checkpoint::request(Job& job, Instant until) {
     until_ = steps_ ? std::min(until_, until) : until;
     if (!steps_) {
-        const std::vector<PeerId> members = job.roster.members();
+        std::vector<PeerId> members = job.roster.members();
+        // The ranks that still run may be saving the final model, so a stop must wait for them.
+        std::erase_if(members, [&](PeerId id) { return job.roster.at(id).finished && !rehearsal_until_; });
         steps_.emplace(std::set(members.begin(), members.end()), job.now);
         proceed(job);
     }

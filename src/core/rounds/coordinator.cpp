@@ -56,6 +56,7 @@ std::vector<CoordinatorEffect> Coordinator::step(const CoordinatorEvent& event, 
         if (job_.roster.contains(gone->peer) && job_.roster.at(gone->peer).hello) {
             mandate_->on_hung_up(job_.roster.at(gone->peer), job_.now);
         }
+        job_.leavers.erase(gone->peer);
         on_gone(gone->peer, gone->why);
     } else if (const auto* resized = std::get_if<Resized>(&event)) {
         on_resized(resized->nodes);
@@ -125,6 +126,7 @@ Overview Coordinator::overview(Instant now) const {
     }
     view.status.waiting = is<Gathering>() || is<Stopping>() ? progress_message().line() : "";
     view.can_hand_over = history_.has_begun() && mandate_->successor(job_);
+    view.lacks_quorum = !is<Running>() && !is_over() && !mandate_->is_backed(job_);
     return view;
 }
 
@@ -204,6 +206,7 @@ void Coordinator::update_size_waiver(const Proposal& opened) {
 
 void Coordinator::on_message(PeerId id, const wire::Message& message) {
     if (!job_.roster.contains(id)) {
+        on_message_of_leaver(id, message);
         return;
     }
     leases_.on_message(id, job_.now);
@@ -226,6 +229,8 @@ void Coordinator::on_message(PeerId id, const wire::Message& message) {
         on_leaving(id, *leaving);
     } else if (const auto* verdict = std::get_if<wire::DoNotRetry>(&message)) {
         on_do_not_retry(id, *verdict);
+    } else if (const auto* word = std::get_if<wire::Retire>(&message); word != nullptr && word->stays) {
+        on_retire(id, *word);
     } else if (Mandate::is_addressed_by(message)) {
         const std::string dissent = mandate_->on_message(job_, id, message);
         dissent.empty() ? advance() : drop(id, dissent);
@@ -283,6 +288,10 @@ bool Coordinator::on_round_report(PeerId id, const wire::Message& message) {
 void Coordinator::on_hello(PeerId id, const wire::Hello& hello) {
     if (hello.release != wire::own_release()) {
         turn_away_other_release(id, hello);
+        return;
+    }
+    if (hello.has_left && !is_over()) {
+        on_hello_of_leaver(id, hello);
         return;
     }
     const wire::JobConfig& terms = job_.settings.terms;
@@ -367,8 +376,7 @@ void Coordinator::welcome(PeerId id, const wire::Hello& hello) {
         job_.note(wire::EventKind::kNodeJoined, job_.roster.at(id), "joined");
     }
     admission_.remark_on_newcomer(job_, id, !history_.has_begun());
-    job_.send(id, wire::Welcome{job_.settings.terms.job_id, mandate_->term(), job_.settings.self, job_.has_opened(),
-                                mandate_->is_interim()});
+    send_welcome(id);
     admission_.correct_settings(job_, id, hello.terms);
     constexpr int kFewNodes = 16;  // with more the count that is said again and again is enough
     if (id != PeerId::kLocal && is<Gathering>() && job_.settings.terms.max_nodes <= kFewNodes) {
@@ -376,6 +384,11 @@ void Coordinator::welcome(PeerId id, const wire::Hello& hello) {
                                       ") joined: " + count_text(job_));
     }
     end_if_too_few_can_come();
+}
+
+void Coordinator::send_welcome(PeerId id) {
+    job_.send(id, wire::Welcome{job_.settings.terms.job_id, mandate_->term(), job_.settings.self, job_.has_opened(),
+                                mandate_->is_interim()});
 }
 
 void Coordinator::on_ready(PeerId id, const wire::Ready& ready) {
@@ -543,6 +556,7 @@ void Coordinator::on_do_not_retry(PeerId id, const wire::DoNotRetry& verdict) {
 // ---- nodes that go ----------------------------------------------------------------------------------------------
 
 void Coordinator::on_leaving(PeerId id, const wire::Leaving& leaving) {
+    is_stop_requested_ = is_stop_requested_ || leaving.job_stops;
     if (is_over()) {
         return;
     }
@@ -562,8 +576,10 @@ void Coordinator::on_leaving(PeerId id, const wire::Leaving& leaving) {
             return;
         }
     }
-    if (peer.finished && is<Running>() && id != PeerId::kLocal) {
-        return;  // its part is done
+    // A finished node has done its part, and a spare must not cut short the workers' last checkpoint.
+    const bool is_idle = peer.finished || (!peer.member && is_stop_requested_);
+    if (leaving.awaits_verdict || (is_idle && is<Running>() && id != PeerId::kLocal)) {
+        return;
     }
     const bool is_requested = !leaving.request.empty();
     const std::string how = is_requested ? "left on request" : "was stopped by " + signal_name(leaving.signal);
@@ -576,10 +592,10 @@ void Coordinator::on_leaving(PeerId id, const wire::Leaving& leaving) {
         id != PeerId::kLocal && job_.settings.terms.rejoin_timeout > kShortestReboot && !policy_.is_used_up(job_.now);
     const bool may_return = leaving.signal == SIGTERM && (job_.settings.terms.nodes_are_replaced || may_reboot);
     const bool lacks_successor = id == PeerId::kLocal && !(begun && mandate_->successor(job_));
-    if (!may_return && (!enough || lacks_successor)) {
+    if (is_stop_requested_ || (!may_return && (!enough || lacks_successor))) {
         wire::JobOver over = launcher_verdict(begun ? kExitStopped : kExitSignalBase + leaving.signal, why);
         over.signal = leaving.signal;
-        if (lacks_successor || !try_waive_size(over, job_.roster.counts().present)) {
+        if (is_stop_requested_ || lacks_successor || !try_waive_size(over, job_.roster.counts().present)) {
             end_job(std::move(over));
             return;
         }
@@ -591,6 +607,35 @@ void Coordinator::on_leaving(PeerId id, const wire::Leaving& leaving) {
              why);
     absences_.note_left(peer.node().name, how);
     let_go(id, StopReason::kMembership, why, leaving.signal, is_requested);
+}
+
+// For the rounds and the votes, a node that stays to serve its parts has gone like one that has exited.
+void Coordinator::on_retire(PeerId id, const wire::Retire& word) {
+    static_cast<void>(mandate_->on_message(job_, id, word));
+    if (!is_over()) {
+        mandate_->on_hung_up(job_.roster.at(id), job_.now);
+        job_.leavers.insert(id);
+        on_gone(id, "it has left");
+    }
+}
+
+void Coordinator::on_hello_of_leaver(PeerId id, const wire::Hello& hello) {
+    if (hello.terms.job_id != job_.settings.terms.job_id && id != PeerId::kLocal) {
+        drop(id, "it has left another job");
+        return;
+    }
+    mandate_->succession().note_ended(hello.node.incarnation);
+    job_.leavers.insert(id);
+    send_welcome(id);
+    on_gone(id, "it has left");
+}
+
+void Coordinator::on_message_of_leaver(PeerId id, const wire::Message& message) {
+    if (const auto* beat = std::get_if<wire::Beat>(&message); beat != nullptr && job_.leavers.contains(id)) {
+        const auto* round = in<Running>();
+        const bool round_ends = round != nullptr && (round->checkpoint.is_under_way() || planned_stop_.is_under_way());
+        job_.send(id, wire::Lease{.number = beat->number, .round_ends = round_ends});
+    }
 }
 
 // It is lost, though it says goodbye.
@@ -763,8 +808,12 @@ void Coordinator::check_leases() {
     }
     if (auto* farewell = in<Farewell>(); farewell != nullptr && !awaited.empty()) {
         farewell->extend(job_);
+        if (is_stop_requested_) {
+            farewell->await_calls(job_);
+        }
     }
-    for (const PeerId id : silent_.overdue(job_, awaited, interruption_limit(terms.interruption, final_round_))) {
+    const Duration limit = interruption_limit(terms.interruption, final_round_ && !is_stop_requested_);
+    for (const PeerId id : silent_.overdue(job_, awaited, limit)) {
         lost.push_back(id);
     }
     for (const PeerId id : lost) {
@@ -781,8 +830,8 @@ void Coordinator::check_leases() {
     }
 }
 
-// Only while nothing has failed: the round runs, or the job has succeeded, or a final round is to make way for
-// another. A spare does not hold up either of these for the ten minutes of a final round.
+// Only while nothing has failed: the round runs, or the job has succeeded or is stopped on request, or a final round
+// is to make way for another. A spare does not hold up either of these for the ten minutes of a final round.
 bool Coordinator::waits_out_interruption_of(PeerId id) const {
     if (job_.settings.terms.interruption == Duration::zero() || !job_.roster.contains(id) ||
         !job_.roster.at(id).hello) {
@@ -790,7 +839,7 @@ bool Coordinator::waits_out_interruption_of(PeerId id) const {
     }
     const bool member = job_.roster.at(id).member.has_value();
     if (const auto* farewell = std::get_if<Farewell>(&phase_)) {
-        return farewell->is_success() && (member || !final_round_);
+        return is_stop_requested_ || (farewell->is_success() && (member || !final_round_));
     }
     return is<Running>() || (is<Stopping>() && final_round_ && member && !settlement_.is_failure());
 }
@@ -824,6 +873,11 @@ void Coordinator::advance() {
     }
     if (is<Stopping>() && job_.roster.counts().ending_workers == 0) {
         settle();
+    }
+    if (is<Gathering>() && job_.has_opened() && job_.roster.counts().present < job_.sizes().min) {
+        for (const PeerId id : job_.leavers) {
+            job_.send(id, wire::Notice{.message = {}, .lacks_nodes = true});
+        }
     }
     if (is<Gathering>() && retiring_ && !job_.roster.contains(PeerId::kLocal)) {
         hand_over();
@@ -1121,10 +1175,14 @@ void Coordinator::hand_over() {
     if (handover) {
         job_.say(Severity::kInfo, "handing the coordinator role to node " + job_.roster.at(handover->to).node().name);
     }
+    job_.leavers.erase(PeerId::kLocal);
     for (const PeerId id : job_.roster.remote()) {
+        job_.leavers.insert(id);
+        job_.roster.remove(id);
+    }
+    for (const PeerId id : std::exchange(job_.leavers, {})) {
         job_.send(id, word);
         job_.emit(DropPeer{id});
-        job_.roster.remove(id);
     }
     proposal_.reset();
     job_.emit(phase_.emplace<HandedOver>());

@@ -111,6 +111,9 @@ private:
     void on_failed(PeerId id, const wire::Failed& failed);
     void on_progress(PeerId id, const wire::RoundProgress& progress);
     void on_leaving(PeerId id, const wire::Leaving& leaving);
+    void on_retire(PeerId id, const wire::Retire& word);
+    void on_hello_of_leaver(PeerId id, const wire::Hello& hello);
+    void on_message_of_leaver(PeerId id, const wire::Message& message);
     void on_unfit(PeerId id, const wire::Leaving& leaving);
     void on_unable(PeerId id, const wire::Unable& unable);
     void on_do_not_retry(PeerId id, const wire::DoNotRetry& verdict);
@@ -121,6 +124,7 @@ private:
 
     void turn_away_other_release(PeerId id, const wire::Hello& hello);
     void welcome(PeerId id, const wire::Hello& hello);
+    void send_welcome(PeerId id);
     void refuse(PeerId id, const std::string& name, const UserMessage& reason, bool awaited = false);
     void drop(PeerId id, const std::string& why);
     void let_go(PeerId id, wire::StopReason reason, const std::string& why, int signal = 0, bool is_requested = false);
@@ -180,6 +184,7 @@ private:
     bool first_gathering_ = false;    // it has join_timeout, even if the hellos tell of earlier rounds
     bool final_round_ = false;        // the last one that was opened
     bool retiring_ = false;           // the local node leaves: hand over instead of opening a round
+    bool is_stop_requested_ = false;  // by `ddlaunch stop`
 };
 
 }  // namespace ddl::core

@@ -22,6 +22,9 @@ Farewell::Farewell(Job& job, wire::JobOver verdict, Duration patience)
     for (const auto& [id, peer] : job.roster) {
         tell(job, id);
     }
+    for (const PeerId id : job.leavers) {
+        job.send(id, for_others_);
+    }
 }
 
 void Farewell::tell(Job& job, PeerId id) const {
@@ -55,7 +58,8 @@ void Farewell::proceed(Job& job, bool some_are_on_their_way) {
     }
     const bool deserted = std::all_of(job.roster.begin(), job.roster.end(),
                                       [](const auto& entry) { return entry.first == PeerId::kLocal; });
-    if (deserted && !come_by_ && !std::exchange(ended_, true)) {
+    static_cast<void>(take_if_due(answer_calls_until_, job.now));
+    if (deserted && !come_by_ && !answer_calls_until_ && !std::exchange(ended_, true)) {
         leave_by_.reset();
         job.emit(CoordinationEnded{});
     }
@@ -67,8 +71,12 @@ void Farewell::extend(const Job& job) {
     }
 }
 
+void Farewell::await_calls(const Job& job) {
+    answer_calls_until_ = job.now + job.settings.terms.lease;
+}
+
 std::optional<Instant> Farewell::next_deadline() const {
-    return earliest({leave_by_, come_by_});
+    return earliest({leave_by_, come_by_, answer_calls_until_});
 }
 
 }  // namespace ddl::core

@@ -25,6 +25,9 @@ public:
     void proceed(Job& job, bool some_are_on_their_way);
     // Restarts the time that agents have to leave, because a node is interrupted or its workers are still saving.
     void extend(const Job& job);
+    // Keeps the coordinator for one more lease timeout. A silent node may have given up its session, and then learns of
+    // a stop only when it calls this node.
+    void await_calls(const Job& job);
     [[nodiscard]] bool is_success() const {
         return verdict_.exit_code == 0;
     }
@@ -37,6 +40,7 @@ private:
     std::set<std::string> commands_run_;
     std::optional<Instant> leave_by_;
     std::optional<Instant> come_by_;
+    std::optional<Instant> answer_calls_until_;
     bool ended_ = false;
 };
 

@@ -6,6 +6,7 @@
 
 #include <cstddef>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -46,6 +47,9 @@ struct Job {
     std::optional<SizeWaiver> size_waiver{};
     // The stall of the current or last round. It is unset if that round has got over it.
     std::optional<Stall> stall{};
+    // The nodes that have left, but stay connected for a while (core/agent/departure.hpp). They are not in the roster,
+    // and count for no round and no vote.
+    std::set<PeerId> leavers{};
 
     [[nodiscard]] JobSizes sizes() const;
     // Returns the sizes that the command line allows, ignoring what the job's snapshots need.

@@ -23,6 +23,7 @@ Overview overview_of(const Job& job, const std::vector<FormerPlace>& places, wir
     Overview view;
     view.status.state = state;
     view.status.generation = job.generation.number();
+    view.leavers = job.leavers.size();
     view.status.resized_to = job.resized_to;
     view.sizes = job.snapshot_needs.has_own_checkpoint ? job.sizes_by_flags() : job.sizes();
     std::vector<int> base_ranks;

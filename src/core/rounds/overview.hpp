@@ -21,6 +21,10 @@ struct Overview {
     bool can_hand_over = false;
     // The sizes to which `ddlaunch resize` and `ddlaunch drain` may change the job.
     JobSizes sizes{};
+    // The number of nodes that have left, but still serve their parts of snapshots.
+    std::size_t leavers = 0;
+    // Whether so many voters are gone that they may have elected another coordinator.
+    bool lacks_quorum = false;
 };
 
 // `places` lists the nodes of the current or last round, in the order of their group ranks.

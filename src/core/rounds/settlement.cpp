@@ -14,7 +14,7 @@ namespace {
 
 void send_stop(Job& job, const wire::Stop& stop) {
     for (const auto& [id, peer] : job.roster) {
-        if (peer.member && !peer.leaving) {
+        if (peer.member && (!peer.leaving || peer.finished)) {
             job.send(id, stop);
         }
     }

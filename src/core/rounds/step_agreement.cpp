@@ -9,12 +9,6 @@ namespace {
 constexpr std::uint64_t kMostDistance = 1U << 20U;  // ranks that run away faster than that are not training
 constexpr std::uint64_t kMostSteps = std::uint64_t{1} << 60U;
 
-// Whatever a worker has written there.
-std::uint64_t last_step(const wire::StepWords& words) {
-    const std::uint64_t asked = words.asked.load();
-    return asked == 0 ? 0 : std::min(asked - 1, kMostSteps);
-}
-
 }  // namespace
 
 StepAgreement::StepAgreement(std::set<PeerId> members, Instant now) : members_(std::move(members)) {
@@ -118,7 +112,7 @@ wire::StepReport carry_out(const wire::StepOrder& order, const std::vector<wire:
         } else if (order.action == wire::StepAction::kWithdraw) {
             withdraw_step(*one);
         }
-        report.last_step = std::max(report.last_step, last_step(*one));
+        report.last_step = std::max(report.last_step, std::min(wire::last_position(*one), kMostSteps));
     }
     return report;
 }

@@ -155,9 +155,6 @@ public:
     // Returns a line that tells the user where a new launch will find snapshots, or "" if there are none.
     [[nodiscard]] std::string closing_line() const;
 
-    [[nodiscard]] bool is_ending() const {
-        return has_announced_end_;
-    }
     // Returns null if no worker has used that series.
     [[nodiscard]] const SnapshotKeeper* keeper_of(const SeriesKey& key) const;
 

@@ -18,6 +18,7 @@
 #include "os/clock.hpp"
 #include "os/family.hpp"
 #include "os/leftovers.hpp"
+#include "os/ports.hpp"
 #include "os/procfs.hpp"
 #include "os/unix_socket.hpp"
 
@@ -108,6 +109,7 @@ void Guard::watch(const os::Fd& socket, pid_t agent) const {
         os::remove_private_directory(cleanup_.directory);
         os::remove_mpi_directory(os::mpi_directory_of(cleanup_.socket));
         os::remove_private_directory(os::staging_directory_of(cleanup_.socket));
+        os::remove_unused_port_locks();
         os::remove_socket(cleanup_.socket);
     }
 }

@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "os/bounded_read.hpp"
-#include "run/hangs/worker_tree.hpp"
 #include "run/workers/nccl_ras.hpp"
 #include "stacks/process_snapshot.hpp"
 
@@ -16,7 +15,8 @@ namespace {
 constexpr std::size_t kSnapshots = 4;
 constexpr Duration kBetweenSnapshots = std::chrono::milliseconds(200);
 constexpr Duration kNativeStacksLimit = std::chrono::seconds(5);
-constexpr std::size_t kMaxProcessesInspected = 128;
+// The event loop gets a turn after this many processes, so that a worker with many children does not delay the leases.
+constexpr std::size_t kProcessesPerTurn = 32;
 constexpr std::size_t kMaxNativeThreads = 32;
 
 }  // namespace
@@ -36,18 +36,26 @@ WorkerInspection::WorkerInspection(net::Loop& loop, StackReader& reader, Order o
 // Every snapshot covers the worker's main program and the processes that have a busy thread. The worker's other
 // processes are included only in the last snapshot.
 void WorkerInspection::take_snapshot() {
-    core::RankSnapshot& rank = snapshots_.emplace_back();
+    snapshots_.emplace_back();
+    tree_ = read_worker_tree(order_.worker);
+    read_processes(0);
+}
+
+// Adds the processes of `tree_` from index `first` on to the newest snapshot.
+void WorkerInspection::read_processes(std::size_t first) {
+    core::RankSnapshot& rank = snapshots_.back();
     const auto is_busy = [this](pid_t thread) {
         return order_.busy_threads.contains(thread);
     };
-    for (const auto& [facts, is_tracker] : read_worker_tree(order_.worker)) {
+    for (std::size_t index = first; index < tree_.size(); ++index) {
+        if (index == first + kProcessesPerTurn) {
+            pause_.start(std::chrono::milliseconds(1), [this, index] { read_processes(index); });
+            return;
+        }
+        const auto& [facts, is_tracker] = tree_[index];
         const bool matters = rank.empty() || std::ranges::any_of(os::threads_of(facts.pid), is_busy);
         if (is_tracker || (!matters && snapshots_.size() < kSnapshots)) {
             continue;
-        }
-        if (rank.size() == kMaxProcessesInspected) {
-            has_all_processes_ = false;
-            break;
         }
         std::optional<core::ProcessSnapshot> process = os::bounded_read(
             facts.pid, [worker = order_.worker](pid_t pid) { return stacks::take_process_snapshot(pid, worker); });
@@ -106,9 +114,7 @@ void WorkerInspection::read_next_stack() {
 
 void WorkerInspection::finish() {
     limit_.cancel();
-    core::RankWait wait = core::find_rank_wait(snapshots_, {order_.gpu, has_nccl_});
-    wait.only_ranks_can_end = wait.only_ranks_can_end && has_all_processes_;
-    std::exchange(done_, nullptr)(std::move(wait));
+    std::exchange(done_, nullptr)(core::find_rank_wait(snapshots_, {order_.gpu, has_nccl_}));
 }
 
 }  // namespace ddl::run

@@ -13,6 +13,7 @@
 
 #include "core/hangs/rank_wait.hpp"
 #include "net/timer.hpp"
+#include "run/hangs/worker_tree.hpp"
 #include "run/workers/stack_reader.hpp"
 
 namespace ddl::run {
@@ -38,6 +39,7 @@ private:
     };
 
     void take_snapshot();
+    void read_processes(std::size_t first);
     void choose_native_stacks(std::size_t index);
     void read_next_stack();
     void finish();
@@ -48,9 +50,9 @@ private:
     net::Timer pause_;
     net::Timer limit_;
     std::vector<core::RankSnapshot> snapshots_;
+    std::vector<TreeProcess> tree_;
     std::deque<Unread> unread_;
     StackReader::Pending request_;
-    bool has_all_processes_ = true;
     bool has_nccl_ = false;
 };
 

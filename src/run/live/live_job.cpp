@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "base/text.hpp"
+#include "core/deadline.hpp"
 #include "core/notice.hpp"
 #include "os/clock.hpp"
 #include "os/wall_clock.hpp"
@@ -23,6 +24,7 @@ std::int64_t time_of_day_ms(Instant time) {
 
 LiveJob::LiveJob(LiveParts parts)
     : parts_(std::move(parts)),
+      drains_(parts_.snapshots.notes()),
       reports_(parts_.children, parts_.pump, parts_.channel, parts_.stacks, parts_.progress, parts_.work,
                parts_.hardware),
       client_checks_(parts_.loop, parts_.node, parts_.neighbours,
@@ -56,6 +58,8 @@ void LiveJob::filter(core::NodeEvent event) {
     const auto* by_link = std::get_if<core::LinkSaid>(&event);
     if (const auto* chunk = by_link != nullptr ? std::get_if<wire::ControlChunk>(&by_link->message) : nullptr) {
         on_chunk(core::kRemoteCoordinator, *chunk);
+    } else if (const std::optional<std::string> request = core::stop_request_in(event)) {
+        parts_.leave(*request, true);
     } else if (const auto* arrived = std::get_if<core::PortArrived>(&event)) {
         strangers_[arrived->peer] = *arrived;
     } else if (auto* said = std::get_if<core::PortSaid>(&event)) {
@@ -63,6 +67,9 @@ void LiveJob::filter(core::NodeEvent event) {
     } else if (const auto* gone = std::get_if<core::PortGone>(&event)) {
         readers_.erase({Way::kPort, gone->peer});
         parts_.snapshots.notes().on_node_gone(gone->peer);
+        drains_.on_node_gone(gone->peer);
+        stop_wait_.on_node_gone(gone->peer);
+        deliver({});
         if (strangers_.erase(gone->peer) == 0) {
             parts_.happened(std::move(event));
         }
@@ -165,6 +172,10 @@ void LiveJob::on_message(core::Party from, control::Message message) {
         [&](const control::SetSize& /*body*/) { obey(from, message); },
         [&](const control::WitnessWork& /*body*/) { obey(from, message); },
         [&](const control::WorkStopped& body) { on_work_stopped(from, body); },
+        [&](const control::StopConfirmed& /*body*/) {
+            stop_wait_.on_confirmed(from.peer);
+            deliver({});
+        },
         [](const control::Unknown& /*body*/) {},
         [&](const auto& /*reply*/) { deliver(inquiries_.on_answer(from, std::move(message))); },
     };
@@ -191,7 +202,7 @@ void LiveJob::on_request(core::Party from, std::uint64_t id, const control::Requ
     } else if (const auto* wanted = std::get_if<control::GetResumes>(&request.command)) {
         const NoteRelay& notes = parts_.snapshots.notes();
         const control::Resumes resumes{notes.resumes(wanted->after + 1), view.status.generation,
-                                       notes.takes_snapshots(), exit_code_};
+                                       notes.takes_snapshots(), exit_code_, drains_.outcome(wanted->drain)};
         send(from, {resumes, id});
         // Keep this agent alive until the client's next poll. The client may fetch a status first, which can take 3 s.
         stay_for(std::chrono::seconds(wanted->is_last ? 0 : 5));
@@ -202,17 +213,37 @@ void LiveJob::on_request(core::Party from, std::uint64_t id, const control::Requ
                " has no coordinator at the moment; try again, or signal its agent (pid " + std::to_string(::getpid()) +
                ")");
     } else if (auto decision = steering_.decide(request, view)) {
-        // Reply first, since the orders may close this connection.
-        send(from, {control::Done{decision->what.text, view.status.generation}, id});
-        announce(decision->what);
-        tell_other_nodes(*decision, view.peers);
-        deliver(std::move(decision->orders));
-        if (std::holds_alternative<control::RestartJob>(request.command)) {
-            parts_.happened(core::RestartRequested{decision->what.text});
-        }
+        steer({from, {control::Done{decision->what.text, view.status.generation}, id}}, request, std::move(*decision),
+              view);
     } else {
         refuse(decision.error().message);
     }
+}
+
+void LiveJob::steer(core::Envelope reply, const control::Request& request, core::Steering::Decision decision,
+                    const core::Overview& view) {
+    if (std::holds_alternative<control::DrainNode>(request.command)) {
+        core::Envelope& order = decision.orders.front();
+        const std::uint64_t ticket = drains_.on_accepted(order.to.peer);
+        std::get<control::Leave>(order.message.body).drain = ticket;
+        std::get<control::Done>(reply.message.body).drain = ticket;
+    }
+    if (std::holds_alternative<control::StopJob>(request.command)) {
+        stop_wait_.begin(std::move(reply), view, os::now());
+    } else {  // Reply first, since the orders may close this connection.
+        send(reply.to, std::move(reply.message));
+    }
+    announce(decision.what);
+    tell_other_nodes(decision, view.peers);
+    deliver(std::move(decision.orders));
+    if (std::holds_alternative<control::RestartJob>(request.command)) {
+        parts_.happened(core::RestartRequested{decision.what.text});
+    }
+}
+
+void LiveJob::on_job_end(int exit_code) {
+    exit_code_ = exit_code;
+    drains_.on_own_end(exit_code != 0 && parts_.node.are_parts_needed());
 }
 
 void LiveJob::obey(core::Party from, const control::Message& order) {
@@ -239,6 +270,11 @@ void LiveJob::obey(core::Party from, const control::Message& order) {
     } else if (const auto* witness = std::get_if<control::WitnessWork>(&order.body)) {
         parts_.work.become_witness(witness->generation);
     } else if (const auto* leave = std::get_if<control::Leave>(&order.body)) {
+        if (leave->job_stops) {
+            send(from, {control::StopConfirmed{}});
+        } else {
+            drains_.on_order(leave->drain);
+        }
         explain(leave->reason);
         parts_.leave(leave->reason, leave->job_stops);
     } else if (const auto* size = std::get_if<control::SetSize>(&order.body)) {
@@ -290,7 +326,13 @@ void LiveJob::deliver(core::Envelopes envelopes) {
     for (core::Envelope& envelope : envelopes) {
         send(envelope.to, std::move(envelope.message));
     }
-    if (const std::optional<Instant> next = inquiries_.next_deadline()) {
+    for (core::Envelope& answer : stop_wait_.take_answers(os::now())) {
+        send(answer.to, std::move(answer.message));
+    }
+    if (exit_code_) {
+        parts_.loop.post([this] { parts_.happened(core::NodeTime{}); });  // The driver may be waiting to exit.
+    }
+    if (const std::optional<Instant> next = core::earliest({inquiries_.next_deadline(), stop_wait_.next_deadline()})) {
         timer_.start(*next - os::now(), [this] { deliver(inquiries_.on_time(os::now())); });
     } else {
         timer_.cancel();

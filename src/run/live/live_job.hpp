@@ -17,7 +17,9 @@
 
 #include "core/live/inquiries.hpp"
 #include "core/live/steering.hpp"
+#include "core/live/stop_wait.hpp"
 #include "run/live/client_checks.hpp"
+#include "run/live/drain_outcomes.hpp"
 #include "run/live/import_relay.hpp"
 #include "run/live/journal.hpp"
 #include "run/live/local_call.hpp"
@@ -79,10 +81,12 @@ public:
     // For --gather-events: sends the events that were held back while there was no coordinator. If `last` is set and
     // there is still no coordinator, the events are written to this node's own log.
     void flush_events(bool last = false);
-    void on_job_end(int exit_code) {
-        exit_code_ = exit_code;
+    void on_job_end(int exit_code);
+    // Whether a `ddlaunch stop` command still waits for its answer, for which this agent needs its connections.
+    [[nodiscard]] bool owes_answer_to_stop() const {
+        return stop_wait_.next_deadline() || inquiries_.has_open_stop();
     }
-    // Whether a `ddlaunch restart` command is polling this agent, and would miss its result if the agent exited now.
+    // Whether `ddlaunch restart` or `drain` is polling this agent, and would miss its result if the agent exited now.
     [[nodiscard]] bool is_awaited() const {
         return is_awaited_;
     }
@@ -97,6 +101,8 @@ private:
     void on_request_from_outside(const core::PortArrived& caller, core::Party from, std::uint64_t id,
                                  control::Request request);
     void on_request(core::Party from, std::uint64_t id, const control::Request& request);
+    void steer(core::Envelope reply, const control::Request& request, core::Steering::Decision decision,
+               const core::Overview& view);
     void on_event_line(core::Party from, const control::EventLine& event);
     void obey(core::Party from, const control::Message& order);
     void stay_for(Duration time);
@@ -109,6 +115,8 @@ private:
     LiveParts parts_;
     core::Inquiries inquiries_;
     core::Steering steering_;
+    core::StopWait stop_wait_;
+    DrainOutcomes drains_;
     RankReports reports_;
     ClientChecks client_checks_;
     ImportRelay imports_;

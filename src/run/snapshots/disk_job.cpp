@@ -99,6 +99,15 @@ int move_record(const std::string& from, const std::string& to) {
     return error != 0 ? error : os::remove_file(from);
 }
 
+// Whether other nodes have finished the job's training in this directory. A node that was cut off does not know that,
+// and nobody would remove what it writes there.
+bool has_finished_elsewhere(const DiskJob& job) {
+    const std::string stem = concat({job.directory, "/", wire::training_name(job.subject.key)});
+    return os::is_absent(concat({stem, wire::kRecordSuffix})) &&
+           ::access(concat({stem, wire::kFinishedSuffix}).c_str(), F_OK) == 0 &&
+           os::is_absent(concat({job.directory, "/", wire::preserved_mark_name(job.subject)}));
+}
+
 // Marks each job's training as finished by renaming its record file, and then removes its snapshots. If the record
 // cannot be renamed, the snapshots stay. Otherwise the next launch would find an unfinished training without state.
 void finish_trainings(const std::vector<DiskJob>& jobs, DiskWork& work,
@@ -150,6 +159,9 @@ Result<void> run_disk_job(DiskJob job, const std::function<void(std::uint64_t)>&
         jobs.push_back(job);
         finish_trainings(jobs, work, on_progress);
         return {};
+    }
+    if (job.kind != DiskJob::Kind::kMark && has_finished_elsewhere(job)) {
+        return fail("the other nodes have finished this training");
     }
     if (job.kind == DiskJob::Kind::kReject) {
         target /= wire::kRejectedFolder;

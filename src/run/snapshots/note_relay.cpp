@@ -213,7 +213,9 @@ void NoteRelay::act_on(const std::vector<wire::JobNote>& news) {
 }
 
 void NoteRelay::update_needs() {
-    if (core::SnapshotNeeds needs = memory_.notes().snapshot_needs(); needs != needs_) {
+    const std::optional<std::uint64_t> held_before = std::exchange(holding_round_, memory_.notes().holding_round());
+    if (core::SnapshotNeeds needs = memory_.notes().snapshot_needs();
+        needs != needs_ || holding_round_ != held_before) {
         needs_ = std::move(needs);
         needs_changed_(needs_);
     }
@@ -222,6 +224,7 @@ void NoteRelay::update_needs() {
 void NoteRelay::spread(const std::vector<wire::JobNote>& news) {
     if (follows_()) {
         tell(core::kRemoteCoordinator, news);
+        tell_nodes(news);  // A coordinator that is just handing over still has its nodes.
         return;
     }
     std::vector<wire::JobNote> others;

@@ -66,6 +66,12 @@ public:
     [[nodiscard]] bool takes_snapshots() const {
         return needs_.takes_snapshots;
     }
+    [[nodiscard]] const core::JobNotes& known() const {
+        return memory_.notes();
+    }
+    [[nodiscard]] std::optional<std::uint64_t> holding_round() const {
+        return holding_round_;
+    }
     [[nodiscard]] bool has_note(std::string_view prefix) const {
         return !memory_.notes().with_prefix(prefix).empty();
     }
@@ -89,6 +95,7 @@ private:
     NeedsChanged needs_changed_;
     WorkerAsked worker_asked_;
     core::SnapshotNeeds needs_;
+    std::optional<std::uint64_t> holding_round_;
     bool has_warned_ = false;
     wire::JobNote fault_history_;
     std::string worker_key_;

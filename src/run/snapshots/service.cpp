@@ -183,10 +183,6 @@ void SnapshotService::on_spares_called(const wire::JobNote& call) {
         notes_.put(
             {std::string(wire::kSpareCountKey), wire::encode_fields(wire::SpareCount{*spares}), call.generation});
     }
-    // A node that is leaving does not offer its parts, because it could vanish while they are being loaded.
-    if (table_.is_ending()) {
-        return;
-    }
     state::SpareParts all;
     for (const auto& [key, resources] : resources_) {
         all.directories.emplace_back(key.directory, key.training);

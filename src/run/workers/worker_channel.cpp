@@ -98,6 +98,8 @@ void WorkerChannel::begin_round(std::uint64_t generation, int base_rank, int wor
     steps_of_ended_ = {};
     for (const SharedPage& shared : pages()) {
         shared.page->steps.first = 0;
+        shared.page->steps.opened = 0;
+        shared.page->steps.training = 0;
     }
     set_stop_phase(wire::StopPhase::kRunning);
 }

@@ -240,7 +240,7 @@ void Copier::commit(const Committer::Commit& order, std::uint64_t taken_at) cons
     if (session_.on_commit) {
         session_.on_commit();
     }
-    session_.size_notes.on_newest(order.id);
+    session_.size_notes.on_committed(order.id);
     publish_snapshot(order.id.step, taken_at);
     if (session_.world.rank == 0) {
         session_.put_mark(order.id, committer_.drafts());

@@ -28,8 +28,8 @@ constexpr std::chrono::seconds kLongestClose(2);
 constexpr std::chrono::seconds kLongestStop(2);
 constexpr int kBuffersPerPart = 2;
 
-// The number of running engines in this process. await_stop() lets a planned stop proceed only if there is exactly one,
-// because an engine cannot know whether another still has to take its snapshot.
+// The number of unfinished trainings in this process. await_stop() lets a planned stop proceed only if there is no
+// other, because an engine cannot know whether another still has to take its snapshot.
 std::atomic<int> running_snapshots = 0;
 
 }  // namespace
@@ -44,7 +44,7 @@ SnapshotEngine::SnapshotEngine(const ddlaunch::World& world, std::optional<ddlau
 
 SnapshotEngine::~SnapshotEngine() {
     background_.reset();
-    running_snapshots -= pacer_ ? 1 : 0;
+    running_snapshots -= is_unfinished_ ? 1 : 0;
     session_.link.hurry();
     const worker::Deadline end(kLongestClose);
     while (copier_ && !is_abandoned_ && !is_round_broken() && !end.passed() && copier_->await(kLookAtRound).is_busy) {
@@ -90,6 +90,7 @@ std::unique_ptr<LoadedSnapshot> SnapshotEngine::start(Resumed resumed, const std
     eviction_.emplace(session_);
     pacer_.emplace(session_, *copier_, std::move(for_pacer));
     ++running_snapshots;
+    is_unfinished_ = true;
     deferred_signals_ = DeferredSignals::share();
     if (!chosen) {
         return nullptr;
@@ -302,6 +303,7 @@ void SnapshotEngine::finish() {
         page.snapshot.finished = page.steps.asked.load();
         finish_at_agent(session_.agent, session_.world.generation, next_);
         session_.size_notes.on_finished();
+        running_snapshots -= std::exchange(is_unfinished_, false) ? 1 : 0;
     }
 }
 
@@ -544,7 +546,7 @@ void SnapshotEngine::await_stop() {
         return;
     }
     await_copier();
-    if (running_snapshots == 1 && worker::pass_planned_stop()) {
+    if (running_snapshots == (is_unfinished_ ? 1 : 0) && worker::pass_planned_stop()) {
         await_end();
     }
 }

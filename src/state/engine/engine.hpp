@@ -149,6 +149,7 @@ private:
     std::string fixed_size_cause_;
 
     bool has_resumed_ = false;
+    bool is_unfinished_ = false;
     // Whether a snapshot is due as soon as the loaded snapshot is no longer protected.
     bool is_due_at_once_ = false;
     // The template for the ids of this round's snapshots. Its step is that of the last call of begin().

@@ -8,7 +8,7 @@
 
 namespace ddl::state {
 
-OpenLoad::OpenLoad(const SnapshotSession& session, const ResumeTask& task, const std::optional<ddlaunch::Store>& store,
+OpenLoad::OpenLoad(SnapshotSession& session, const ResumeTask& task, const std::optional<ddlaunch::Store>& store,
                    WaitLimit limit)
     : session_(session),
       id_(task.chosen),
@@ -49,6 +49,7 @@ void OpenLoad::close() noexcept try {
     if (has_other_nodes && id_.has(wire::SnapshotId::kHasPieces) && id_.has(wire::SnapshotId::kHasOwnParts)) {
         static_cast<void>(exchange_.greatest_within({0}, limit_.timeout));
     }
+    session_.size_notes.on_loaded();
 } catch (const std::exception&) {  // NOLINT(bugprone-empty-catch): the round is over
 }
 

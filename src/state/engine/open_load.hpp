@@ -16,7 +16,7 @@ namespace ddl::state {
 class OpenLoad {
 public:
     // No other thread may use `store`. The store is needed only if the program uses named pieces and has several ranks.
-    OpenLoad(const SnapshotSession& session, const ResumeTask& task, const std::optional<ddlaunch::Store>& store,
+    OpenLoad(SnapshotSession& session, const ResumeTask& task, const std::optional<ddlaunch::Store>& store,
              WaitLimit limit);
 
     // All ranks must call this method. A rank passes a description if the snapshot does not fit its state, and
@@ -28,7 +28,7 @@ public:
     void close() noexcept;
 
 private:
-    const SnapshotSession& session_;
+    SnapshotSession& session_;
     // The snapshot that is being loaded. It is cleared after a misfit, so that close() reports no success.
     wire::SnapshotId id_;
     std::optional<ddlaunch::Store> store_;

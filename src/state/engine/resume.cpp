@@ -21,6 +21,7 @@
 #include "state/peers/agreement.hpp"
 #include "state/peers/exchange.hpp"
 #include "wire/stored_parts.hpp"
+#include "worker/agent_link.hpp"
 
 namespace ddl::state {
 namespace {
@@ -184,7 +185,8 @@ void ask_for_needed_size(SnapshotSession& session, const ResumeTask& task, const
 
 void conclude(SnapshotSession& session, Resumed& resumed) {
     const ResumeTask& task = resumed.task;
-    session.size_notes.on_newest(task.chosen);
+    session.size_notes.on_resumed(task);
+    ++worker::progress_page().steps.opened;
     for (const std::string& line : task.warnings) {
         warn_of_snapshots(line);
     }

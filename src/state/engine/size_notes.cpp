@@ -24,14 +24,38 @@ void SizeNotes::ask_for(const NeededSize& size) {
     if (std::ranges::none_of(worker::notes_with_prefix(wire::kSizeNotePrefix), needs_another_size)) {
         const std::string cause = size.least_nodes > 0 ? "parts of its snapshot are on none of the present nodes"
                                                        : cause_of_fixed_size(rules_);
-        put({false, size.world_size, size.nodes, cause, false, size.least_nodes});
+        put({false, size.world_size, size.nodes, cause, false, size.least_nodes, true});
     }
 }
 
-void SizeNotes::on_newest(const wire::SnapshotId& id) {
-    put(loads_at_any_size(id, rules_) ? wire::SizeNote()
-                                      : wire::SizeNote{false, world_.world_size, world_.nodes,
-                                                       cause_of_fixed_size(rules_), rules_.has_own_checkpoint});
+void SizeNotes::on_resumed(const ResumeTask& task) {
+    const wire::SnapshotId& id = task.chosen;
+    has_lost_steps_ = task.misses_parts;
+    has_resumed_at_other_size_ = std::cmp_not_equal(id.world_size, world_.world_size);
+    // Named pieces are read while the program loads. Other parts have been fetched by now.
+    put_size_of(id, id.has(wire::SnapshotId::kHasOwnParts) && id.has(wire::SnapshotId::kHasPieces));
+}
+
+// At another world size no rank keeps the parts that it has read, so they are needed until the first commit.
+void SizeNotes::on_loaded() {
+    if (last_ && !has_resumed_at_other_size_) {
+        wire::SizeNote note = *last_;
+        note.needs_other_nodes = false;
+        put(note);
+    }
+}
+
+void SizeNotes::on_committed(const wire::SnapshotId& id) {
+    put_size_of(id, false);
+}
+
+void SizeNotes::put_size_of(const wire::SnapshotId& id, bool needs_other_nodes) {
+    wire::SizeNote note;
+    if (!loads_at_any_size(id, rules_)) {
+        note = {false, world_.world_size, world_.nodes, cause_of_fixed_size(rules_), rules_.has_own_checkpoint};
+    }
+    note.needs_other_nodes = needs_other_nodes;
+    put(note);
 }
 
 // Finishing a training normally lifts its size requirement. The requirement stays if the training had already finished
@@ -39,10 +63,12 @@ void SizeNotes::on_newest(const wire::SnapshotId& id) {
 void SizeNotes::on_finished() {
     wire::SizeNote note = rules_.has_ended ? last_.value_or(wire::SizeNote()) : wire::SizeNote();
     note.is_finished = true;
+    note.needs_other_nodes = false;
     put(note);
 }
 
-void SizeNotes::put(const wire::SizeNote& note) {
+void SizeNotes::put(wire::SizeNote note) {
+    note.has_lost_steps = has_lost_steps_;
     if (world_.rank == 0 && std::exchange(last_, note) != note) {
         worker::put_note(world_.generation, key_, wire::encode_fields(note));
     }

@@ -1,7 +1,8 @@
-// Tells the job's agents which world size a training's snapshots need (wire/size_note.hpp).
+// Tells the job's agents which world size a training's snapshots need, and whether the round still needs the parts of
+// other nodes (wire/size_note.hpp).
 //
 // SnapshotSession owns the object. All ranks call the methods, but only rank 0 sends the notes. The class needs no
-// lock: the copier's thread calls set_cause() and on_newest() only after the resume and before on_finished(), and the
+// lock: the copier's thread calls set_cause() and on_committed() only between on_loaded() and on_finished(), and the
 // training thread makes no calls in that time.
 #pragma once
 
@@ -29,17 +30,22 @@ public:
     void set_cause(const std::string& cause) {
         rules_.fixed_size_cause = cause;
     }
-    // Call it when a snapshot is chosen for a resume or committed. `id` is empty if the round begins without one.
-    void on_newest(const wire::SnapshotId& id);
+    // Call it also if the round begins without a snapshot.
+    void on_resumed(const ResumeTask& task);
+    void on_loaded();
+    void on_committed(const wire::SnapshotId& id);
     void on_finished();
 
 private:
-    void put(const wire::SizeNote& note);
+    void put_size_of(const wire::SnapshotId& id, bool needs_other_nodes);
+    void put(wire::SizeNote note);
 
     const ddlaunch::World& world_;
     std::string key_;
     ResumeRules rules_;
     std::optional<wire::SizeNote> last_;
+    bool has_resumed_at_other_size_ = false;
+    bool has_lost_steps_ = false;
 };
 
 }  // namespace ddl::state

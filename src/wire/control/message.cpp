@@ -15,22 +15,22 @@ constexpr auto kind_names(const Body& /*tag*/) {
     return std::to_array<std::string_view>({"", "request", "status", "done", "refusal", "report_ranks", "report",
                                             "leave", "set_size", "event", "check_client", "client_checked",
                                             "import_record_wanted", "import_record", "notes", "resumes", "witness_work",
-                                            "work_stopped"});
+                                            "work_stopped", "stop_confirmed"});
 }
 
 DDL_FIELDS(GetStatus, window, stacks)
 DDL_FIELDS(DrainNode, node)
 DDL_FIELDS(ResizeJob, nodes)
-DDL_FIELDS(GetResumes, after, is_last)
+DDL_FIELDS(GetResumes, after, is_last, drain)
 DDL_FIELDS(Request, command, by, job_id)
-DDL_FIELDS(Done, summary, generation)
-DDL_FIELDS(Resumes, notes, generation, takes_snapshots, exit_code)
+DDL_FIELDS(Done, summary, generation, drain)
+DDL_FIELDS(Resumes, notes, generation, takes_snapshots, exit_code, drain_outcome)
 DDL_FIELDS(Refusal, reason)
 DDL_FIELDS(ReportRanks, window, stack_bytes, inspects)
 DDL_FIELDS(NodeReport, generation, store, pid, logs, ranks, snapshot, written_step, at_risk)
 DDL_FIELDS(WitnessWork, generation)
 DDL_FIELDS(WorkStopped, generation)
-DDL_FIELDS(Leave, reason, job_stops)
+DDL_FIELDS(Leave, reason, job_stops, drain)
 DDL_FIELDS(SetSize, nodes, reason)
 DDL_FIELDS(EventLine, line)
 DDL_FIELDS(Notes, encoded, launch)

@@ -39,6 +39,7 @@ struct RestartJob {};
 struct GetResumes {
     std::uint64_t after = 0;  // Only resumes in later generations than this one are reported.
     bool is_last = false;     // Whether this is the caller's last request.
+    std::uint64_t drain = 0;  // The ticket of the drain whose outcome the caller waits for, if any.
 };
 using Command = std::variant<Unknown, Identify, GetStatus, StopJob, DrainNode, ResizeJob, RestartJob, GetResumes>;
 
@@ -60,12 +61,15 @@ struct Request {
 struct Done {
     std::string summary;
     std::uint64_t generation = 0;  // The generation in which the request was accepted.
+    std::uint64_t drain = 0;       // The ticket under which the outcome of an accepted drain will be known.
 };
 struct Resumes {
     std::vector<ResumeNote> notes{};
     std::uint64_t generation = 0;    // The latest generation that this agent knows.
     bool takes_snapshots = false;    // Whether the job has an unfinished training that takes snapshots.
     std::optional<int> exit_code{};  // set once the job has ended for this agent
+    // Set once the drained node has gone. It is empty if nothing was lost, and otherwise says what went wrong.
+    std::optional<std::string> drain_outcome{};
 };
 struct Refusal {
     std::string reason;
@@ -102,7 +106,12 @@ struct WorkStopped {
 struct Leave {
     std::string reason;
     bool job_stops = false;
+    std::uint64_t drain = 0;  // as in Done
 };
+// Answers a Leave with `job_stops`.
+struct StopConfirmed {};
+// The coordinator waits this long for the confirmations, before it tells `ddlaunch stop` which ones are missing.
+inline constexpr std::chrono::seconds kWaitForStopConfirmations(15);
 struct SetSize {
     int nodes = 0;
     // The text for the user. It is empty if the message only repeats a size that was set earlier.
@@ -145,7 +154,7 @@ struct ClientChecked {
 
 using Body = std::variant<Unknown, Request, JobStatus, Done, Refusal, ReportRanks, NodeReport, Leave, SetSize,
                           EventLine, CheckClient, ClientChecked, ImportRecordWanted, ImportRecord, Notes, Resumes,
-                          WitnessWork, WorkStopped>;
+                          WitnessWork, WorkStopped, StopConfirmed>;
 
 struct Message {
     Body body;

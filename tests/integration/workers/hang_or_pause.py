@@ -16,6 +16,13 @@ def deadlock():
     lock.acquire()  # line: deadlock
 
 
+def deadlock_with_many_children():
+    for _ in range(140):
+        if os.fork() == 0:
+            deadlock()
+    deadlock()
+
+
 def tokenise(seconds=600):
     """Uses a tenth of a core."""
     for _ in range(2 * seconds):
@@ -61,7 +68,8 @@ def keep_printing():
 
 KINDS = {"deadlock": deadlock, "tokenise": tokenise, "tokenise_then_deadlock": tokenise_then_deadlock,
          "await_server": await_server, "download": download, "debug": debug, "idle_gpu": lambda: use_gpu("0 0"),
-         "busy_gpu": lambda: use_gpu("100 0"), "working_gpu": lambda: use_gpu("100 40")}
+         "busy_gpu": lambda: use_gpu("100 0"), "working_gpu": lambda: use_gpu("100 40"),
+         "many_children": deadlock_with_many_children}
 
 if __name__ == "__main__":
     ddlaunch.barrier()

@@ -111,6 +111,9 @@ inline std::string text_of(const wire::Message& message) {
         std::string operator()(const wire::KeyRefused&) const {
             return "key refused";
         }
+        std::string operator()(const wire::JobStopped&) const {
+            return "job stopped";
+        }
         std::string operator()(const wire::Retire& m) const {
             return m.successor.name.empty() ? "left" : "retire for " + m.successor.name;
         }

@@ -71,6 +71,22 @@ TEST(JobNotes, MarksDisplaceOnlyOlderMarks) {
     EXPECT_FALSE(notes.has_forgotten());
 }
 
+TEST(JobNotes, ARoundHoldsTheSnapshotsOnceItHasLoadedTheLastTraining) {
+    const std::string finished = wire::encode_fields(wire::SizeNote{true});
+    JobNotes notes;
+    EXPECT_EQ(notes.holding_round(), std::nullopt);
+    notes.put({"size/first", finished, 1});
+    notes.put({"size/second", finished, 1});
+    notes.put({"size/first", finished, 2});
+    EXPECT_EQ(notes.holding_round(), 1U);
+    notes.put({"size/second", wire::encode_fields(wire::SizeNote{.needs_other_nodes = true}), 2});
+    EXPECT_EQ(notes.holding_round(), 0U);
+    notes.put({"size/second", wire::encode_fields(wire::SizeNote{.has_lost_steps = true}), 3});
+    EXPECT_EQ(notes.holding_round(), 3U) << "the program may skip the first training";
+    EXPECT_TRUE(notes.has_lost_steps_after(2));
+    EXPECT_FALSE(notes.has_lost_steps_after(3));
+}
+
 TEST(JobNotes, ATrainingThatIsPassedOverAsksForNothingUntilItReturns) {
     const std::string bound = wire::encode_fields(wire::SizeNote{false, 2, 2});
     const std::string finished = wire::encode_fields(wire::SizeNote{true});

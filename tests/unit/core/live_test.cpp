@@ -4,6 +4,7 @@
 #include "core/live/chronicle.hpp"
 #include "core/live/inquiries.hpp"
 #include "core/live/steering.hpp"
+#include "core/live/stop_wait.hpp"
 
 namespace ddl::core {
 namespace {
@@ -52,7 +53,39 @@ TEST(Inquiries, HaveALimit) {
     }
     EXPECT_TRUE(std::holds_alternative<control::Refusal>(
         inquiries.begin(kAsker, 1, {control::StopJob{}}, {}, true, {}).at(0).message.body));
-    EXPECT_TRUE(std::holds_alternative<control::Refusal>(inquiries.on_time(Instant(3s)).at(0).message.body));
+    EXPECT_TRUE(inquiries.on_time(Instant(control::kWaitForStopConfirmations)).empty());
+    EXPECT_TRUE(std::holds_alternative<control::Refusal>(inquiries.on_time(Instant(18s)).at(0).message.body));
+}
+
+std::string answer_to_stop(StopWait& wait, Duration after) {
+    const Envelopes answers = wait.take_answers(Instant(after));
+    const auto* refusal = answers.empty() ? nullptr : std::get_if<control::Refusal>(&answers.front().message.body);
+    return refusal != nullptr ? refusal->reason : answers.empty() ? "none" : "done";
+}
+
+TEST(StopWait, ReportsSuccessOnlyWhenEveryNodeHasConfirmed) {
+    StopWait wait;
+    wait.begin({kAsker, {control::Done{}}}, three_nodes(), {});
+    wait.on_confirmed(PeerId{5});
+    EXPECT_EQ(answer_to_stop(wait, 14s), "none");
+    EXPECT_THAT(answer_to_stop(wait, 15s), HasSubstr("no confirmation has come from twin"));
+    wait.begin({kAsker, {control::Done{}}}, three_nodes(), Instant(16s));
+    EXPECT_EQ(answer_to_stop(wait, 16s), "none");
+    wait.on_confirmed(PeerId{6});
+    EXPECT_EQ(answer_to_stop(wait, 17s), "done");
+    EXPECT_FALSE(wait.next_deadline());
+}
+
+TEST(StopWait, DoubtsNodesThatHaveHungUpOrWereLostBefore) {
+    for (const bool lacks_quorum : {false, true}) {
+        Overview view = three_nodes();
+        view.lacks_quorum = lacks_quorum;
+        StopWait wait;
+        wait.begin({kAsker, {control::Done{}}}, view, {});
+        wait.on_confirmed(PeerId{5});
+        lacks_quorum ? wait.on_confirmed(PeerId{6}) : wait.on_node_gone(PeerId{6});
+        EXPECT_THAT(answer_to_stop(wait, 0s), HasSubstr(lacks_quorum ? "another coordinator" : "twin"));
+    }
 }
 
 TEST(Steering, DrainsOnlyWhatTheJobCanDoWithout) {

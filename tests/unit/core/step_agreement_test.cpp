@@ -161,6 +161,22 @@ TEST(CarryOut, AcceptsAStepThatNobodyHasReached) {
     EXPECT_EQ(ask_about(workers.second, 20), wire::StepWord::kStop) << "it asks about each tenth step only";
 }
 
+TEST(CarryOut, AStepThatATrainingNeverReachesStopsTheNextOneAtOnce) {
+    Workers workers;
+    for (wire::StepWords* const words : workers.both) {
+        ++words->opened;
+        static_cast<void>(ask_about(*words, 100));
+        ++words->opened;
+    }
+    EXPECT_EQ(workers.order(wire::StepAction::kAsk).last_step, 100U);
+    EXPECT_TRUE(workers.order(wire::StepAction::kPropose, 102).accepted);
+    EXPECT_EQ(ask_about(workers.first, 0), wire::StepWord::kWait);
+    EXPECT_FALSE(workers.order(wire::StepAction::kPropose, 104).accepted) << "one is in the next training already";
+    workers.order(wire::StepAction::kAgree, workers.order(wire::StepAction::kAsk).last_step + 2);
+    EXPECT_EQ(ask_about(workers.second, 1), wire::StepWord::kGoOn);
+    EXPECT_EQ(ask_about(workers.second, 2), wire::StepWord::kStop);
+}
+
 TEST(CarryOut, WithdrawnIsAsIfNothingHadBeen) {
     Workers workers;
     static_cast<void>(ask_about(workers.first, 7));

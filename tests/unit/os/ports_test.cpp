@@ -1,5 +1,6 @@
 #include "os/ports.hpp"
 
+#include <fcntl.h>
 #include <gtest/gtest.h>
 #include <netinet/in.h>
 #include <sched.h>
@@ -103,6 +104,9 @@ TEST(PortReservation, LocksLieInTheRuntimeDirectoryAndDoNotPileUp) {
         EXPECT_TRUE(std::filesystem::exists(file)) << "what was moved from has no lock to end";
         EXPECT_FALSE(PortReservation::take(moved.port(), moved.port()));
         EXPECT_TRUE(std::filesystem::exists(file)) << "who did not get the lock must not remove it";
+        ::close(::creat((runtime + "/ddlaunch-ports/1234").c_str(), 0600));  // as a killed agent leaves it
+        remove_unused_port_locks();
+        EXPECT_TRUE(std::filesystem::exists(file));
     }
     EXPECT_TRUE(std::filesystem::is_empty(runtime + "/ddlaunch-ports"));
     ::setenv("XDG_RUNTIME_DIR", (runtime + "/missing").c_str(), 1);

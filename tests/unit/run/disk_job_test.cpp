@@ -50,6 +50,17 @@ protected:
     os::Fd part{::memfd_create("part", 0)};
 };
 
+TEST_F(DiskJobFiles, NothingIsWrittenForATrainingThatOtherNodesHaveFinished) {
+    const std::string stem = directory / wire::training_name(name.snapshot.key);
+    std::ofstream(stem + std::string(wire::kFinishedSuffix)) << "record";
+    EXPECT_FALSE(runs(Kind::kLast));
+    EXPECT_FALSE(std::filesystem::exists(path));
+    std::ofstream(stem + std::string(wire::kRecordSuffix)) << "the record of a later launch with that key";
+    EXPECT_TRUE(runs(Kind::kLast));
+    std::filesystem::remove(stem + std::string(wire::kRecordSuffix));
+    EXPECT_TRUE(runs(Kind::kMark) && runs(Kind::kLast)) << "a preserved snapshot outlives its training";
+}
+
 // Each node holds its own part and that of the node before it. Only a listing finds the part that no node has written.
 TEST_F(DiskJobFiles, TwoOfTheNodesThatShareADirectoryListIt) {
     for (const std::uint64_t nodes : {4U, 16U}) {

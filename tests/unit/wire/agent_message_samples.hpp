@@ -155,6 +155,7 @@ inline std::vector<Message> sample_messages() {
     all.emplace_back(JobKey{"00ff", Joining::kByPlace});
     all.emplace_back(KeyRefused{"copy the token", true});
     all.emplace_back(AdvanceSignal{{1, 6}, 10, true});
+    all.emplace_back(JobStopped{"a1", "stopping job j"});
     return all;
 }
 
