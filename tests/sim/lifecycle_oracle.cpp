@@ -213,8 +213,10 @@ void LifecycleOracle::check_loaded(const Start& start) {
         const auto is_in_source = [](Edit one) {
             return one != Edit::kNone && one != Edit::kData;
         };
-        const bool is_edited = !program_.is_named && (is_in_source(edit) || is_in_source(training.launch.edit));
-        require(is_edited ? is_requeue_of(training) : !has_other_inputs || has_missed_record_,
+        const bool is_edited =
+            (is_in_source(edit) || is_in_source(training.launch.edit)) && (!program_.is_named || has_other_inputs);
+        require(is_edited ? is_requeue_of(training) || (program_.is_named && has_missed_record_)
+                          : !has_other_inputs || has_missed_record_,
                 "a changed program continues unasked");
     }
     if (start.loaded->task != start.task) {
@@ -227,10 +229,12 @@ void LifecycleOracle::check_loaded(const Start& start) {
 std::optional<Excuse> LifecycleOracle::excuse_for(const Start& start, const Task& owner) const {
     const Training& training = trainings_.at(start.place);
     const state::TraitSet differing = state::differing_traits(training.profile, start.request.call.profile);
+    // The last call of that training may have shown its checkpoint in place of its initial weights.
+    const bool is_equal = program_.has_own_checkpoints ? state::are_lookalikes(differing) : differing == 0;
     if (!program_.calls[owner.index].finishes() && owner.index != start.task.index) {
         return Excuse::kLeftWithoutFinish;
     }
-    if (training.has_begun_to_finish && differing == 0 && !training.siblings.contains(start.task)) {
+    if (training.has_begun_to_finish && is_equal && !training.siblings.contains(start.task)) {
         return Excuse::kEqualInEverything;
     }
     const bool has_changed = job_.launch.mode.is_explicit() || training.launch.edit != job_.launch.edit ||
@@ -376,7 +380,8 @@ bool LifecycleOracle::is_owed(const Start& start, const Place& place, const Trai
     if (!is_sole_or_named && program_.run_name == Program::RunName::kRandom) {
         return false;
     }
-    if (has_missed_end_ || (has_missed_training_ && has_launch_changed_)) {
+    if (has_missed_end_ || (has_missed_training_ && has_launch_changed_) ||
+        (has_missed_record_ && !finished_.empty())) {
         return false;  // another command gives another key, and the record that links them has been absent
     }
     if (is_requeue_of(training) && program_.run_name != Program::RunName::kRandom) {
@@ -395,9 +400,10 @@ void LifecycleOracle::check_nothing_is_passed_over(const Start& start) {
     const bool is_own_start = trainings_.contains(start.place) && is_requeue_of(trainings_[start.place]);
     for (const auto& [place, training] : trainings_) {
         if (!is_owed(start, place, training)) {
-            const bool is_passed_over = training.task == start.task && !training.is_given_up && start.step == 0 &&
-                                        place.first == start.place.first && !finished_.contains(place) &&
-                                        !has_missed_record_ && reach_of(place).whole > 0;
+            const bool has_same_name = program_.is_named || training.arguments == start.request.description.arguments;
+            const bool is_passed_over = has_same_name && training.task == start.task && !training.is_given_up &&
+                                        start.step == 0 && place.first == start.place.first &&
+                                        !finished_.contains(place) && !has_missed_record_ && reach_of(place).whole > 0;
             require(!is_passed_over || job_.lines_of_launch > 0, "a snapshot is passed over in silence");
             counts_.explained_starts += is_passed_over ? 1 : 0;
             continue;
@@ -443,7 +449,7 @@ void LifecycleOracle::on_program_end(bool has_all_results) {
     // No record knows the version of a last launch without snapshots, so an earlier start may fit it better.
     must_chain_end_ &= all_records() != records_before_ || !was_edited_;
     // A launch that was killed during its first snapshot looks like the start of a second run.
-    must_chain_end_ &= !has_launch_changed_ || !has_record_without_snapshot();
+    must_chain_end_ &= !has_record_without_snapshot();
     counts_.ended_chains += must_chain_end_ ? 1 : 0;
 }
 

@@ -247,9 +247,20 @@ private:
         if (one.is_finished) {
             return is_asked && has_same_name(one) && !compare_.is_other_run_of_sweep(one);
         }
-        const bool has_changed = !compare_.has_same_arguments(one) || !compare_.difference_of_launches(one).empty();
-        const bool is_other_trial = !request_.call.has_identity && request_.call.site == CallSite::kInLoop &&
-                                    (compare_.differing_inputs(one) & ~trait_set(Trait::kData)) != 0;
+        // A later run may have shown that this is only the first of the program's trainings.
+        const auto shows_siblings = [&one](const StoredTraining& later) {
+            return later.record.history.used_at > one.record.history.used_at && !later.is_finished &&
+                   later.record.description.identity == one.record.description.identity &&
+                   !later.record.profile.distinctions.empty();
+        };
+        if (one.record.profile.distinctions.empty() && first_that(shows_siblings) != nullptr) {
+            return false;
+        }
+        // With an identity no files are recorded, so only other settings can show an edit.
+        const bool has_other_settings = (compare_.differing_inputs(one) & ~trait_set(Trait::kData)) != 0;
+        const bool has_changed = !compare_.has_same_arguments(one) || !compare_.difference_of_launches(one).empty() ||
+                                 (request_.call.has_identity && has_other_settings);
+        const bool is_other_trial = request_.call.site == CallSite::kInLoop && has_other_settings;
         const bool accepts = has_changed || (is_asked && !is_other_trial && compare_.is_own_task(one));
         return !one.is_running && (has_state(one) || has_same_name(one)) &&
                compare_.doubt(one, accepts ? Occasion::kAcceptedChange : Occasion::kNewLaunch).empty();
