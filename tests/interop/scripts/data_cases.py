@@ -11,6 +11,7 @@ import json
 import os
 import pickle
 import random
+import subprocess
 import sys
 import traceback
 import types
@@ -24,7 +25,7 @@ import torch
 from accelerate import skip_first_batches
 from data_loaders import Augmented, draw
 from ddlaunch import _lines
-from ddlaunch.pytorch.data import packing, position, random_state, recorder, replay, shuffle_buffer
+from ddlaunch.pytorch.data import packing, position, random_state, recorder, replay, shuffle_buffer, workers
 from ddlaunch.pytorch.data.batches import Batches
 from ddlaunch.pytorch.data.loader import Loader
 from ddlaunch.pytorch.data.trainer_epoch import Epoch
@@ -229,9 +230,9 @@ def at_any_size(make, seeds=range(8), pads=True):
 
 @case
 def persistent_workers_at_another_size():
-    workers = {"num_workers": 1, "persistent_workers": True}
-    for make in (loaders.sharded(workers=workers),
-                 functools.partial(loaders.distributed, kind=loaders.StatefulDataLoader, **workers)):
+    options = {"num_workers": 1, "persistent_workers": True}
+    for make in (loaders.sharded(workers=options),
+                 functools.partial(loaders.distributed, kind=loaders.StatefulDataLoader, **options)):
         before, state = launch(make, 12, 2, 1, 8, None, False)
         after, _ = launch(make, 12, 2, 2, 99, state, True)
         used = [(epoch, sample) for epoch, step in before + after for sample in step]
@@ -341,7 +342,7 @@ def a_position_without_marks_is_replayed():
     """Releases before 0.7.0 stored such positions."""
     for make in (loaders.JUMPING["persistent workers"], loaders.SHUFFLED["torchdata"]):
         whole = Run(make, two_epochs)
-        for key in ("marks", "obstacle", "wrapper_counts", "seconds"):
+        for key in ("marks", "obstacle", "counter", "seconds"):
             del whole.snapshots[0].data["position"][key]
         assert Run(make, two_epochs, whole.snapshots[0]).log == whole.log
 
@@ -385,6 +386,13 @@ def a_trainer_jumps_to_batches_that_it_has_fetched_ahead():
         second.resume_at(stored(saved), True, lines.append)
     assert loaders.loads.value <= 60
     assert [batch.tolist() for batch in second] == expected and not lines
+
+
+@case
+def a_spawned_worker_need_not_find_the_package():
+    code = "import pickle, sys; print(pickle.loads(sys.stdin.buffer.read()))"
+    message = pickle.dumps(workers.call_in_worker(_lines.quoted_names, ["x"]))
+    assert subprocess.check_output([sys.executable, "-I", "-c", code], input=message) == b"`x`\n"
 
 
 @case

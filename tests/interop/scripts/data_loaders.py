@@ -180,15 +180,56 @@ class CountingWithState(Counting):
 
 
 class Remembering(Pictures):
-    """Mixes each sample with all earlier ones of its worker."""
+    """Mixes each sample with all earlier ones of its worker, which it keeps where no mark looks."""
 
     def __init__(self):
         super().__init__()
-        self.seen = []
+        self.seen = set()
 
     def __getitem__(self, index):
-        self.seen.append(index)
+        self.seen.add(index)
         return super().__getitem__(index) + sum(self.seen)
+
+
+class Pooling(Pictures):
+    def __init__(self):
+        super().__init__()
+        self.pool = []
+
+    def __getitem__(self, index):
+        self.pool.append(index)
+        return super().__getitem__(index) * (1 + (len(self.pool) > 110))
+
+
+class Boxed:
+    def __init__(self, samples):
+        self.array = np.stack(samples)
+
+    def tolist(self):
+        return self.array.tolist()
+
+
+class Slotted:
+    __slots__ = ("rng",)
+
+    def __init__(self):
+        self.rng = random.Random(1)
+
+    def __call__(self):
+        return self.rng.random()
+
+
+class Simulated(Pictures):
+    def __init__(self):
+        self.steps = {"train": [Slotted() for _ in range(20)]}
+
+
+class Forwarding(IterableDataset):
+    def __init__(self, stream):
+        self.stream, self.state_dict, self.load_state_dict = stream, stream.state_dict, stream.load_state_dict
+
+    def __iter__(self):
+        yield from self.stream
 
 
 class Warming(Prefetcher):
@@ -281,7 +322,8 @@ WITH_WORKERS = {
 }
 TWO = {"num_workers": 2}
 JUMPING = {
-    "no workers": pictures,
+    "no workers": lambda: DataLoader(Pictures(), 2, shuffle=True),
+    "no workers and many generators": lambda: pictures(data=Simulated),
     "workers": lambda: pictures(num_workers=3, prefetch_factor=1),
     "persistent workers": lambda: pictures(**PERSISTENT),
     "a data set with a state": lambda: pictures(data=CountingWithState, **TWO),
@@ -291,6 +333,7 @@ JUMPING = {
     "accelerate's state": lambda: accelerated(pictures(**TWO), use_stateful_dataloader=True),
     "torchdata": lambda: pictures(StatefulDataLoader, snapshot_every_n_steps=3, **PERSISTENT),
     "stateful stream": lambda: DataLoader(Lines(), 2, collate_fn=np.array, **TWO),
+    "datasets inside a stream": lambda: DataLoader(Forwarding(generated(120, 120)), 2, collate_fn=masked, **PERSISTENT),
     "stateful stream without workers": lambda: DataLoader(Lines(), 1),
 }
 SHUFFLED = {
@@ -308,7 +351,12 @@ SHUFFLED = {
 }
 REPLAYED = {
     "a counter": lambda: pictures(data=Counting, **TWO),
-    "a list": lambda: pictures(data=Remembering, **TWO),
+    "a counter without workers": lambda: DataLoader(Counting(), 1, sampler=range(105)),
+    "a list": lambda: pictures(data=Pooling, **TWO),
+    "a set, and a batch of its own class": lambda: DataLoader(Remembering(), 2, collate_fn=Boxed, **TWO),
+    "shuffled and then interleaved": lambda: DataLoader(
+        datasets.interleave_datasets([generated(150).shuffle(1, buffer_size=9), generated(140)]), 2, collate_fn=masked),
+    "shuffled inside a stream": lambda: documents(generated(LONG), StatefulDataLoader, after=Forwarding),
     "a wrapper's counter": lambda: Warming(pictures()),
     "noise that was drawn ahead": lambda: documents(generated(LONG), after=noisy, num_workers=1),
     "samples that cannot be saved": lambda: documents(generated(LONG), before=lambda one: one.map(

@@ -169,9 +169,7 @@ def note_refusal(what, remedy):
 def what_certainly_cannot_be_replayed_is_refused_and_is_named_as_the_cause():
     for loop, words, number in (
             (epochs(lambda: shuffled(Reusing, num_workers=1)), "Reusing keeps its iterator", 7),
-            (steps(forever, lambda batches: iter(after_a_look(batches))), "generator in Batches was read before", 2),
-            (prefetching(shuffled), "reads Batches ahead of its steps", 0),
-            (prefetching(shuffled, reads_first=True), "reads Batches ahead of its steps", 2)):
+            (steps(forever, lambda batches: iter(after_a_look(batches))), "generator in Batches was read before", 2)):
         _, points, said = run(loop)
         assert said.count("\n") == 1 and said.startswith("refused: ") and words in said, (words, said)
         run(loop, points[number])
@@ -232,6 +230,8 @@ def what_cannot_be_replayed_gets_one_warning_and_is_named_as_the_cause():
             (steps(lambda: after_a_look(forever())), used, None),
             (steps(lambda: after_a_look(iter(DataLoader(ROWS)))), "iterator in Batches was read before", None),
             (prefetching(forever, reads_first=True, is_named=True), used, 2),
+            (prefetching(shuffled), ahead, 0),
+            (prefetching(shuffled, reads_first=True), ahead, 2),
             (steps(shuffled, in_a_thread), ahead, None),
             (steps(shuffled, lambda batches: after_a_look(batches.endless())), "gave a batch before the loop", 4),
             (epochs(shuffled, lambda batches: enumerate(one_ahead(batches))), ahead, 5)):

@@ -157,7 +157,7 @@ class Batches:
         position = self._pass.position() if self._pass else self._pending
         return {"epoch": self._epoch, "is_in_pass": position is not None,
                 "position": position or self._between_passes(), "looks": max(self._looks, self._expected_looks),
-                "reads_ahead": self._flaw is not None and self._flaw.cause == READS_AHEAD.cause}
+                "reads_ahead": self._flaw is READS_AHEAD}
 
     def load_state_dict(self, state: dict[str, Any]) -> None:
         if missing := needed_names.find_missing(needed_names.LOADERS):

@@ -23,19 +23,40 @@ class Fingerprint:
     """
 
     def __init__(self, batch: Any) -> None:
-        self._samples = [_sample(value) for value in itertools.islice(_values(batch, 0), _MAX_VALUES)]
-        self._digest = ""
+        values = list(itertools.islice(_values(batch, 0), _MAX_VALUES))
+        self._samples = list(map(_sample, values))
+        inner = (one for value in values for one in _values(_attributes_of(value), 0) if _is_array(one))
+        self._inner_samples = list(map(_sample, itertools.islice(inner, _MAX_VALUES)))
+        self._full_digest = ""
 
     def digest(self) -> str:
-        self._digest = self._digest or hashlib.sha256(repr(self._plain_samples()).encode()).hexdigest()[:16]
-        return self._digest
+        return _digest(self._samples)
+
+    def full_digest(self) -> str:
+        """Returns digest(), followed by a digest of the arrays in the batch's own objects if it has any."""
+        if not self._full_digest:
+            self._full_digest = self.digest() + (_digest(self._inner_samples) if self._inner_samples else "")
+        return self._full_digest
 
     def shares_array_with(self, other: Fingerprint) -> bool:
-        theirs = other._plain_samples()
-        return any(isinstance(one, list) and one in theirs for one in self._plain_samples())
+        theirs = _plain(other._samples)
+        return any(isinstance(one, list) and one in theirs for one in _plain(self._samples))
 
-    def _plain_samples(self) -> list[Any]:
-        return [one.tolist() if isinstance(one, torch.Tensor) else one for one in self._samples]
+
+def _plain(samples: list[Any]) -> list[Any]:
+    return [one.tolist() if isinstance(one, torch.Tensor) else one for one in samples]
+
+
+def _digest(samples: list[Any]) -> str:
+    return hashlib.sha256(repr(_plain(samples)).encode()).hexdigest()[:16]
+
+
+def _is_array(value: Any) -> bool:
+    return isinstance(value, torch.Tensor) or is_a(value, "numpy", "ndarray")
+
+
+def _attributes_of(value: Any) -> Any:
+    return () if _is_array(value) or not type(value).__dictoffset__ else vars(value)
 
 
 def _values(batch: Any, depth: int) -> Iterator[Any]:

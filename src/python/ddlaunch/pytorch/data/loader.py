@@ -7,6 +7,7 @@ import functools
 import inspect
 import itertools
 import sys
+import weakref
 from collections.abc import Iterator
 from typing import Any
 
@@ -23,6 +24,8 @@ PARTS_IN_WORKERS = ("loader.dataset", "loader.collate_fn", "loader.worker_init_f
 _MAX_DEPTH = 4
 _CONTAINERS = (list, tuple, set, dict, collections.OrderedDict, collections.defaultdict, collections.deque)
 _MAX_MEMBERS = 32  # A longer container is assumed to hold samples rather than loaders, and is not searched.
+
+_searched_again: weakref.WeakSet[Any] = weakref.WeakSet()
 
 
 def is_a(value: Any, module: str, name: str) -> bool:
@@ -87,19 +90,18 @@ def members_of(owner: Any) -> Iterator[tuple[str, Any]]:
 class Generators:
     """Finds, saves and restores the random generators that are attributes of a loader's parts.
 
-    With `is_deep`, it also has all other generators that the parts can reach.
+    It also has the other generators among `below`, which is a result of reachable.objects_below().
     """
 
-    def __init__(self, parts: dict[str, Any], is_deep: bool = False) -> None:
+    def __init__(self, parts: dict[str, Any], below: dict[str, Any] | None = None) -> None:
         self.by_path: dict[str, Any] = {}
         for path, part in parts.items():
             for name, value in _attributes(part).items():
                 if random_state.is_generator(value) and value not in self.by_path.values():
                     self.by_path[f"{path}.{name}"] = value
-        if is_deep:
-            for path, value in reachable.generators_among(reachable.objects_below(parts)).items():
-                if value not in self.by_path.values():
-                    self.by_path[path] = value
+        known = set(map(id, self.by_path.values()))
+        deeper = reachable.generators_among(below or {})
+        self.by_path.update({path: one for path, one in deeper.items() if id(one) not in known})
 
     def capture(self, left_out: tuple[str, ...] = ()) -> dict[str, Any]:
         """Returns the state of each generator whose path begins with none of `left_out`."""
@@ -152,12 +154,19 @@ class Loader:
         self.sampler: Any = self.batch_sampler._sampler if isinstance(self.batch_sampler, SamplerBatches) else None
 
     @functools.cached_property
+    def objects(self) -> dict[str, Any]:
+        return reachable.objects_below(self.parts)
+
+    @functools.cached_property
     def all_generators(self) -> Generators:
-        return Generators(self.parts, is_deep=True)
+        return Generators(self.parts, self.objects)
 
     def look_for_new_generators(self) -> None:
-        """Updates `all_generators`, since a data set may make its generator when it loads its first sample."""
-        vars(self).pop("all_generators", None)
+        """Updates `all_generators` once for each DataLoader, whose data set may make one for its first sample."""
+        if issubclass(type(self.base), DataLoader) and self.base not in _searched_again:
+            _searched_again.add(self.base)
+            vars(self).pop("objects", None)
+            vars(self).pop("all_generators", None)
 
     def length(self) -> int | None:
         return length_of(self.outer)

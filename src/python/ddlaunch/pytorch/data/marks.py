@@ -13,16 +13,18 @@ import weakref
 from typing import Any
 
 from . import workers
-from .loader import Loader, has_state
+from .loader import PARTS_IN_WORKERS, Loader, has_state
 from .recorder import Mark, Recorder, Report, Task
-from .shuffle_buffer import observe_shuffles, shuffles_in
+from .shuffle_buffer import observe_shuffles
 from .workers import Call
 
 # A resume really loads at least this many batches, which a prefetcher may hold, and compares them with the snapshot.
-LOADED_AGAIN = 4
+_LOADED_AGAIN = 4
 # A loader without workers or wrappers of unknown kind needs only these: the fetch that jumps has the wrong random
 # state, so it must not be the one that loads the last batch.
 _LOADED_AGAIN_IF_PLAIN = 2
+# Without workers, a pass copies the data set's generators at each fetch. If there are more, marks keep them instead.
+_MAX_COPIED_GENERATORS = 4
 
 _by_key: weakref.WeakValueDictionary[int, Marks] = weakref.WeakValueDictionary()
 _keys = itertools.count()
@@ -31,22 +33,26 @@ _keys = itertools.count()
 class Marks:
     """The marks of one pass. Call watch() before the loader's iterator is made, and unwatch() after the first fetch.
 
-    A caller that resumes calls plan_jump() before all that.
+    A caller that resumes calls plan_jump() before all that. Without `is_used`, no marks are made.
     """
 
-    def __init__(self, loader: Loader) -> None:
+    def __init__(self, loader: Loader, is_used: bool) -> None:
         self._loader, self._key = loader, next(_keys)
         _by_key[self._key] = self
         base = loader.base
-        self._is_possible = loader.is_standard() and not loader.is_unordered
+        self._is_possible = is_used and loader.is_standard() and not loader.is_unordered
         if loader.is_stream:
-            self._is_possible &= not loader.has_unknown_wrapper() and len(shuffles_in(loader.dataset)) < 2
+            self._is_possible &= not loader.has_unknown_wrapper()
         else:
             self._is_possible &= loader.gives_one_batch_for_each() or not loader.has_unknown_wrapper()
         self._workers: int = base.num_workers if self._is_possible and loader.has_workers else 1
         # Each worker has been given this many tasks when its Recorder is installed.
         self._first_tasks: int = base.prefetch_factor if self._is_possible and loader.has_workers else 1
-        self._records = loader.has_workers or loader.is_stream or has_state(loader.dataset)
+        generators = sum(path.startswith(PARTS_IN_WORKERS) for path in loader.all_generators.by_path)
+        # Whether only the marks have the generators of the data set and the collate function.
+        self.has_generators = loader.has_workers or (self._is_possible and generators > _MAX_COPIED_GENERATORS)
+        self._records = self.has_generators or loader.is_stream or has_state(loader.dataset)
+        self.loaded_again = max(_LOADED_AGAIN, self._workers)  # This includes a batch of each worker.
         # Each worker's marks, with the number of fetches from which on a resume can use them. The oldest comes first.
         self._marks: list[list[tuple[int, Mark]]] = [[] for _ in range(self._workers)]
         self._wanted: list[Mark | None] = [None] * self._workers
@@ -69,13 +75,13 @@ class Marks:
         loader = self._loader
         if not self._is_possible:
             return
-        loaded = LOADED_AGAIN if self._records or loader.has_unknown_wrapper() else _LOADED_AGAIN_IF_PLAIN
+        loaded = self.loaded_again if self._records or loader.has_unknown_wrapper() else _LOADED_AGAIN_IF_PLAIN
         rounds = (count - loaded) // self._workers - self._first_tasks if loader.gives_one_batch_for_each() else 0
         if len(saved) == self._workers:
             self._wanted = saved
         # No replay brings back the random numbers of another number of workers.
         needs_marks = needs_marks and len(saved) in (0, self._workers)
-        is_free = not (loader.is_stream or has_state(loader.dataset)) and not (loader.has_workers and needs_marks)
+        is_free = not (loader.is_stream or has_state(loader.dataset)) and not (self._records and needs_marks)
         if not is_free:
             rounds = min(rounds, *(one["number"] - self._first_tasks if one else 0 for one in self._wanted))
         # torchdata takes its own state at every Nth batch, and counts both the tasks and the batches for that.
@@ -106,7 +112,7 @@ class Marks:
                 self._unconfirmed.discard(worker)
             if report.mark:
                 marks = self._marks[worker]
-                marks.append((self._fetches_until(report.mark, fetches) + LOADED_AGAIN, report.mark))
+                marks.append((self._fetches_until(report.mark, fetches) + self.loaded_again, report.mark))
                 while len(marks) > 1 and marks[1][0] <= fetches - depth:
                     del marks[0]
 
@@ -168,7 +174,7 @@ def _put_with_task(reference: weakref.ref[Any], key: int, worker: int, task: Tas
     queue: Any = reference()
     del queue.put
     # Any other message means that the pass is over.
-    queue.put(Call(_install, (key, worker, task, message)) if type(message) is tuple else message)
+    queue.put(workers.call_in_worker(_install, key, worker, task, message) if type(message) is tuple else message)
 
 
 def _install(key: int, worker: int, task: Task, message: Any) -> Any:

@@ -41,7 +41,7 @@ def is_complete(loader: Loader) -> bool:
 
 def has_shuffle_buffer(loader: Loader) -> bool:
     """Whether a stream of the `datasets` library has a shuffle buffer, whose samples its state_dict() lacks."""
-    return any(map(shuffles_in, loader.parts.values()))
+    return any(map(shuffles_in, loader.objects.values()))
 
 
 def load(loader: Loader, state: Any, is_prepared: bool = False) -> None:

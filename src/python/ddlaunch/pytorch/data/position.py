@@ -21,8 +21,8 @@ from ..refusal import is_inexact_allowed
 from . import own_state, random_state, reachable, start
 from .division import Division, Order, samples_in
 from .fingerprint import Fingerprint
-from .loader import PARTS_IN_WORKERS, Loader, iterable
-from .marks import LOADED_AGAIN, Marks
+from .loader import PARTS_IN_WORKERS, Loader, has_state, iterable
+from .marks import Marks
 from .recorder import Mark
 from .replay import replay
 from .start import PassStart
@@ -65,7 +65,7 @@ class Position(TypedDict, total=False):
     digests: dict[int, str]  # The digests of the first and the last fetched batches, by the fetch's number.
     marks: list[Mark | None]  # The newest usable mark of each worker. Releases before 0.7.0 stored none.
     obstacle: str  # The reason why marks are missing, if it is known.
-    wrapper_counts: bool  # Whether the pass has changed a number in a wrapper, which a jump would leave behind.
+    counter: str  # The path of a number in this process that the pass changes and a jump would not, or "".
     seconds: float  # How long the pass has run.
     generators: dict[str, Any]  # The states of the loader's own random generators at the time of the snapshot.
     loader: Any  # The result of the loader's own state_dict(), or None.
@@ -158,9 +158,9 @@ class Pass:
         self._before: dict[int, Any] = {}
         self._states: dict[int, Any] = {}
         self._fingerprints: dict[int, Fingerprint] = {}
-        self._marks = Marks(loader)
+        self._marks = self._new_marks()
         self._began = time.monotonic()
-        self._wrapper_numbers: dict[str, float] = {}  # The numeric attributes of the wrappers after the first fetch.
+        self._first_numbers: dict[str, float] | None = None  # The result of _numbers() after the first fetch.
         self._saved = Position()  # The position to which resume() has moved the loader.
         self._fetched: list[Any] = []  # The batches of Position.fetched that the caller has not received yet.
         self.start = PassStart()
@@ -247,11 +247,13 @@ class Pass:
         if self._fetched:
             return {**self._saved, "batch": self.fetches, "fetched": list(self._fetched)}
         batch = self.fetches - unused
+        # If marks keep generators of this process, the replay leaves them as they were before the unused fetches.
+        left_out = PARTS_IN_WORKERS if self._marks.has_generators and not self._loader.has_workers else ()
         position = Position(batch=batch, start=self.start, layout=self.layout.copy(), before=dict(self._before),
-                            digests=self._digests(batch), generators=self._loader.all_generators.capture(),
+                            digests=self._digests(batch), generators=self._loader.all_generators.capture(left_out),
                             loader=self._states.get(batch - self._repeated), repeated=self._repeated,
                             marks=self._marks.usable_at(batch), obstacle=self._marks.obstacle,
-                            wrapper_counts=self.fetches > 1 and self._numbers_in_wrappers() != self._wrapper_numbers,
+                            counter=self._find_counter(),
                             seconds=self._saved.get("seconds", 0) + time.monotonic() - self._began)
         if self._keeper is not None and position["loader"] is None and batch and not (unused or self._repeated):
             position["loader"] = copy.deepcopy(self._keeper.state_dict())
@@ -285,12 +287,12 @@ class Pass:
         may_lose_state = has_own_state and is_inexact_allowed() and _holds_on_any_rank(
             loader, saved.get("seconds", float("inf")) > _LONG_PASS_SECONDS)
         needs_replay = may_lose_state and not _holds_on_any_rank(loader, any(saved.get("marks", ())))
-        cause = saved.get("obstacle", "")
+        cause = f"loading changes `{saved['counter']}`" if saved.get("counter") else saved.get("obstacle", "")
         # A pass that reaches its end advances the epochs of some loaders, so note them for a second attempt.
         epochs = PassStart(epochs=start.epochs(loader))
-        wrapper_counts = saved.get("wrapper_counts", is_repeatable and loader.has_unknown_wrapper())
+        may_count = is_repeatable and saved.get("counter", loader.has_unknown_wrapper())
         if not needs_replay:
-            self._replay(cause, may_jump=not wrapper_counts, needs_marks=is_repeatable)
+            self._replay(cause, may_jump=not may_count, needs_marks=is_repeatable)
             has_failed = self._marks.has_jumped and (bool(self._difference) or not self._marks.is_confirmed)
             needs_replay = saved["batch"] > 0 and _holds_on_any_rank(loader, has_failed)
             cause = self._marks.obstacle or "the loader gave other batches when it continued from its saved state"
@@ -309,20 +311,32 @@ class Pass:
             if own_state.has_shuffle_buffer(loader):
                 self._difference = difference
 
+    def _new_marks(self) -> Marks:
+        return Marks(self._loader, is_used=self._keeper is None or not own_state.is_complete(self._loader))
+
     def _end_first_fetch(self) -> None:
         self._marks.unwatch()
-        self._wrapper_numbers = self._numbers_in_wrappers()
         if not self._loader.has_workers:
             self._loader.look_for_new_generators()
+        self._first_numbers = self._numbers()
 
-    def _numbers_in_wrappers(self) -> dict[str, float]:
-        return reachable.numbers_of({str(depth): one for depth, one in enumerate(self._loader.wrappers)})
+    def _numbers(self) -> dict[str, float]:
+        """Returns the numeric attributes of the wrappers, and of a data set that no mark or state covers."""
+        loader = self._loader
+        objects = {f"wrapper{depth}": one for depth, one in enumerate(loader.wrappers)}
+        if not (loader.has_workers or loader.is_stream or has_state(loader.dataset)):
+            objects.update({path: one for path, one in loader.objects.items() if path.startswith(PARTS_IN_WORKERS)})
+        return reachable.numbers_of(objects)
+
+    def _find_counter(self) -> str:
+        changed = self._numbers().items() - self._first_numbers.items() if self._first_numbers else ()
+        return min((path for path, _ in changed), default="")
 
     def _prepare_fetch(self, number: int) -> None:
         if number in self._before:
             self._restore_random_state(number)
         else:
-            generators = self._loader.all_generators.capture(PARTS_IN_WORKERS if self._loader.has_workers else ())
+            generators = self._loader.all_generators.capture(PARTS_IN_WORKERS if self._marks.has_generators else ())
             self._before[number] = {**random_state.capture(), "generators": generators}
         if number == 0:
             division = Division.of(self._loader)
@@ -331,8 +345,9 @@ class Pass:
         elif self._keeper is not None and (self._depth or self._repeated) and number not in self._states:
             self._states[number] = copy.deepcopy(self._keeper.state_dict())
         oldest = number - self._depth - _MAX_FETCHED_AHEAD
-        for kept in (self._before, self._states, self._fingerprints):
-            for old in [one for one in kept if 0 < one < oldest]:
+        oldest_compared = number - self._depth - self._marks.loaded_again + 1
+        for kept, first in ((self._before, oldest), (self._states, oldest), (self._fingerprints, oldest_compared)):
+            for old in [one for one in kept if 0 < one < first]:
                 del kept[old]
 
     def _restore_random_state(self, number: int) -> None:
@@ -343,17 +358,17 @@ class Pass:
         known = self._saved.get("digests", {}) if not self._difference else {}
         # A batch that this process has loaded or wrapped depends on the random state of up to three earlier fetches.
         is_of_workers = self._loader.has_workers and not self._loader.has_unknown_wrapper()
-        wanted = {0, *range(batch - (LOADED_AGAIN if is_of_workers else 1), batch)}
+        wanted = {0, *range(batch - (self._marks.loaded_again if is_of_workers else 1), batch)}
         digests = {number: known[number] for number in wanted & known.keys()}
         for number in wanted & self._fingerprints.keys() - digests.keys():
-            digests[number] = self._fingerprints[number].digest()
+            digests[number] = self._fingerprints[number].full_digest()
         return digests
 
     def _rewind(self) -> None:
         self._batches, self._fingerprints, self._difference = iter(()), {}, ""
         self._before, self._states = dict(self._saved.get("before", {})), {}
-        self._marks = Marks(self._loader)
         start.rewind(self._loader, self.start)
+        self._marks = self._new_marks()
         if "random" not in self.start:
             self.note_start()
         self.layout = {**describe(self._loader), **self.layout}
@@ -387,7 +402,7 @@ class Pass:
         # Marks also bring back state that the start of the pass has not kept, so the first batch may differ.
         if number == 0 and not self._marks.is_confirmed:
             return
-        if expected and expected != self._fingerprints[number].digest():
+        if expected and not self._fingerprints[number].full_digest().startswith(expected):
             self._difference = self._difference or f"seen at batch {self.index - 1}"
 
     def _note_early_end(self) -> None:

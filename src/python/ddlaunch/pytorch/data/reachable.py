@@ -3,6 +3,7 @@ from __future__ import annotations
 
 import collections
 import contextlib
+import dis
 import functools
 import os
 import random
@@ -21,6 +22,8 @@ _MAX_OBJECTS = 4096
 _MAX_OBJECT_ITEMS = 256
 _MAX_DATA_ITEMS = 16  # This is the limit if its first item is plain data, and not an object such as a transform.
 _LEAVES = (type(None), int, float, str, bytes, types.ModuleType, torch.Tensor)
+_SLOT = types.MemberDescriptorType
+_QUEUES = (list, collections.deque)
 # The objects of these packages lead to the rest of the process, and hold no state of the data.
 _SKIPPED_PACKAGES = ("ddlaunch", "logging", "multiprocessing", "queue", "threading")
 _SKIPPED_ATTRIBUTES = ("trainer", "_trainer", "_iterator")
@@ -41,7 +44,8 @@ def objects_below(roots: dict[str, Any]) -> dict[str, Any]:
         found[id(value)] = path, value
         with contextlib.suppress(Exception):  # Inspecting the program's objects may raise any exception.
             for suffix, member in _members(value) if depth < _MAX_DEPTH else ():
-                if not issubclass(type(member), _LEAVES):
+                is_empty = type(member) in (dict, collections.OrderedDict, set) and not member
+                if not is_empty and not issubclass(type(member), _LEAVES):
                     waiting.append((path + suffix, member, depth + 1))
     return dict(found.values())
 
@@ -59,13 +63,17 @@ def generators_among(objects: dict[str, Any]) -> dict[str, Any]:
 
 
 def numbers_of(objects: dict[str, Any]) -> dict[str, float]:
-    """Returns the numeric attributes of those `objects` whose classes belong to the program, by path."""
+    """Returns the numeric attributes and the lists' lengths of the program's own objects among `objects`, by path.
+
+    Dicts and sets are left out, since those that grow are usually caches.
+    """
     numbers = {}
     for path, value in objects.items():
         if _is_of_program(type(value).__module__):
             with contextlib.suppress(Exception):
                 attributes = list(vars(value).items())
                 numbers.update({f"{path}.{name}": one for name, one in attributes if type(one) in (int, float)})
+                numbers.update({f"{path}.{name}": len(one) for name, one in attributes if type(one) in _QUEUES})
     return {path: one for path, one in numbers.items() if one == one}  # noqa: PLR0124 (NaN would look changed)
 
 
@@ -73,7 +81,9 @@ def _members(value: Any) -> Iterator[tuple[str, Any]]:
     kind = type(value)
     if kind.__module__.partition(".")[0] in _SKIPPED_PACKAGES or random_state.is_generator(value):
         return
-    if issubclass(kind, (dict, list, tuple)):
+    if issubclass(kind, torch.nn.Module) and next(value.parameters(), None) is not None:
+        return  # This is a model, and not a transform.
+    if issubclass(kind, (dict, tuple, *_QUEUES)):
         yield from _items(value)
     if kind is types.FunctionType:
         yield from _used_by(value)
@@ -85,6 +95,9 @@ def _members(value: Any) -> Iterator[tuple[str, Any]]:
         for name, member in list(getattr(value, "__dict__", {}).items()):
             if name not in _SKIPPED_ATTRIBUTES:
                 yield f".{name}", member
+        slots = (name for one in kind.__mro__ for name, member in vars(one).items() if type(member) is _SLOT)
+        if hasattr(kind, "__slots__") and _is_of_program(kind.__module__):
+            yield from ((f".{name}", getattr(value, name, None)) for name in slots)
         yield from ((f".({one.__name__})", one) for one in kind.__mro__ if _is_of_program(one.__module__))
 
 
@@ -99,11 +112,16 @@ def _used_by(function: Any) -> Iterator[tuple[str, Any]]:
     code = function.__code__
     yield ".defaults", function.__defaults__
     if _is_of_program(function.__module__):
-        inner = [one for one in code.co_consts if isinstance(one, types.CodeType)]
-        for name in dict.fromkeys(name for one in (code, *inner) for name in one.co_names):
-            yield f".{name}", function.__globals__.get(name)
+        yield from ((f".{name}", function.__globals__.get(name)) for name in _globals_in(code))
     for name, cell in zip(code.co_freevars, function.__closure__ or ()):  # noqa: B905
         yield f".{name}", cell.cell_contents
+
+
+@functools.lru_cache(maxsize=1024)
+def _globals_in(code: types.CodeType) -> list[str]:
+    names = [one.argval for one in dis.get_instructions(code) if one.opname == "LOAD_GLOBAL"]
+    names += [name for one in code.co_consts if isinstance(one, types.CodeType) for name in _globals_in(one)]
+    return list(dict.fromkeys(names))
 
 
 @functools.lru_cache(maxsize=None)  # noqa: UP033 (Python 3.8)

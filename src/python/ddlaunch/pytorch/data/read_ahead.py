@@ -38,8 +38,6 @@ class ReadAhead:
 
     def __init__(self) -> None:
         self.steps: list[_Step] = []  # The counts of the steps that have ended.
-        # Whether the steps compute before they fetch, so that each must use a batch of an earlier step.
-        self.uses_earlier_batch = False
         self._step = _Step()
         self._first_node: int | None = None  # Autograd's sequence number at the beginning of the present step.
         self._threads: set[int] = set()  # The ids of the threads that have fetched a batch.
@@ -74,8 +72,8 @@ class ReadAhead:
         if not later or later.count(later[0]) < len(later) or not later[0].fetches:
             return False
         is_ahead = 0 < first.fetches - later[0].fetches <= _MAX_AHEAD and first.early_fetches > later[0].early_fetches
-        self.uses_earlier_batch = is_ahead and later[0].early_fetches == 0
-        return self.uses_earlier_batch or (is_ahead and len(later) >= _ALIKE_STEPS)
+        computes_before_fetching = later[0].early_fetches == 0
+        return is_ahead and (computes_before_fetching or len(later) >= _ALIKE_STEPS)
 
 
 def _node_number() -> int:

@@ -65,7 +65,11 @@ class Recorder:
         self._max_bytes = MAX_BYTES // task.workers
         shuffles = shuffles_in(self._dataset)
         self._shuffled = ShuffledStream(self._dataset, self._max_bytes) if shuffles else None
-        self._first_numbers = self._numbers(reachable.objects_below(self._roots))
+        objects = reachable.objects_below(self._roots)
+        self._first_numbers = self._numbers(objects)
+        self._hides_shuffle = not shuffles and any(map(shuffles_in, objects.values()))
+        # The streams of `datasets` that have been given a state and have not begun since, each with its former state.
+        self._loaded_streams: list[tuple[Any, Any]] = []
         self._schedule(_SECONDS_PER_MARK + _SECONDS_PER_BUFFERED_SAMPLE * sum(one.buffer_size for one in shuffles))
 
     def fetch(self, index: Any) -> Any:
@@ -78,7 +82,18 @@ class Recorder:
         self._due = time.monotonic() + cost * self._workers / _TIME_SHARE
 
     def _load(self, index: Any) -> Any:
-        return self._fetch(self._fetcher, index)
+        try:
+            return self._fetch(self._fetcher, index)
+        finally:
+            if self._loaded_streams:
+                self._forget_loaded_states()
+
+    def _forget_loaded_states(self) -> None:
+        """Clears the loaded state of each stream that has begun, or it would begin there in each later pass too."""
+        for stream, former in self._loaded_streams:
+            if stream._state_dict is not former:
+                stream.load_state_dict(None)
+        self._loaded_streams = [(one, former) for one, former in self._loaded_streams if one._state_dict is former]
 
     def _load_observed(self, index: Any) -> Any:
         if self._shuffled is None:
@@ -124,17 +139,15 @@ class Recorder:
 
     def _restore_and_load(self, mark: Mark, index: Any) -> Any:
         data, states = unpack(mark["state"])
+        streams = filter(is_of_datasets, reachable.objects_below(self._roots).values())
+        self._loaded_streams = [(one, one._state_dict) for one in streams if hasattr(self._fetcher, "dataset_iter")]
         self._restore_data(data)
         objects = reachable.objects_below(self._roots)
         generators = {path: objects[path] for path in states["generators"]}
         for path, generator in generators.items():
             random_state.set_state(generator, states["generators"][path])
         random_state.restore(states)
-        try:
-            batch = self._load_observed(index)
-        finally:
-            if is_of_datasets(self._dataset):
-                self._dataset.load_state_dict(None)  # Otherwise each later pass of this epoch would begin there.
+        batch = self._load_observed(index)
         report, numbers = Report(), self._numbers(objects)
         if lost := sorted(path for path, value in mark["counters"].items() if numbers.get(path) != value):
             report.obstacle = f"loading changes `{lost[0]}`, and the data set has no state_dict()"
@@ -155,6 +168,8 @@ class Recorder:
         """Returns the state of the data set, or None if it is not known yet."""
         if self._shuffled:
             return self._shuffled.capture()
+        if self._hides_shuffle:
+            raise TypeError("the shuffled stream is inside another data set")
         states = [one.state_dict() if has_state(one) else None for one in self._holders()]
         if hasattr(self._fetcher, "dataset_iter") and all(one is None for one in states):
             raise TypeError("the stream has no state_dict()")

@@ -59,6 +59,17 @@ def observe_shuffles(stream: Any) -> None:
                 setattr(kind, name, functools.partialmethod(_shuffle, method))
 
 
+def _obstacle_in(stream: Any) -> str:
+    shuffle, *others = shuffles_in(stream)
+    stage = stream._ex_iterable
+    while stage is not shuffle and hasattr(stage, "ex_iterable"):
+        stage = stage.ex_iterable
+    if others or stage is not shuffle:
+        return "the stream has several shuffle buffers, or is shuffled before it is combined with another"
+    is_observed = isinstance(vars(type(shuffle)).get("__iter__"), functools.partialmethod)
+    return "" if is_observed else "the stream is shuffled in a worker that was not forked for this pass"
+
+
 @dataclass
 class _Cut:
     """The shuffle stage's state at a moment at which it has asked its source for a sample."""
@@ -76,7 +87,7 @@ class ShuffledStream:
     def __init__(self, stream: Any, max_bytes: int) -> None:
         self._stream, self._max_bytes = stream, max_bytes
         self.wants_cut = False
-        self._error: Exception | None = None  # The reason why the buffer cannot be saved.
+        self._obstacle = _obstacle_in(stream)  # The reason why the buffer cannot be saved.
         self.cut: _Cut | None = None
         self.seconds = 0.0  # The CPU time that packing the buffer has taken the last time.
         self.loaded: dict[str, Any] | None = None  # The state with which the next shuffle stage begins.
@@ -94,8 +105,8 @@ class ShuffledStream:
 
     def capture(self) -> dict[str, Any] | None:
         """Returns the stream's state, or None if more samples must be read first. Call it between two batches."""
-        if self._error:
-            raise self._error
+        if self._obstacle:
+            raise TypeError(self._obstacle)
         cut, self.wants_cut = self.cut, True
         if cut is None:
             return None
@@ -129,7 +140,7 @@ class ShuffledStream:
 
     def cut_if_wanted(self, stage: Any, frame: Any) -> _Cut | None:
         """Saves the state of `stage`, which is running in `frame`."""
-        if self.cut or self._error or not self.wants_cut:
+        if self.cut or self._obstacle or not self.wants_cut:
             return None
         began = time.thread_time()
         try:
@@ -138,7 +149,7 @@ class ShuffledStream:
             content = pack((variables["rng"].bit_generator.state, buffer), self._max_bytes)
             self.cut = _Cut(f" after cut {next(_serial_numbers)}: ", content, stage.ex_iterable.state_dict())
         except Exception as error:  # The stream itself must go on.
-            self._error = error
+            self._obstacle = repr(error)
         self.seconds = time.thread_time() - began
         return self.cut
 

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import contextlib
 import inspect
+import operator
 import pickle
 import sys
 from collections.abc import Callable
@@ -18,7 +19,7 @@ from typing import Any
 
 from torch.utils.data import IterDataPipe, get_worker_info
 
-from . import random_state
+from . import random_state, reachable
 from .loader import Generators, Loader, has_state, is_of_datasets, parts_of
 from .packing import MAX_BYTES, pack, unpack
 
@@ -26,6 +27,14 @@ from .packing import MAX_BYTES, pack, unpack
 worker: Any = sys.modules.get("torch.utils.data._utils.worker")
 # The reference count of an iterator that only its loader holds. The second reference is getrefcount()'s argument.
 _REFERENCES_WHEN_UNUSED = 2
+# With --snapshots the package need not be installed, so a worker that was not forked may be unable to import it.
+_IMPORT_PACKAGE = """
+import importlib.util, sys
+if "ddlaunch" not in sys.modules:
+    spec = importlib.util.spec_from_file_location("ddlaunch", file)
+    sys.modules["ddlaunch"] = importlib.util.module_from_spec(spec)
+    spec.loader.exec_module(sys.modules["ddlaunch"])
+"""
 
 
 def are_running(loader: Loader) -> bool:
@@ -73,6 +82,12 @@ class Call:
         return self.function, self.arguments
 
 
+def call_in_worker(function: Callable[..., Any], *arguments: Any) -> Call:
+    """Returns a Call for a worker's queue. The worker imports this package before it looks up `function`."""
+    first = Call(exec, (_IMPORT_PACKAGE, {"file": sys.modules["ddlaunch"].__file__}))
+    return Call(operator.getitem, ((first, Call(function, arguments)), 1))
+
+
 def _answer(function: Callable[..., Any], arguments: bytes) -> Any:
     info: Any = get_worker_info()
     answer: Any = pickle.dumps((info.id, function(*pickle.loads(arguments))))
@@ -86,7 +101,7 @@ def _call_in_workers(loader: Loader, function: Callable[..., Any], arguments: li
     iterator = loader.base._iterator
     for number, queue in enumerate(iterator._index_queues):
         # The arguments and the result travel as bytes, so that PyTorch does not put their tensors in shared memory.
-        queue.put(Call(_answer, (function, pickle.dumps(arguments[number]))))
+        queue.put(call_in_worker(_answer, function, pickle.dumps(arguments[number])))
     answers: dict[int, Any] = {}
     while len(answers) < len(arguments):
         message: Any = iterator._get_data()[0]
@@ -117,15 +132,17 @@ def _can_be_asked(loader: Loader) -> bool:
 def _generators() -> Generators:
     info: Any = get_worker_info()
     fetcher, init_fn = fetcher_and_init_fn()
-    functions = {"collate_fn": getattr(fetcher, "collate_fn", None), "worker_init_fn": init_fn}
-    return Generators({**parts_of(info.dataset, "dataset"), **functions}, is_deep=True)
+    parts = {**parts_of(info.dataset, "dataset"), "collate_fn": getattr(fetcher, "collate_fn", None),
+             "worker_init_fn": init_fn}
+    return Generators(parts, reachable.objects_below(parts))
 
 
 def _capture() -> dict[str, Any]:
     info: Any = get_worker_info()
     state = {**random_state.capture(), "generators": _generators().capture()}
     # A stream of `datasets` begins each pass anew, but would continue the previous pass from a loaded state.
-    if has_state(info.dataset) and not is_of_datasets(info.dataset):
+    parts = reachable.objects_below({"dataset": info.dataset}).values() if has_state(info.dataset) else ()
+    if parts and not any(map(is_of_datasets, parts)):
         with contextlib.suppress(Exception):  # A resume then finds other batches, and says so.
             state["dataset"] = pack(info.dataset.state_dict(), MAX_BYTES // info.num_workers)
     return state

@@ -24,6 +24,7 @@ from ..attributes.changes import has_no_state
 from ..attributes.owners import slots_of
 from ..attributes.values import is_our_iterator
 from ..data import random_state
+from ..data.loader import is_a
 from ..state.classes import is_in_standard_library, is_installed
 
 _SEARCH_STEPS = (1, 4, 16, 256, 4096)  # The search runs after these steps, since objects may create generators late.
@@ -132,7 +133,8 @@ def _variables() -> Iterator[tuple[str, Any]]:
 
 def _members_of(value: Any) -> Iterable[tuple[Any, Any]]:
     kind = type(value)
-    if issubclass(kind, _LEAVES):
+    # A loader's iterator holds the generator of its present order, which a resume draws again.
+    if issubclass(kind, _LEAVES) or is_a(value, "torch.utils.data.dataloader", "_BaseDataLoaderIter"):
         return ()
     if issubclass(kind, dict):
         return itertools.islice(dict.items(value), 16 * _MAX_MEMBERS)

@@ -1,13 +1,11 @@
 """Watches the data loaders that a Training was given, for the ends of their epochs and for their resume."""
 from __future__ import annotations
 
-import dataclasses
 import functools
 import itertools
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
-import torch
 from torch.utils.data import DataLoader
 
 from ..._lines import say, warn_once
@@ -24,7 +22,6 @@ from ..state import NamedState, is_a
 
 # At most this many values of the Training's state are searched for a batch that the loop has fetched ahead.
 _MAX_NAMED_VALUES = 256
-_WITHOUT_BATCH = (Batches, PersistentWorkers, torch.nn.Module, torch.optim.Optimizer, int, float)
 
 
 class _BareLoader:
@@ -132,8 +129,7 @@ class Loaders:
             batches._on_first_fetch = None
             if batches._read_ahead.end_step() and not self._has_last_batch(batches):
                 self._check.doubt(READS_AHEAD.cause)
-                is_certain = batches._read_ahead.uses_earlier_batch and not self._may_hold_a_batch()
-                batches._flaw = batches._flaw or dataclasses.replace(READS_AHEAD, is_certain=is_certain)
+                batches._flaw = batches._flaw or READS_AHEAD
             if (flaw := batches._flaw) and flaw.is_certain:
                 refuse_or_warn(f"{flaw.cause}, so a resume gets other batches", flaw.remedy)
             elif flaw:
@@ -147,14 +143,6 @@ class Loaders:
             batches.on_continue = batches._on_first_fetch = None
         for hidden in self._hidden:
             hidden.detach()
-
-    def _may_hold_a_batch(self) -> bool:
-        """Returns whether the Training was given a value in which the program could keep a batch in another form."""
-        for value in _flattened(self._objects):
-            is_of_framework = type(value).__module__.startswith(("torch.optim", "torch.amp", "accelerate"))
-            if not (is_of_framework or random_state.is_generator(value) or isinstance(value, _WITHOUT_BATCH)):
-                return True
-        return False
 
     def _has_last_batch(self, batches: Batches) -> bool:
         """Returns whether the last fetched batch is part of the Training's state, which makes reading ahead safe."""

@@ -22,7 +22,10 @@ from ..._library import Error
 from ..._world import World
 from ..attributes.named import NamedObject
 from ..check import ResumeCheck
+from ..data.bare import state_owner
+from ..data.batches import Batches
 from ..data.instances import instances_of
+from ..data.loader import Loader
 from ..fields import Fields
 from ..refusal import refuse_or_warn
 from ..state import NamedState
@@ -216,6 +219,8 @@ def _held_by(state: NamedState) -> dict[int, Any]:
     named = [core_of(holder.value) for holder in state.holders]
     named += [one for holder in state.holders if isinstance(holder, NamedObject) for one in holder.saved_members()]
     named += [part for engine in state.engines for part in (engine.optimizer, engine.lr_scheduler)]
+    loaders = [Loader(one.loader) for one in map(state_owner, named) if isinstance(one, Batches)]
+    named += [one for loader in loaders for one in loader.all_generators.by_path.values()]
     groups = [group for optimizer in state.optimizers for group in getattr(optimizer, "param_groups", ())]
     return {**_objects_inside(named), **{id(one): one for group in groups for one in group["params"]}}
 
