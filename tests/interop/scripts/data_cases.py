@@ -1,6 +1,7 @@
 """ddlaunch.Batches, without a launcher.
 
-Prints {case: "" or its traceback} as JSON. Arguments select the cases whose names contain them.
+Prints {case: "" or its traceback} as JSON. Arguments select the cases whose names contain them. Without any, the
+cases with long epochs are left out, apart from QUICK.
 """
 import contextlib
 import copy
@@ -33,6 +34,8 @@ from torch.utils.data import DataLoader, DistributedSampler
 
 CASES, lines = {}, []
 EPOCHS = 3
+LONG = ("jumps:", "keeps_its_buffer", "is_replayed")
+QUICK = ("jumps: workers", "keeps_its_buffer: generator", "is_replayed: a counter without workers")
 
 
 def case(function):
@@ -537,4 +540,6 @@ def outcome(function):
 if __name__ == "__main__":
     _lines.library = types.SimpleNamespace(ddl_tell_user=lambda _, line: lines.append(line.decode()))
     wanted = [name for name in CASES if any(word in name for word in sys.argv[1:] or [""])]
+    if not sys.argv[1:]:
+        wanted = [name for name in wanted if name in QUICK or not any(word in name for word in LONG)]
     print(json.dumps({name: outcome(CASES[name]) for name in wanted}))
