@@ -186,7 +186,7 @@ const std::vector<State>& states() {
           {"system failed", "unable 68, sweep TERM"},
           {"judged unfit", "leaving 15, say, sweep TERM"},
           {"judged vain", "in vain 3"},
-          {"signal", "leaving 15, say, sweep TERM"}}},
+          {"signal", "leaving 15, say"}}},
         {"ending",
          [](AgentHarness& a) { a.stop(); },
          {{"down", "say"},
