@@ -40,7 +40,7 @@ struct TrainingOptions {
     // How often a snapshot is written to disk. SnapshotOptions has the details of stall_budget and disk_interval.
     std::chrono::seconds disk_interval{300};
     // The step of a checkpoint that the program has loaded itself. It wins over a snapshot only if it is more than that
-    // snapshot's interval ahead.
+    // snapshot's interval ahead. So a loop that calls step() at all must take its position from there.
     std::uint64_t first_step = 0;
     // Copy the state while the next step computes. The program must then call wait_copied() in each step.
     bool overlap = false;

@@ -48,6 +48,12 @@ def test_lost_state_ends_the_job_after_a_second_resume_and_keeps_the_snapshot(la
     assert "differs" in launch("forgetful", ALLOW, fault=False).expect(0, 60).err
 
 
+@pytest.mark.tier("release")
+def test_state_that_is_certainly_lost_needs_no_second_resume(launch):
+    job = launch("unequal").expect(REFUSED, 60)
+    assert "`rate`" in job.err and job.err.count("resuming from") == 1
+
+
 def test_a_program_that_is_not_repeatable_goes_on(launch, tmp_path):
     assert "once more" in launch("noisy").expect(0, 60).err and checks(tmp_path) == {"unchecked"}
 

@@ -26,7 +26,7 @@ Response respond_to_difference(const ResumeFacts& facts) {
         return {.outcome = excuse_for(facts.change)};
     }
     // An earlier resume is noted only if it had no accepted change. If this one agrees with it, it has none either.
-    if (facts.earlier_resume == EarlierResume::kAgrees) {
+    if (facts.earlier_resume == EarlierResume::kAgrees && !facts.is_step_named) {
         return {Reaction::kStop, "a second resume gave the same results as the first, so state was lost"};
     }
     if (facts.is_change_accepted) {

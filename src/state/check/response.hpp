@@ -26,7 +26,9 @@ struct ResumeFacts {
     SetupPart change = SetupPart::kNone;
     // Whether the user has passed --resume=latest or a step, and the snapshot is from an earlier launch.
     bool is_change_accepted = false;
-    // Whether a restart would load the same snapshot, and this launch has not yet restarted for it.
+    // Whether the accepting flag is --resume=STEP. A chain of jobs passes --resume=latest without anyone looking.
+    bool is_step_named = false;
+    // Whether a restart would load the same snapshot.
     bool can_resume_again = true;
     bool is_inexact_allowed = false;
     bool is_strict = false;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <functional>
 #include <utility>
 
 #include "base/concat.hpp"
@@ -43,6 +44,10 @@ std::string text_of_winner(const ddlaunch::World& world, int vote, std::string t
     }
     ddlaunch::broadcast(text, world.world_size - vote);
     return text;
+}
+
+bool has_steps(const std::vector<Sample>& samples) {
+    return std::ranges::any_of(samples, [](const Sample& one) { return one.moment != Moment::kSnapshot; });
 }
 
 void append_samples(std::vector<Sample>& to, std::vector<Sample> samples, Moment moment) {
@@ -206,8 +211,7 @@ void ResumeCheck::begin(std::span<const CheckedTensor> state) {
     const std::string& notes = notes_.found();
     evidence_.earlier = decode_notes(notes);
     evidence_.repeated = sample(state);
-    has_earlier_steps_ =
-        std::ranges::any_of(evidence_.earlier, [](const Sample& one) { return one.moment != Moment::kSnapshot; });
+    has_earlier_steps_ = has_steps(evidence_.earlier);
     if (evidence_.earlier.empty() && !notes.empty() && bodies_of_notes(kStepsMagic, notes).empty()) {
         evidence_.obstacle = "the notes on its steps are damaged, or come from an older release";
     } else if (has_earlier(Moment::kFirstStep) || has_earlier(Moment::kFirstUpdate)) {
@@ -257,6 +261,8 @@ Finding ResumeCheck::close() {
 // A rank whose own steps agree with the original run needs no earlier resume, and leaves the answer to the others.
 EarlierResume ResumeCheck::compare_with_earlier_resume(const Finding& finding) const {
     auto resumes = notes_in<std::vector<Sample>>(kResumeSamplesMagic, notes_.found());
+    // A resume in which this rank could not sample its steps shows nothing.
+    std::erase_if(resumes, std::not_fn(has_steps));
     if (resumes.empty() || engine_.session().world.state_source >= 0) {
         return finding.kind == Finding::Kind::kDifferent ? EarlierResume::kAbsent : EarlierResume::kAgrees;
     }

@@ -51,12 +51,16 @@ void ResumeGuard::conclude(const std::function<void(const Verdict&)>& report) {
 
 // Returns the response to the verdict. If that is a second resume, the call returns only if the job was not restarted.
 Response ResumeGuard::respond(Verdict& verdict) {
-    const std::array<int, 3> own{is_change_accepted_, is_inexact_allowed(), !is_step_unread_};
-    const auto [is_accepted, is_allowed, is_step_read] = ddlaunch::all_reduce(own, ddlaunch::Reduction::kMax);
-    may_count_from_zero_ = is_step_read == 0 && is_allowed == 0;
+    const std::array<int, 4> own{is_change_accepted_, is_change_accepted_ && resume_.names_step, is_inexact_allowed(),
+                                 !is_step_unread_};
+    const auto [is_accepted, is_step_named, is_allowed, is_step_read] =
+        ddlaunch::all_reduce(own, ddlaunch::Reduction::kMax);
+    may_count_from_zero_ = is_step_read == 0;
+    is_inexact_allowed_ = is_allowed != 0;
     ResumeFacts& facts = verdict.facts;
     facts.is_change_accepted = is_accepted != 0;
-    facts.is_inexact_allowed = is_allowed != 0;
+    facts.is_step_named = is_step_named != 0;
+    facts.is_inexact_allowed = is_inexact_allowed_;
     facts.is_strict =
         facts.do_steps_differ && ddlaunch::all_reduce(int{resume_.is_strict}, ddlaunch::Reduction::kMax) != 0;
     facts.can_resume_again = newest_snapshot_ == 0;
@@ -99,7 +103,10 @@ void ResumeGuard::on_loop_end(std::uint64_t step) {
                                           std::to_string(facts.run.first_step)}),
                            .remedy = "let the loop begin at the training's step, and start anew with --resume=never"});
     }
-    if (reaction == Reaction::kResumeAgain) {
+    if (reaction == Reaction::kResumeAgain && is_inexact_allowed_) {
+        on_wrong_position({.what = "the resumed loop has never asked for the training's step",
+                           .outcome = "if it counts from 0, it has made extra steps"});
+    } else if (reaction == Reaction::kResumeAgain) {
         if (world.rank == 0) {
             worker::put_note(world.generation, key, wire::encode_fields(facts.run));
         }
@@ -119,7 +126,8 @@ void ResumeGuard::on_step_after_finish() {
                               .remedy = "skip a loop that ends by `break` if `training.finished` is true"};
     SnapshotNotes& notes = check_.notes();
     // An edit may have given the training more steps.
-    if (is_change_accepted_ || changed_part(notes.found_setup(), notes.setup()) == SetupPart::kProgram) {
+    const SetupPart change = changed_part(notes.found_setup(), notes.setup());
+    if (is_change_accepted_ || change == SetupPart::kProgram || change == SetupPart::kUnknown) {
         tell_of_snapshots(LogLevel::kWarning, message);
     } else {
         on_wrong_position(message);
@@ -127,7 +135,7 @@ void ResumeGuard::on_step_after_finish() {
 }
 
 void ResumeGuard::on_wrong_position(const UserMessage& message) const {
-    if (resume_.found && !is_inexact_allowed()) {
+    if (resume_.found && !is_inexact_allowed_ && !is_inexact_allowed()) {
         refuse_as_inexact(message);
     }
     if (engine_.session().world.rank == 0) {

@@ -21,6 +21,7 @@ public:
         std::uint64_t run = 0;     // The run number of this round's snapshots.
         bool is_explicit = false;  // Whether the user has passed --resume=latest or a step.
         bool is_strict = false;
+        bool names_step = false;  // Whether the user has passed --resume=STEP.
     };
 
     ResumeGuard(SnapshotEngine& engine, ResumeCheck& check) : engine_(engine), check_(check) {
@@ -55,6 +56,8 @@ private:
     // The step of the last snapshot that this process has begun, or 0.
     std::uint64_t newest_snapshot_ = 0;
     bool is_step_unread_ = false;
+    // Whether any node has --allow-inexact. The ranks learn that at the verdict.
+    bool is_inexact_allowed_ = false;
     // Whether no rank had asked for its step by the time of the verdict.
     bool may_count_from_zero_ = false;
 };

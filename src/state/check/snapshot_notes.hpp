@@ -17,7 +17,8 @@ struct StepsNote {
     // A bound on the steps from this snapshot to the next. It starts as the previous interval, and doubles whenever the
     // training reaches it. A checkpoint within this bound was written while the snapshot was about the newest.
     std::uint64_t interval = 0;
-    // How many steps the process had made when it took the snapshot.
+    // How many steps the process had made when it took the snapshot. If that is 0, as for a snapshot without notes,
+    // nothing is known about the loop, and any newer checkpoint wins.
     std::uint64_t steps_made = 0;
     // Whether the loop had begun without asking for its position, and so must have it from its own checkpoint.
     bool has_own_position = false;
@@ -26,7 +27,6 @@ DDL_FIELDS(StepsNote, interval, steps_made, has_own_position)
 
 class SnapshotNotes {
 public:
-    // This is also the interval of a snapshot that has no note on it.
     static constexpr std::uint64_t kMinInterval = 2;
 
     explicit SnapshotNotes(SnapshotEngine& engine) : engine_(engine) {

@@ -116,7 +116,9 @@ void OpenTraining::prepare_check(const wire::SnapshotId& found, const wire::Snap
     if (found) {
         check_.on_snapshot_found(found);
     }
-    guard_.on_resumed({start_->series(), found, next.run, start_->is_resume_explicit(), is_launch_strict()});
+    const bool names_step = parse_resume_mode(resume_flag_of_launch()).kind == ResumeMode::Kind::kStep;
+    guard_.on_resumed(
+        {start_->series(), found, next.run, start_->is_resume_explicit(), is_launch_strict(), names_step});
 }
 
 // Tells the Lifecycle what the resume has found, and returns whether the snapshot wins over the program's checkpoint.

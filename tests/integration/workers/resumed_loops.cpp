@@ -3,6 +3,7 @@
 // The argument names its mistake or habit:
 //   right       none
 //   forgetful   it does not name its momentum
+//   unequal     it names its rate as replicated, although each rank has another
 //   noisy       it adds unseeded noise
 //   timed       it names a counter that starts anew in each process, and has no effect on the weights
 //   counting    its loop counts from 0
@@ -60,6 +61,10 @@ int main(int /*argc*/, char** argv) {
     }
     std::vector state{ddlaunch::own("weights", program.weights), ddlaunch::own("updates", program.updates),
                       ddlaunch::own("steps_of_process", program.steps_of_process)};
+    if (kind == "unequal") {
+        program.rate *= 1 + world.rank;
+        state.push_back(ddlaunch::replicated("rate", program.rate));
+    }
     if (kind != "forgetful") {
         state.push_back(ddlaunch::own("momentum", program.momentum));
     }

@@ -178,7 +178,10 @@ class Check:
         self.doubts.append(clause.decode())
 
     ddl_check_loss = ddl_check_doubt
-    ddl_check_describe = ddl_check_step = ddl_check_loop = ddl_check_loop_end = lambda *_: 0
+    ddl_check_describe = ddl_check_step = ddl_check_loop_end = lambda *_: 0
+
+    def ddl_check_loop(self, _handle, has_own_position, may_count_from_zero):
+        self.loop = has_own_position, may_count_from_zero
 
     def ddl_check_suggest_cause(self, _handle, clause):
         self.suggested_cause = clause.decode()

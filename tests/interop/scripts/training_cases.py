@@ -489,6 +489,33 @@ def workers_that_draw_other_numbers_are_seen_without_a_second_step():
 
 
 @case
+def a_loop_has_our_position_only_if_it_asks_where_that_can_move_it():
+    def own_range(model, optimizer):
+        training = Training("", model=model, optimizer=optimizer)
+        for _ in range(2):
+            train(model, optimizer, ROWS, training.step)
+            training.step_done()
+
+    def named_counter(model, optimizer):
+        training = Training("", model=model, optimizer=optimizer, updates=0)
+        while training.updates < 2:
+            train(model, optimizer, ROWS)
+            training.updates += 1
+            training.step_done()
+
+    def own_counter(model, optimizer):
+        training, count = Training("", model=model, optimizer=optimizer, updates=0), 0
+        while count < 2:
+            train(model, optimizer, ROWS)
+            training.updates, count = training.updates + 1, count + 1
+            training.step_done()
+
+    for loop, expected in [(own_range, (True, False)), (named_counter, (False, False)), (own_counter, (True, True))]:
+        run(loop)
+        assert loop_harness._check.library.loop == expected, (loop.__name__, loop_harness._check.library.loop)
+
+
+@case
 def only_a_range_that_begins_anew_is_refused():
     def from_zero(model, optimizer):
         training = Training("", model=model, optimizer=optimizer)

@@ -36,6 +36,13 @@ TEST(ResumeResponse, AChangeOrAHarmlessDifferenceStopsOnlyAStrictJob) {
     }
 }
 
+TEST(ResumeResponse, OnlyANamedStepAcceptsALossThatTwoResumesHaveProved) {
+    ResumeFacts facts{.earlier_resume = EarlierResume::kAgrees, .is_change_accepted = true};
+    EXPECT_EQ(reaction_to_difference(facts), kStop);
+    facts.is_step_named = true;
+    EXPECT_EQ(reaction_to_difference(facts), kGoOn);
+}
+
 TEST(ResumeResponse, LostStateStopsTheJobUnlessTheUserAllowsIt) {
     EXPECT_EQ(respond_to_resume({.is_state_lost = true}).reaction, kStop);
     EXPECT_EQ(respond_to_resume({.is_state_lost = true, .is_change_accepted = true}).reaction, kGoOn);

@@ -95,7 +95,7 @@ class Training:
     def step(self) -> int:
         """The number of completed steps, including those before a resume."""
         if self._loop:
-            self._loop.on_step_read()
+            self._loop.on_counter_read(is_step=True)
         return self._step
 
     @property
@@ -133,6 +133,8 @@ class Training:
     def __getattr__(self, name: str) -> Any:
         if name.startswith("_") or name not in self._state:
             raise AttributeError(f"this Training has no state named `{name}`")
+        if self._loop and type(self._state[name]) is int:
+            self._loop.on_counter_read(is_step=False)
         return self._state[name]
 
     def __setattr__(self, name: str, value: Any) -> None:

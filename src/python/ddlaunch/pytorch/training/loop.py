@@ -80,7 +80,8 @@ class NamedLoop:
         lead = 0
         # Skip the collective when debugging, since a debugged rank may run without the others.
         if found and counts_steps and not is_debugging():
-            lead = all_reduce(made - found.values["optimizer_steps"], "min")
+            calls_per_update = found.values.get("stride") or 1
+            lead = all_reduce((made - found.values["optimizer_steps"]) * calls_per_update, "min")
         order = session.start(found, lead)
         start, self._is_finished = found if order.loads else None, bool(order.is_finished)
         if start:
@@ -121,9 +122,9 @@ class NamedLoop:
         else:
             self._assigned.value[name] = value
 
-    def on_step_read(self) -> None:
+    def on_counter_read(self, is_step: bool) -> None:
         if not self._is_closed:
-            self._position.on_step_read()
+            self._position.on_counter_read(is_step)
 
     def on_step_done(self, step: int) -> None:
         self._check_that_a_step_fits()

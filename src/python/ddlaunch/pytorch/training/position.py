@@ -16,6 +16,9 @@ from typing import Any, NamedTuple
 from ..check import ResumeCheck
 from ..data.batches import Batches
 
+_MAX_READS = 32
+_CLOCKS = {"time", "monotonic", "perf_counter", "now"}
+
 
 class _CountingLoop(NamedTuple):
     """A loop that can end only when its variable has run through a range."""
@@ -31,17 +34,22 @@ class LoopPosition:
     def __init__(self, check: ResumeCheck, loaders: list[Any]) -> None:
         self._check, self._loaders = check, loaders
         # A loop around the Training's construction, such as one over folds, is not the training's loop.
-        self._lines_of_construction = {frame.f_code: frame.f_lineno for frame in _stack()}
+        self._lines_of_construction = _present_lines()
+        # The places at which the program has read the step or a named integer, before its first step was done.
+        self._reads: list[dict[CodeType, int]] = []
         self._loop: _CountingLoop | None = None
         self._saved: tuple[str, int, int] | None = None
         self._has_stepped = self._has_own_position = self.has_read_step = False
+        self._needs_no_test = bool(loaders)  # Whether the library must not repeat the loop's end to test it.
 
     def on_loaded(self, saved: tuple[str, int, int] | None) -> None:
         """`saved` is what capture() returned for the snapshot."""
         self._saved = saved
 
-    def on_step_read(self) -> None:
-        if not self.has_read_step:
+    def on_counter_read(self, is_step: bool) -> None:
+        if not self._has_stepped and len(self._reads) < _MAX_READS:
+            self._reads.append(_present_lines())
+        if is_step and not self.has_read_step:
             self.has_read_step = True
             self._report()
 
@@ -49,11 +57,14 @@ class LoopPosition:
         if self._has_stepped:
             return
         self._has_stepped = True
-        has_read_epoch = any("epoch" in one._known for one in self._loaders if isinstance(one, Batches))
-        self._has_own_position = not self.has_read_step and not has_read_epoch
-        self._report()
+        has_asked = self.has_read_step
         with contextlib.suppress(Exception):  # The source may be missing or edited, and the range's end may raise.
-            self._loop = self._find_loop()
+            if found := self._find_loop():
+                has_asked = self._examine(*found)
+                self._loop = _as_counting_loop(*found)
+        has_read_epoch = any("epoch" in one._known for one in self._loaders if isinstance(one, Batches))
+        self._has_own_position = not has_asked and not has_read_epoch
+        self._report()
         now = self.capture()
         if now and self._saved and now[:2] == tuple(self._saved[:2]) and now[2] < self._saved[2]:
             variable, _, value = now
@@ -70,10 +81,19 @@ class LoopPosition:
         return None
 
     def _report(self) -> None:
-        self._check.set_loop(self._has_own_position, may_count_from_zero=not self.has_read_step and not self._loaders)
+        self._check.set_loop(self._has_own_position, not self.has_read_step and not self._needs_no_test)
 
-    def _find_loop(self) -> _CountingLoop | None:
-        """Returns the outermost loop around this step, if that is a counting loop."""
+    def _examine(self, loop: ast.For | ast.While, frame: FrameType) -> bool:
+        """Returns whether the loop takes its position from the Training. A read inside a range() cannot move it."""
+        body = range(loop.body[0].lineno, (loop.end_lineno or 0) + 1)
+        has_asked_at_top = any(lines.get(frame.f_code, 0) not in body for lines in self._reads)
+        is_range = isinstance(loop, ast.For) and _end_of_range(loop.iter) is not None
+        # A loop that ends by the clock would run for its whole time again.
+        self._needs_no_test |= has_asked_at_top or bool(_CLOCKS & _called(list(ast.walk(loop))))
+        return has_asked_at_top or (self.has_read_step and not is_range)
+
+    def _find_loop(self) -> tuple[ast.For | ast.While, FrameType] | None:
+        """Returns the outermost loop around this step."""
         for frame in reversed(_stack()):
             construction = self._lines_of_construction.get(frame.f_code, 0)
             if construction == frame.f_lineno:
@@ -87,7 +107,7 @@ class LoopPosition:
                     continue
                 lines = range(node.lineno, (node.end_lineno or 0) + 1)
                 if frame.f_lineno in lines and construction not in lines:
-                    return _as_counting_loop(node, frame)
+                    return node, frame
         return None
 
 
@@ -95,6 +115,10 @@ def _stack() -> list[FrameType]:
     """Returns the calling frames outside this package, innermost first."""
     frames = [frame for frame, _ in traceback.walk_stack(sys._getframe())]
     return [frame for frame in frames if not frame.f_globals.get("__name__", "").startswith("ddlaunch.")]
+
+
+def _present_lines() -> dict[CodeType, int]:
+    return {frame.f_code: frame.f_lineno for frame in _stack()}
 
 
 def _as_counting_loop(loop: ast.For | ast.While, frame: FrameType) -> _CountingLoop | None:
