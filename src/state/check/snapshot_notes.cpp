@@ -60,8 +60,10 @@ void SnapshotNotes::on_step(std::uint64_t step) {
     if (!first_step_) {
         first_step_ = step - std::min<std::uint64_t>(step, 1);
     }
-    if (snapshot_step_ && step >= *snapshot_step_ + steps_.interval) {
-        steps_.interval = 2 * (step - *snapshot_step_);
+    // The bound is raised well before the training reaches it, because a note sent just before a fault may be lost.
+    const std::uint64_t distance = step - std::min(snapshot_step_.value_or(step), step);
+    if (distance > 0 && 10 * distance >= 7 * steps_.interval) {
+        steps_.interval = 5 * distance / 2;
         add(note_of(kStepsMagic, steps_));
     }
 }

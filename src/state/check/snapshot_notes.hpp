@@ -14,8 +14,8 @@
 namespace ddl::state {
 
 struct StepsNote {
-    // A bound on the steps from this snapshot to the next. It starts as the previous interval, and doubles whenever the
-    // training reaches it. A checkpoint within this bound was written while the snapshot was about the newest.
+    // A bound on the steps from this snapshot to the next. It starts as the previous interval, and grows whenever the
+    // training nears it. A checkpoint within this bound was written while the snapshot was about the newest.
     std::uint64_t interval = 0;
     // How many steps the process had made when it took the snapshot. If that is 0, as for a snapshot without notes,
     // nothing is known about the loop, and any newer checkpoint wins.

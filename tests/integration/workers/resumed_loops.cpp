@@ -75,7 +75,7 @@ int main(int /*argc*/, char** argv) {
                                       : kind == "breaking" || training.step() < kSteps;
     };
     for (long count = 0; goes_on(count); ++count) {
-        if (is_armed() && kind != "breaking" && program.updates < 40) {
+        if (is_armed() && kind != "breaking" && (program.updates < 40 || kind == "saving")) {
             ::usleep(40'000);
         }
         ddlaunch::barrier();
