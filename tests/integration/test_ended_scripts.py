@@ -17,6 +17,7 @@ class FatalError:
 """
 DIRECT = ["--preload=off", f"--python={PYTHON}", "train.py"]
 WRAPPED = ["--no-python", "/bin/sh", "-c", f"{PYTHON} train.py; exit $?"]
+PREPARES = ["--no-python", "/bin/sh", "-c", f"set -e; {PYTHON} train.py; {PYTHON} -c pass"]
 ENDED, RESTARTED = 67, 0
 
 
@@ -33,6 +34,7 @@ def start(run, ddlaunch, tmp_path):
 @pytest.mark.parametrize(("code", "program", "status"), [
     ("kept = Segfault()", DIRECT, ENDED),
     ("kept = FatalError()", WRAPPED, ENDED),
+    ("kept = FatalError()", PREPARES, RESTARTED),
     ("Segfault()", DIRECT, RESTARTED),
     ("FatalError()", WRAPPED, RESTARTED),
     ("kept = Segfault(); raise ValueError", DIRECT, RESTARTED),
@@ -40,7 +42,8 @@ def start(run, ddlaunch, tmp_path):
                  RESTARTED, marks=pytest.mark.tier("release")),
     pytest.param(f"try: 1 / 0\nexcept Exception: traceback.print_exc()\ntime.sleep({2 * TIME_SCALE}); k = Segfault()",
                  DIRECT, ENDED, marks=pytest.mark.tier("release")),
-], ids=["silent", "wrapped", "in the script", "in a wrapped script", "after a traceback", "no handler", "caught error"])
+], ids=["silent", "wrapped", "before another command", "in the script", "in a wrapped script", "after a traceback",
+        "no handler", "caught error"])
 def test_a_crash(start, code, program, status):
     start(code, program=program).expect(status)
 
@@ -65,7 +68,9 @@ else:
     ("atexit.register(lambda: time.sleep(600))", ENDED),
     ("threading.Thread(target=queue.Queue().get).start(); raise ValueError", RESTARTED),
     ("time.sleep(600)", RESTARTED),
-], ids=["thread", "exit handler", "after a traceback", "in the script"])
+    ("threading.Thread(target=lambda: os.read(os.pipe()[0], 1)).start()", RESTARTED),
+    ("import multiprocessing as m; m.get_context('fork').Process(target=lambda: time.sleep(600)).start()", RESTARTED),
+], ids=["thread", "exit handler", "after a traceback", "in the script", "training thread", "training child"])
 def test_a_hang(start, code, status):
     start(code, f"--hang-timeout={TIME_SCALE}").expect(status, 30)
 

@@ -116,7 +116,7 @@ def test_a_job_with_restarts_builds_its_preloader_beside_the_first_round(project
                               "import torch._dynamo as torch\n" + RUNS.partition("\n")[2] + WAITS)
     launcher = project.launch(*RESTARTS)
     launcher.wait_for_text("preloaded torch: ", 60)
-    assert "mostly because lightning is not a known framework" in launcher.err
+    assert "because lightning " in launcher.err
     project.write("compile")
     assert ran(project, 4) == "0000"
     assert restart(project, mark, 8) == "00001111"

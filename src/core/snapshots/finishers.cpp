@@ -8,12 +8,25 @@ namespace ddl::core {
 // training has to finish it again, so the processes that have finished it before no longer matter.
 void Finishers::on_request(const SeriesRequest& request) {
     const SeriesRequest::Action& action = request.action;
-    if (std::holds_alternative<request::Finish>(action)) {
+    if (std::holds_alternative<request::List>(action)) {
+        std::erase_if(awaited_, [&request](const auto& entry) { return entry.second == request.series; });
+    } else if (request.sender == 0) {
+        on_request_without_pid(request);
+    } else if (std::holds_alternative<request::Finish>(action)) {
         awaited_[request.sender] = request.series;
     } else if (std::holds_alternative<request::EndedWell>(action) || std::holds_alternative<request::Commit>(action)) {
         awaited_.erase(request.sender);
-    } else if (std::holds_alternative<request::List>(action)) {
-        std::erase_if(awaited_, [&request](const auto& entry) { return entry.second == request.series; });
+    }
+}
+
+// These processes cannot be told apart, so their trainings are safe only once there is a good end for every finish.
+void Finishers::on_request_without_pid(const SeriesRequest& request) {
+    if (std::holds_alternative<request::Finish>(request.action)) {
+        awaited_without_pid_.push_back(request.series);
+    } else if (std::holds_alternative<request::EndedWell>(request.action) &&
+               ++good_ends_without_pid_ >= awaited_without_pid_.size()) {
+        awaited_without_pid_.clear();
+        good_ends_without_pid_ = 0;
     }
 }
 
@@ -32,6 +45,9 @@ std::set<SeriesKey> Finishers::on_worker_ended(const WorkerEnded& ended) {
     workers_.erase(worker);
     std::set<SeriesKey> unsafe;
     if (workers_.empty()) {
+        unsafe.insert(awaited_without_pid_.begin(), awaited_without_pid_.end());
+        awaited_without_pid_.clear();
+        good_ends_without_pid_ = 0;
         for (const auto& [pid, series] : std::exchange(awaited_, {})) {
             unsafe.insert(series);
         }

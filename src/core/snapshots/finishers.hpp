@@ -7,6 +7,7 @@
 
 #include <map>
 #include <set>
+#include <vector>
 
 #include "core/agent/agent_events.hpp"
 #include "core/snapshots/series_request.hpp"
@@ -21,8 +22,13 @@ public:
     [[nodiscard]] std::set<SeriesKey> on_worker_ended(const WorkerEnded& ended);
 
 private:
+    void on_request_without_pid(const SeriesRequest& request);
+
     // The training that each process has finished last, by its pid.
     std::map<int, SeriesKey> awaited_;
+    // A process outside the agent's pid namespace, as behind `docker run`, has no pid. Each finish is an entry here.
+    std::vector<SeriesKey> awaited_without_pid_;
+    std::size_t good_ends_without_pid_ = 0;
     // The pids of the workers that run, by local rank.
     std::map<int, int> workers_;
 };

@@ -157,7 +157,9 @@ void SnapshotKeeper::keep_on_disk(const SnapshotId& newest, std::vector<Snapshot
 // A periodic write that is not known to be complete is given up too. The ranks take no further snapshot, so they would
 // never agree that it replaces the older one. If no snapshot is complete on disk yet, that write is the one that stays.
 void SnapshotKeeper::make_room_for_final_save(std::uint64_t free_bytes) {
-    const SnapshotId complete = saved_work().complete;
+    // Nodes that share a directory must keep the same snapshot, or each would remove the other's.
+    const bool is_only_node = round_.ranks >= share_written_.world_size;
+    const SnapshotId complete = is_only_node ? saved_work().complete : keep_;
     if (free_bytes >= kRoomInWrites * snapshot_bytes() || !complete || loads_.is_in_doubt(complete) ||
         has_stopped_writing_ || std::exchange(has_made_room_, true)) {
         return;

@@ -1,6 +1,7 @@
 #include "core/stacks/shutdown.hpp"
 
 #include <algorithm>
+#include <array>
 
 #include "core/stacks/waits.hpp"
 
@@ -12,6 +13,17 @@ namespace {
 bool precedes_shutdown(const wire::Frame& outermost) {
     return outermost.function == "<module>" || outermost.function == "_run_module_as_main" ||
            outermost.file.starts_with("<frozen") || outermost.function.find("hook") != std::string::npos;
+}
+
+bool is_in_file(const wire::Frame& frame, std::string_view name) {
+    return frame.file.substr(frame.file.rfind('/') + 1) == name;
+}
+
+// The threads and processes that PyTorch itself leaves behind are in none of these modules.
+bool is_training_code(const wire::Frame& frame) {
+    constexpr auto kModules = std::to_array<std::string_view>(
+        {"torch.cuda", "torch.nn.", "torch.optim.", "torch.serialization", "torch.utils.data.dataloader"});
+    return std::ranges::any_of(kModules, [&frame](std::string_view name) { return frame.module.starts_with(name); });
 }
 
 }  // namespace
@@ -28,6 +40,24 @@ bool shows_shutdown(const std::vector<wire::Frames>& threads, bool is_finalizing
     }
     const wire::Frames& main = threads.front();
     return main.empty() ? is_finalizing : main.size() <= kDeepest && !precedes_shutdown(main.back());
+}
+
+bool joins_at_exit(const wire::Frames& main) {
+    return !main.empty() && (main.back().function == "_shutdown" || main.back().function == "_exit_function");
+}
+
+bool may_train(wire::Frames frames, std::string_view script) {
+    // Below its start, a forked child still has the frames of its parent.
+    frames.erase(std::ranges::find(frames, std::string_view("_bootstrap"), bare_function), frames.end());
+    if (std::ranges::any_of(frames, is_training_code)) {
+        return true;
+    }
+    const auto own = std::ranges::find_if(frames, [script](const auto& frame) { return is_in_file(frame, script); });
+    if (own == frames.end() || own == frames.begin()) {
+        return own != frames.end();
+    }
+    const wire::Frame& called = *(own - 1);
+    return !is_in_file(called, "queue.py") && !is_in_file(called, "queues.py") && !is_in_file(called, "threading.py");
 }
 
 }  // namespace ddl::core

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <span>
+#include <string_view>
 #include <vector>
 
 #include "wire/stack.hpp"
@@ -16,5 +17,12 @@ namespace ddl::core {
 // `threads` has the main thread first. A main thread without frames may also belong to a Python that is starting, so it
 // counts only if `is_finalizing`.
 [[nodiscard]] bool shows_shutdown(const std::vector<wire::Frames>& threads, bool is_finalizing);
+
+// Whether the main thread waits for the threads and multiprocessing children that the script has not joined.
+[[nodiscard]] bool joins_at_exit(const wire::Frames& main);
+
+// Whether such a thread or child may be the one that trains. That is so if it is in PyTorch's training code, or if it
+// runs code of the file `script` and does not just wait at a queue or an event.
+[[nodiscard]] bool may_train(wire::Frames frames, std::string_view script);
 
 }  // namespace ddl::core

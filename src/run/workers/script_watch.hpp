@@ -10,6 +10,7 @@
 
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "base/time.hpp"
 
@@ -29,10 +30,17 @@ public:
     }
     // Returns how long ago the script was seen to run on after a traceback. It has caught all errors before that.
     [[nodiscard]] std::optional<Duration> time_since_caught_error() const;
+    // Whether the shell script in the worker's `command` has no work left after the program that was last seen. This
+    // may read the script's file, to which a relative path leads from `directory`.
+    [[nodiscard]] bool has_seen_last_program(const std::vector<std::string>& command,
+                                             const std::string& directory) const;
 
 private:
     // The process that look() checked last: the worker itself, or the program that the worker wraps.
     pid_t program_ = 0;
+    // The kernel's name for that process, which changes at an exec, and the name in its command line.
+    std::string command_;
+    std::string program_name_;
     // The name of that process, if it is a Python interpreter.
     std::string python_name_;
     bool has_script_removed_handler_ = false;
@@ -41,8 +49,8 @@ private:
     std::optional<Instant> ran_on_at_;
 };
 
-// Whether the process is a Python whose script has ended, and in which no thread or child waits for other ranks. A
-// script may leave the training to those. This reads stacks, which takes milliseconds.
+// Whether the process is a Python whose script has ended, and in which no thread or child may still train. A script
+// may leave the training to those. This reads stacks, which takes milliseconds.
 [[nodiscard]] bool is_past_its_script(pid_t program);
 
 }  // namespace ddl::run

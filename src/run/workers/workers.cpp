@@ -591,6 +591,7 @@ bool Workers::start_one(const Start& start, os::Child forked) {
     worker.local_rank = start.local_rank;
     worker.serial = start.serial;
     worker.session = session;
+    worker.command = start.request.arguments;
     worker.error_file = start.streams.error_file;
     worker.log_file = start.streams.stderr_log;
     worker.head_start = is_fork ? preloader_->head_start() : Duration();
@@ -668,6 +669,9 @@ bool Workers::has_died_after_script(const Worker& worker, os::ExitStatus status)
     if (std::ranges::count(stacks::kCrashSignals, signal) == 0) {
         return false;
     }
+    if ((!status.signalled || worker.wrapped_failure) && !wraps_its_last_program(worker)) {
+        return false;
+    }
     if (worker.crash->has_crashed_after_success()) {
         return true;
     }
@@ -676,9 +680,17 @@ bool Workers::has_died_after_script(const Worker& worker, os::ExitStatus status)
            !shows_a_failed_script(left, worker.script.time_since_caught_error());
 }
 
+// A wrapper's earlier command may only prepare the training. Steps show that the training has been reached.
+bool Workers::wraps_its_last_program(const Worker& worker) const {
+    return channel_.steps().last || worker.script.has_seen_last_program(worker.command, working_directory_);
+}
+
 bool Workers::lives_after_script(const Worker& worker) const {
     const pid_t program = os::program_of(worker.child->pid());
-    if (worker.lingers || channel_.uncaught_error(program) || !is_past_its_script(program)) {
+    const wire::ProgressPage* const page = channel_.page(worker.local_rank);
+    const bool is_training = page != nullptr && page->snapshot.step != 0 && page->snapshot.finished == 0;
+    if (worker.lingers || is_training || channel_.uncaught_error(program) || !is_past_its_script(program) ||
+        (program != worker.child->pid() && !wraps_its_last_program(worker))) {
         return false;
     }
     pump_.catch_up(worker.local_rank);

@@ -114,6 +114,7 @@ private:
         int serial = 0;
         std::unique_ptr<Child> child;
         pid_t session = -1;  // the session and group that it began in, and may leave; on a terminal, its pid
+        std::vector<std::string> command;
         std::string error_file;
         std::string log_file;  // of its stderr, if there is one
         bool stopped = false;
@@ -155,6 +156,7 @@ private:
                                            std::vector<os::Member>& found, std::vector<os::Member>& out_of_reach);
     [[nodiscard]] bool has_died_after_script(const Worker& worker, os::ExitStatus status) const;
     [[nodiscard]] bool lives_after_script(const Worker& worker) const;
+    [[nodiscard]] bool wraps_its_last_program(const Worker& worker) const;
     static void kill_group(const Worker& worker, int signal);
     void call_off_starts();
     void count_kills_soon();

@@ -4,6 +4,7 @@
 #include <gmock/gmock.h>
 
 #include "core/agent/last_words.hpp"
+#include "core/agent/wrapper_script.hpp"
 #include "core/stacks/shutdown.hpp"
 #include "unit/core/agent_harness.hpp"
 #include "unit/core/coordinator_harness.hpp"
@@ -94,6 +95,35 @@ TEST(AfterScript, PythonsReportCountsOnlyAsTheLastOutput) {
     lines.emplace_back("epoch 3");
     EXPECT_FALSE(aborted_in_shutdown(lines));
     EXPECT_FALSE(aborted_in_shutdown({"Fatal Python error: gilstate", "Python runtime state: initialized"}));
+}
+
+TEST(AfterScript, OnlyTheLastProgramOfAWrapperEndsTheRank) {
+    const std::string script =
+        "#!/bin/sh\nset -e # python x.py\npython a/prepare.py &&\npython \\\n 'train.py' 2>&1\n"
+        "code=$?; echo done; exit $code";
+    EXPECT_FALSE(is_last_program(script, "prepare.py"));
+    EXPECT_FALSE(is_last_program(script, ""));
+    EXPECT_TRUE(is_last_program(script, "train.py"));
+    EXPECT_TRUE(is_last_program("python train.py; exit $?", ""));
+    EXPECT_TRUE(is_last_program(". venv/bin/activate; python \"$@\"", "train.py"));
+    EXPECT_FALSE(is_last_program("python prepare.py; \"$@\"", "prepare.py"));
+    EXPECT_FALSE(is_last_program("python train.py 1; python train.py 2", "train.py"));
+    EXPECT_FALSE(is_last_program("for s in 1 2; do python train.py $s; done", "train.py"));
+    using std::string_view_literals::operator""sv;
+    EXPECT_EQ(program_name_in("python\0-u\0a/train.py\0b.py\0"sv), "train.py");
+    EXPECT_EQ(program_name_in("./train\0--fast\0"sv), "train");
+}
+
+TEST(AfterScript, AThreadMayTrainUnlessItOnlyWaitsForWork) {
+    const wire::Frame own{"run", "train", "train.py"};
+    const wire::Frame waits{"Queue.get", "queue", "queue.py"};
+    const wire::Frame loads{"__next__", "torch.utils.data.dataloader", "dataloader.py"};
+    const wire::Frame helps{"_worker_loop", "torch.utils.data._utils.worker", "worker.py"};
+    const wire::Frame forked{"BaseProcess._bootstrap", "process", "process.py"};
+    EXPECT_TRUE(may_train({own}, "train.py"));
+    EXPECT_TRUE(may_train({waits, loads}, "train.py"));
+    EXPECT_FALSE(may_train({waits, own}, "train.py"));
+    EXPECT_FALSE(may_train({waits, helps, forked, loads, own}, "train.py"));
 }
 
 TEST(AfterScript, StacksShowAShutdownOnlyIfNoThreadTrains) {

@@ -68,7 +68,7 @@ protected:
         return std::exchange(log_, "");
     }
     wire::PartAnswer ask(const std::string& directory, SeriesRequest::Action action) {
-        SeriesTable::Reply reply = table_.on_request({{directory, kKey}, std::move(action)}, now_);
+        SeriesTable::Reply reply = table_.on_request({{directory, kKey}, std::move(action), sender_}, now_);
         log(reply.effects);
         return reply.answer;
     }
@@ -123,6 +123,7 @@ protected:
 
     Instant now_ = Instant() + 1h;
     std::uint64_t generation_ = 0;
+    int sender_ = 101;
     SeriesTable table_{{.limits = {30s}, .temporary_directory = "/private"}};
     std::vector<SeriesKey> running_;
     JobNotes notes_;
@@ -131,7 +132,7 @@ protected:
     std::string warnings_;
 };
 
-// The worker has the pid 100. Requests come from the pid 0, so from a program behind a wrapper.
+// The worker has the pid 100. Requests come from the pid 101, so from a program behind a wrapper.
 class WrappedSeries : public SeriesOfNode {
 protected:
     void run_worker(const std::function<void()>& work, int pid = 100) {
@@ -156,10 +157,34 @@ TEST_F(WrappedSeries, IsRemovedIfItsProcessReportsItsEnd) {
     EXPECT_EQ(end(true), "remove a; ");
 }
 
+class ContainedSeries : public WrappedSeries {
+protected:
+    // Two ranks outside the agent's pid namespace finish a training.
+    std::string end_after(int good_ends) {
+        sender_ = 0;
+        run_worker([this, good_ends] {
+            train_and_finish("a");
+            ask("a", request::Finish{at(1)});
+            for (int ends = 0; ends < good_ends; ++ends) {
+                ask("", request::EndedWell{});
+            }
+        });
+        return end(true);
+    }
+};
+
+TEST_F(ContainedSeries, StaysIfOneProcessHasNotEndedWell) {
+    EXPECT_EQ(end_after(1), "write a; ");
+}
+
+TEST_F(ContainedSeries, IsRemovedIfAllProcessesHaveEndedWell) {
+    EXPECT_EQ(end_after(2), "remove a; ");
+}
+
 TEST_F(WrappedSeries, IsRemovedIfItsProcessIsTheWorkerOfALaterRound) {
     run_worker([this] { train_and_finish("a"); });
     begin_round();
-    run_worker([this] { train_and_finish("a"); }, 0);
+    run_worker([this] { train_and_finish("a"); }, sender_);
     EXPECT_EQ(end(true), "remove a; ");
 }
 

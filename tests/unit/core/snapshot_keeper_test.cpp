@@ -100,6 +100,22 @@ TEST_F(Keeper, OnAFullDiskTheEndOfATrainingLeavesOneCompleteSnapshot) {
     EXPECT_EQ(run_jobs(), "3.1 3.0 ");
 }
 
+TEST_F(Keeper, OnAFullDiskOneOfSeveralNodesKeepsTheAgreedSnapshot) {
+    for (const std::uint64_t ranks : {1U, 3U}) {
+        keeper_ = {"dir", {}, {1, 0, ranks}, now_};
+        wire::SnapshotId newer = at(3);
+        newer.layout = wire::SnapshotId::kHasReplicatedPart;
+        keeper_.hold({newer, newer.world_size}, kPartBytes);
+        keeper_.commit(newer, {DiskOrder::kPeriodicWrite});
+        keeper_.keep_on_disk(at(2), {});
+        run_jobs();
+        ASSERT_EQ(keeper_.saved_work().complete, newer);
+        keeper_.make_room_for_final_save(0);
+        start();
+        EXPECT_EQ(job_.keep, ranks == 1 ? at(2) : newer);
+    }
+}
+
 TEST_F(Keeper, OnAFullDiskTheOnlyWriteIsNotGivenUp) {
     commit(at(1), {DiskOrder::kPeriodicWrite});
     start();
