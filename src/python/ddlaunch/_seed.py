@@ -9,6 +9,7 @@ script may have seeded or used a generator already. Such a generator is left alo
 """
 from __future__ import annotations
 
+import gc
 import os
 import re
 import sys
@@ -20,6 +21,7 @@ from ._notes import LIST, PUT, WARN, ask_agent
 from ._program_files import own_modules, source_of
 
 _BASE_NOTE, _REQUEST_PREFIX = "seed-base", "seed-of/"  # These keys must equal those in wire/seed_notes.hpp.
+_SECOND_RESUME_PREFIX = "free-restart/second-resume/"  # ResumeGuard::respond() leaves such a note.
 _SETS_NOTE = "warned-of-sets"
 _MASK_32, _MASK_64 = (1 << 32) - 1, (1 << 64) - 1
 _TWISTER_WORDS = 624  # All three generators are Mersenne Twisters.
@@ -65,7 +67,7 @@ def on_import(name: str) -> None:
     """Starts the generator of the module `name`, if it has one. A forked child of the script gets no seed."""
     if _seed and name in _STARTERS and name not in _seed.draw_tests and _seed.pid == os.getpid():
         try:
-            _seed.draw_tests[name] = _STARTERS[name](sys.modules[name], _seed) or bool
+            _seed.draw_tests[name] = _STARTERS[name](sys.modules[name], _seed) or (lambda: False)
         except (AttributeError, TypeError):  # The program has a module of its own with this name.
             return
 
@@ -86,7 +88,22 @@ def on_training() -> str:
         if not _seed.has_training:
             _warn_of_sets()
     _seed.has_training = True
+    if _seed.entropy_requests and ask_agent(LIST, _SECOND_RESUME_PREFIX):
+        _give_back_entropy(_seed)
     return f"{_seed.value} {_seed.offset} {int(_seed.has_drawn)}"
+
+
+def _give_back_entropy(seed: _ProcessSeed) -> None:
+    """Seeds from the system each generator that the script has made with default_rng() and no seed.
+
+    Two resumes that agree are taken as proof of lost state. Noise from such a generator must not agree only because
+    this module has seeded it. The snapshot is loaded afterwards, so a generator that it holds still comes back.
+    """
+    bit_generator = sys.modules["numpy.random"].BitGenerator
+    for one in gc.get_objects():
+        entropy = getattr(one._seed_seq, "entropy", None) if issubclass(type(one), bit_generator) else None
+        if isinstance(entropy, int) and entropy & _MASK_64 == seed.of_rank():
+            one.state = type(one)().state
 
 
 def _warn_of_sets() -> None:
