@@ -510,7 +510,35 @@ def a_loop_has_our_position_only_if_it_asks_where_that_can_move_it():
             training.updates, count = training.updates + 1, count + 1
             training.step_done()
 
-    for loop, expected in [(own_range, (True, False)), (named_counter, (False, False)), (own_counter, (True, True))]:
+    def counter_in_an_object(model, optimizer):
+        learner = types.SimpleNamespace(step=0, end=5)
+        training = Training("", model=model, optimizer=optimizer, learner=learner)
+        while True:
+            if learner.step >= learner.end:
+                return
+            train(model, optimizer, ROWS)
+            learner.step += 1
+            training.step_done()
+
+    def only_the_end_in_an_object(model, optimizer):
+        settings, count = types.SimpleNamespace(end=5), 0
+        training = Training("", model=model, optimizer=optimizer, settings=settings)
+        while count < settings.end:
+            train(model, optimizer, ROWS)
+            count += 1
+            training.step_done()
+
+    def range_from_a_dict(model, optimizer):
+        progress = {"done": 0}
+        training = Training("", model=model, optimizer=optimizer, progress=progress)
+        for _ in range(progress["done"], 2):
+            train(model, optimizer, ROWS)
+            progress["done"] += 1
+            training.step_done()
+
+    for loop, expected in [(own_range, (True, False)), (named_counter, (False, False)), (own_counter, (True, True)),
+                           (counter_in_an_object, (False, False)), (only_the_end_in_an_object, (True, True)),
+                           (range_from_a_dict, (False, False))]:
         run(loop)
         assert loop_harness._check.library.loop == expected, (loop.__name__, loop_harness._check.library.loop)
 

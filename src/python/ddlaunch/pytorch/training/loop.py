@@ -56,7 +56,7 @@ class NamedLoop:
         inner = {name: one for name, one in members.items() if name not in objects}
         self._loaders = Loaders({**objects, **inner, ".assigned": self._assigned.value}, state, self._session.check)
         self._timing = Timing(self._session, self._loaders)
-        self._position = LoopPosition(self._session.check, self._loaders._batches)
+        self._position = LoopPosition(self._session.check, self._loaders._batches, list(objects.values()))
         self._options, self._pid = options, os.getpid()
         self._last_taken = -1  # The step number in the name of the last snapshot that this process has taken, or -1.
         self._loaded_step = 0  # The step number in the name of the snapshot that was loaded.
@@ -130,7 +130,7 @@ class NamedLoop:
         self._check_that_a_step_fits()
         session = self._session
         session.check.on_step(step)
-        self._position.on_step_done()
+        self._position.on_step_done(step)
         if self._checkpoint_step:
             self._report_own_checkpoint(step - 1)
         self._loaders.on_step_done()

@@ -31,8 +31,8 @@ class _CountingLoop(NamedTuple):
 class LoopPosition:
     """Watches one Training's loop. Construct it in the Training's constructor."""
 
-    def __init__(self, check: ResumeCheck, loaders: list[Any]) -> None:
-        self._check, self._loaders = check, loaders
+    def __init__(self, check: ResumeCheck, loaders: list[Any], named: list[Any]) -> None:
+        self._check, self._loaders, self._named = check, loaders, named
         # A loop around the Training's construction, such as one over folds, is not the training's loop.
         self._lines_of_construction = _present_lines()
         # The places at which the program has read the step or a named integer, before its first step was done.
@@ -53,14 +53,14 @@ class LoopPosition:
             self.has_read_step = True
             self._report()
 
-    def on_step_done(self) -> None:
+    def on_step_done(self, step: int) -> None:
         if self._has_stepped:
             return
         self._has_stepped = True
         has_asked = self.has_read_step
         with contextlib.suppress(Exception):  # The source may be missing or edited, and the range's end may raise.
             if found := self._find_loop():
-                has_asked = self._examine(*found)
+                has_asked = self._examine(*found, step)
                 self._loop = _as_counting_loop(*found)
         has_read_epoch = any("epoch" in one._known for one in self._loaders if isinstance(one, Batches))
         self._has_own_position = not has_asked and not has_read_epoch
@@ -83,14 +83,41 @@ class LoopPosition:
     def _report(self) -> None:
         self._check.set_loop(self._has_own_position, not self.has_read_step and not self._needs_no_test)
 
-    def _examine(self, loop: ast.For | ast.While, frame: FrameType) -> bool:
+    def _examine(self, loop: ast.For | ast.While, frame: FrameType, step: int) -> bool:
         """Returns whether the loop takes its position from the Training. A read inside a range() cannot move it."""
         body = range(loop.body[0].lineno, (loop.end_lineno or 0) + 1)
         has_asked_at_top = any(lines.get(frame.f_code, 0) not in body for lines in self._reads)
-        is_range = isinstance(loop, ast.For) and _end_of_range(loop.iter) is not None
+        has_asked_at_top = has_asked_at_top or self._counts_in_named_object(loop, frame, step)
+        is_range = isinstance(loop, ast.For) and bool(_bounds_of_range(loop.iter))
         # A loop that ends by the clock would run for its whole time again.
         self._needs_no_test |= has_asked_at_top or bool(_CLOCKS & _called(list(ast.walk(loop))))
         return has_asked_at_top or (self.has_read_step and not is_range)
+
+    def _counts_in_named_object(self, loop: ast.For | ast.While, frame: FrameType, step: int) -> bool:
+        """Returns whether the loop's range begins at a named object's counter, or the loop ends by its count of steps.
+
+        An example is `while self.step < end`, where the program has passed `self` to the Training.
+        """
+        def counters_in(expression: ast.expr) -> list[int]:
+            return [count for node in ast.walk(expression) if (count := self._named_counter(node, frame)) is not None]
+
+        if isinstance(loop, ast.For) and (bounds := _bounds_of_range(loop.iter)):
+            return len(bounds) == 2 and bool(counters_in(bounds[0]))
+        conditions = [node.test for node in ast.walk(loop) if isinstance(node, ast.While) or (
+            isinstance(node, ast.If) and any(isinstance(one, (ast.Break, ast.Return)) for one in node.body))]
+        return any(abs(count - step) <= 1 for condition in conditions for count in counters_in(condition))
+
+    def _named_counter(self, node: ast.AST, frame: FrameType) -> int | None:
+        """Returns the value of `object.name` or `object["name"]`, if that is an integer which snapshots bring back."""
+        if not isinstance(node, (ast.Attribute, ast.Subscript)) or not isinstance(node.value, ast.Name):
+            return None
+        owner = {**frame.f_globals, **frame.f_locals}.get(node.value.id)
+        name = node.attr if isinstance(node, ast.Attribute) else getattr(node.slice, "value", "")
+        load = getattr(getattr(type(owner), "load_state_dict", None), "__code__", None)
+        if not any(owner is one for one in self._named) or (load and name not in load.co_names):
+            return None
+        value = (owner if isinstance(owner, dict) else getattr(owner, "__dict__", {})).get(name)
+        return value if type(value) is int else None
 
     def _find_loop(self) -> tuple[ast.For | ast.While, FrameType] | None:
         """Returns the outermost loop around this step."""
@@ -127,22 +154,23 @@ def _as_counting_loop(loop: ast.For | ast.While, frame: FrameType) -> _CountingL
     inside = [node for statement in loop.body for node in ast.walk(statement)]
     assigned = {node.id for node in inside if isinstance(node, ast.Name) and isinstance(node.ctx, ast.Store)}
     leaves_early = any(isinstance(node, (ast.Break, ast.Return, ast.Raise)) for node in inside)
-    end = _end_of_range(loop.iter)
-    if leaves_early or {"exit", "finish"} & _called(inside) or loop.target.id in assigned or end is None:
+    bounds = _bounds_of_range(loop.iter)
+    if leaves_early or {"exit", "finish"} & _called(inside) or loop.target.id in assigned or not bounds:
         return None
+    end = bounds[-1]
     if _called(list(ast.walk(end))) - {"len", "int"}:  # Another call could have side effects.
         return None
     value = eval(compile(ast.Expression(end), "", "eval"), {**frame.f_globals, **frame.f_locals})
     return _CountingLoop(frame.f_code, loop.target.id, int(value))
 
 
-def _end_of_range(iterable: ast.expr) -> ast.expr | None:
-    """Returns END of `range(END)` or `range(START, END)`, also inside a progress bar."""
+def _bounds_of_range(iterable: ast.expr) -> list[ast.expr]:
+    """Returns the arguments of `range(END)` or `range(START, END)`, also inside a progress bar."""
     if not isinstance(iterable, ast.Call) or not iterable.args:
-        return None
+        return []
     if _called([iterable]) == {"tqdm"}:
-        return _end_of_range(iterable.args[0])
-    return iterable.args[-1] if _called([iterable]) <= {"range", "trange"} and len(iterable.args) <= 2 else None
+        return _bounds_of_range(iterable.args[0])
+    return iterable.args if _called([iterable]) <= {"range", "trange"} and len(iterable.args) <= 2 else []
 
 
 def _called(nodes: list[Any]) -> set[str]:
