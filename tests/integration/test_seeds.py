@@ -76,12 +76,14 @@ def test_another_launch_and_another_process_of_a_wrapper_draw_other_values(scrip
 def test_in_a_second_resume_unseeded_noise_is_noise_again(script):
     job = script("""
 import ddlaunch, json, os, signal, time, numpy
+from concurrent.futures import ThreadPoolExecutor
 from ddlaunch import _notes, _seed
 noise, seeded = numpy.random.default_rng(), numpy.random.default_rng(1)
 split = noise.random()
+prefetched = ThreadPoolExecutor().submit(lambda: numpy.random.default_rng().random()).result()
 _seed.on_training()
 with open('drawn.' + os.environ['RANK'], 'a') as file:
-    print(json.dumps({'drawn': [split, seeded.random(), noise.random()]}), file=file)
+    print(json.dumps({'drawn': [split, seeded.random(), noise.random(), prefetched]}), file=file)
 if os.environ['RANK'] == '0' and len(open('drawn.0').readlines()) == 1:
     while not os.path.exists('drawn.1') or not os.path.getsize('drawn.1'): time.sleep(0.02)
     _notes.ask_agent(_notes.PUT, 'free-restart/second-resume/1/', 'the steps differ')
@@ -89,7 +91,7 @@ if os.environ['RANK'] == '0' and len(open('drawn.0').readlines()) == 1:
 """)
     job.launch("--preload=off").expect(0)
     for first, second in results(job):
-        assert first[:2] == second[:2] and first[2] != second[2]
+        assert first[:2] == second[:2] and all_differ(first[2:], second[2:])
 
 
 def test_without_a_training_a_restart_draws_other_values(script):

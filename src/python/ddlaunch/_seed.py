@@ -9,6 +9,7 @@ script may have seeded or used a generator already. Such a generator is left alo
 """
 from __future__ import annotations
 
+import _thread
 import gc
 import os
 import re
@@ -170,12 +171,13 @@ def _start_numpy(random: Any, seed: _ProcessSeed) -> Callable[[], bool] | None:
 def _replace_entropy(bit_generator: Any, seed: _ProcessSeed) -> None:
     """Makes default_rng() and seed(None) repeatable until the first training opens.
 
-    Later calls get real entropy, since a resumed training would otherwise repeat the noise of its first steps.
+    Later calls get real entropy, since a resumed training would otherwise repeat the noise of its first steps. So do
+    calls in other threads, whose order is a race. Only the main thread of this process has the seed's pid as its id.
     """
     system_bits = bit_generator.randbits
 
     def randbits(count: int) -> int:
-        if seed.has_training or seed.pid != os.getpid() or _is_importing_package():
+        if seed.has_training or seed.pid != _thread.get_native_id() or _is_importing_package():
             return int(system_bits(count))
         seed.has_drawn = True
         seed.entropy_requests += 1
