@@ -103,7 +103,6 @@ void TrainingHistory::begin_launch() {
         launch.arguments.push_back("--output_dir=out/" + launch.time);
     }
     job_.warnings.clear();
-    job_.lines_of_launch = 0;
     job_.generation = 0;
     job_.print(concat({"job ", to_string(launch.job), launch.requeues > 0 ? ", requeued" : "",
                        ", --resume=", kModeNames.at(static_cast<std::size_t>(launch.mode.kind)), ", ",
@@ -218,6 +217,7 @@ bool TrainingHistory::run_call(const Task& task, const Weights& fresh) {
     const Weights without_snapshots = weights;
     job_.print(concat({"    call ", to_string(task.index), weights.step > 0 ? " with its checkpoint" : ""}));
     const state::ChoiceRequest request = request_for(task, weights);
+    job_.warnings_before_call = job_.warnings.size();
     OpenCall call(job_, request);
     if (!call.choose()) {
         return false;

@@ -23,7 +23,6 @@ void TrainingJob::print(const std::string& line) {
 void TrainingJob::tell(const std::vector<state::UserLine>& lines) {
     for (const state::UserLine& line : lines) {
         print("      > " + line.message.line());
-        ++lines_of_launch;
         if (line.level == LogLevel::kWarning) {
             warnings.push_back(line.message.line());
         }

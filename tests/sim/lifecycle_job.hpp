@@ -57,8 +57,8 @@ struct TrainingJob {
 
     Launch launch{};
     std::vector<std::string> warnings{};  // of this launch
-    std::size_t lines_of_launch = 0;      // how much this launch has told the user
-    Hosts present{};                      // the first one coordinates
+    std::size_t warnings_before_call = 0;
+    Hosts present{};  // the first one coordinates
 
     std::uint64_t generation = 0;
     Hosts hosts{};  // by rank

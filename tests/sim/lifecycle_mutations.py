@@ -38,7 +38,7 @@ def without_trait(name: str) -> Mutation:
 MUTATIONS = [
     Mutation("a training is known by its identity", TRACKER, ", request_.description.identity})", "})"),
     *map(without_trait, ["Directory", "Arguments", "Settings", "Shapes", "Data", "Values", "Tensors"]),
-    Mutation("a changed launch is refused", CHOICE, "            refuse_to_pass_over();", ""),
+    Mutation("a changed launch is refused", CHOICE, "may_refuse && !has_own ?", "false ?"),
     Mutation("a passed snapshot is named", CHOICE, "            name_what_is_passed_over();", ""),
     Mutation("a call in a loop may be another training", RECOGNITION, "call.site == CallSite::kOnce &&", ""),
     Mutation("a call must be told from each sibling", RECOGNITION,

@@ -19,6 +19,12 @@ bool LifecycleOracle::has_warned(std::string_view words) const {
     return std::ranges::any_of(job_.warnings, [words](const auto& line) { return line.find(words) != line.npos; });
 }
 
+bool LifecycleOracle::has_call_warned_of(const std::string& directory) const {
+    return std::any_of(job_.warnings.begin() + static_cast<std::ptrdiff_t>(job_.warnings_before_call),
+                       job_.warnings.end(),
+                       [&directory](const auto& line) { return line.find(directory) != line.npos; });
+}
+
 std::string LifecycleOracle::all_records() const {
     std::string text;
     for (const auto& [host, disk] : job_.disks) {
@@ -129,8 +135,15 @@ void LifecycleOracle::on_refusal(const Refused& refusal, bool are_nodes_missing)
     const auto is_about = [&refusal](std::string_view words) {
         return refusal.error.find(words) != std::string::npos;
     };
-    const bool may_differ = was_edited_ || program_.shape == Program::Shape::kSearch || program_.scales_settings ||
-                            (launch.requeues > 0 && program_.run_name == Program::RunName::kRandom) || excuse_ ||
+    const auto differs = [this, &launch, &is_about](const auto& entry) {
+        const auto& [place, training] = entry;
+        const bool is_edited = training.edits != std::set{launch.edit};
+        const bool is_rescaled = program_.scales_settings && training.sizes != std::set{job_.hosts.size()};
+        const bool is_renamed = is_requeue_of(training) && program_.run_name == Program::RunName::kRandom;
+        return (is_about(place.first) || is_about("lacks named state")) &&
+               (is_edited || is_rescaled || is_renamed || program_.shape == Program::Shape::kSearch);
+    };
+    const bool may_differ = excuse_ || std::ranges::any_of(trainings_, differs) ||
                             !std::ranges::all_of(program_.calls, &Program::Call::finishes);
     // Two launches on separate disks have each given the key to their first training.
     const bool has_two_starts = has_missed_training_ && program_.calls.size() > 1 && is_about("move one away");
@@ -157,6 +170,9 @@ void LifecycleOracle::on_start(const Start& start) {
     if (start.loaded != nullptr && !excuse_) {
         check_loaded(start);
     }
+    if (has_call_warned_of(start.place.first)) {
+        announced_starts_.insert(start.place);
+    }
     if (!excuse_) {
         check_nothing_is_passed_over(start);
     }
@@ -170,6 +186,8 @@ void LifecycleOracle::on_start(const Start& start) {
     training.arguments = start.request.description.arguments;
     training.profile = start.request.call.profile;
     training.hosts = job_.hosts;
+    training.edits.insert(job_.launch.edit);
+    training.sizes.insert(job_.hosts.size());
     for (const Place& place : opened_) {
         training.siblings.insert(trainings_[place].task);
         trainings_[place].siblings.insert(start.task);
@@ -240,7 +258,7 @@ std::optional<Excuse> LifecycleOracle::excuse_for(const Start& start, const Task
     const bool has_changed = job_.launch.mode.is_explicit() || training.launch.edit != job_.launch.edit ||
                              training.hosts.size() != job_.hosts.size();
     if (program_.shape == Program::Shape::kSearch && !training.has_finished && training.siblings.empty() &&
-        has_changed) {
+        has_changed && !program_.shows_call_site()) {
         return Excuse::kExplainedChange;
     }
     return has_missed_record_ ? std::optional(Excuse::kAbsentRecord) : std::nullopt;
@@ -356,14 +374,7 @@ bool LifecycleOracle::is_owed(const Start& start, const Place& place, const Trai
         return false;
     }
     const bool is_rescaled = program_.scales_settings && training.hosts.size() != job_.hosts.size();
-    const bool may_be_in_loop = program_.is_python && program_.processes == Program::Processes::kChildren;
-    if (is_rescaled && may_be_in_loop && !program_.is_named) {
-        return false;
-    }
     if (!is_sole_or_named && (is_rescaled || training.launch.edit != launch.edit)) {
-        return false;
-    }
-    if (!is_sole_or_named && has_warned("left alone")) {
         return false;
     }
     if ((!program_.is_named && may_have_other_input(start, training)) ||
@@ -404,7 +415,7 @@ void LifecycleOracle::check_nothing_is_passed_over(const Start& start) {
             const bool is_passed_over = has_same_name && training.task == start.task && !training.is_given_up &&
                                         start.step == 0 && place.first == start.place.first &&
                                         !finished_.contains(place) && !has_missed_record_ && reach_of(place).whole > 0;
-            require(!is_passed_over || job_.lines_of_launch > 0, "a snapshot is passed over in silence");
+            require(!is_passed_over || announced_starts_.contains(start.place), "a snapshot is passed over in silence");
             counts_.explained_starts += is_passed_over ? 1 : 0;
             continue;
         }

@@ -22,7 +22,8 @@ enum class Excuse : std::uint8_t {
     // The program has skipped a finished training, and the next equals it in all that the program reports.
     kEqualInEverything,
     // A search has drawn other settings for the only trial that it has shown, just when --resume, an edit before a
-    // requeue or another world size explains other settings.
+    // requeue or another world size explains other settings. Its stack shows no loop, since it is native or is run by
+    // another process.
     kExplainedChange,
 };
 inline constexpr std::size_t kExcuses = 4;
@@ -81,6 +82,9 @@ private:
         std::vector<std::string> arguments{};
         state::Profile profile{};
         Hosts hosts{};
+        // The versions of the program and the world sizes of all launches that have opened it. Its record has one each.
+        std::set<Edit> edits{};
+        std::set<std::size_t> sizes{};
         std::set<Task> siblings{};
         bool has_begun_to_finish = false;
         bool has_finished = false;
@@ -100,6 +104,7 @@ private:
     };
 
     [[nodiscard]] bool has_warned(std::string_view words) const;
+    [[nodiscard]] bool has_call_warned_of(const std::string& directory) const;
     [[nodiscard]] std::string all_records() const;
     [[nodiscard]] bool is_any_record_absent() const;
     [[nodiscard]] bool is_any_training_unseen() const;
@@ -135,6 +140,7 @@ private:
     bool was_edited_ = false;
     bool must_chain_end_ = false;
     std::map<Place, Success> finished_;
+    std::set<Place> announced_starts_;  // The call that began such a training has warned about its directory.
     std::map<Place, std::uint64_t> steps_on_disk_;  // of the furthest whole snapshot after the last launch
     // Of this launch.
     std::map<Place, Training> trainings_before_;

@@ -76,10 +76,8 @@ std::map<state::Trait, std::string> Program::traits(const Task& task, const Weig
     using std::to_string;
     const Call& call = calls[task.index];
     const std::string scale = scales_settings ? " times " + to_string(world_size) : "";
-    const bool is_in_loop = shape == Shape::kFolds || shape == Shape::kSearch || processes == Processes::kChildren;
-    const std::string site = !is_python || processes == Processes::kCommands ? ""
-                             : is_in_loop                                    ? "site=loop"
-                                                                             : "site=once " + to_string(task.index);
+    const bool is_in_loop = shape == Shape::kFolds || shape == Shape::kSearch;
+    const std::string site = !shows_call_site() ? "" : is_in_loop ? "site=loop" : "site=once " + to_string(task.index);
     return {{kSite, site},
             {kShapes, to_string(call.shapes) + (edit == Edit::kNewState ? " and more" : "")},
             {kSettings, to_string(call.settings + task.draw) + scale + (edit == Edit::kSettings ? " edited" : "")},

@@ -100,6 +100,9 @@ struct Program {
                                                              std::size_t world_size) const;
     // Whether something other than the freshly built tensors and values tells the two apart.
     [[nodiscard]] bool differ_steadily(const Task& one, const Task& other) const;
+    [[nodiscard]] bool shows_call_site() const {
+        return is_python && processes == Processes::kOne;
+    }
     [[nodiscard]] bool has_time_in_folder() const {
         return folder == Folder::kTimeOfLaunch || folder == Folder::kTimeOfRound;
     }

@@ -66,8 +66,11 @@ def call_site() -> str:
     frame: FrameType | None = sys._getframe()
     places, is_in_loop = [], False
     while frame:
-        # The package `fire` calls a script's main function from the loop in which it parses the arguments.
-        if str(frame.f_globals.get("__name__")).partition(".")[0] not in (__package__, "fire"):
+        # The package `fire` calls a script's main function from the loop in which it parses the arguments. The loops
+        # that fork the ranks repeat no training either.
+        module = str(frame.f_globals.get("__name__"))
+        forks_ranks = module in ("torch.multiprocessing.spawn", "multiprocessing.forkserver")
+        if module.partition(".")[0] not in (__package__, "fire") and not forks_ranks:
             places.append(f"{frame.f_code.co_name}:{frame.f_lasti}")
             is_in_loop = is_in_loop or any(first <= frame.f_lasti <= last for first, last in _loops_of(frame.f_code))
         # The frames outside the main module belong to whatever has started the script, such as the preloader.
@@ -75,7 +78,7 @@ def call_site() -> str:
             break
         frame = frame.f_back
     is_child = "multiprocessing" in sys.modules and sys.modules["multiprocessing"].parent_process()
-    kind = "loop" if is_in_loop or is_child or not frame else "unknown" if _has_wrapper() else "once"
+    kind = "loop" if is_in_loop or not frame else "unknown" if is_child or _has_wrapper() else "once"
     return " ".join([kind, *places])
 
 

@@ -23,7 +23,8 @@ namespace {
 
 constexpr char kIsAborted = 'a';
 
-// A worker that was killed or told to end has not failed by itself, and nor has a wrapper script that passes that on.
+// A worker that was killed has not failed by itself, and nor has a wrapper script that passes that on. The launcher
+// tells a worker to end only after that worker has reported an error of its own.
 bool is_aborted(const wire::JobOver& over) {
     if (over.signal != 0 || over.deaths.empty()) {
         return over.signal == SIGINT;

@@ -1,6 +1,5 @@
 // Collects the facts about a C or C++ program, such as the shapes and values of its initial state, from which the code
-// in
-// ../training/ decides whether a launch continues an earlier training.
+// in ../training/ decides whether a launch continues an earlier training.
 //
 // Rank 0 of a Training calls this function. It does no I/O.
 #pragma once

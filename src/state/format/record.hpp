@@ -91,6 +91,8 @@ struct TrainingHistory {
     // The last `resumes` rounds have all resumed from the snapshot of step `resumed_step`.
     std::uint64_t resumed_step = 0;
     std::uint64_t resumes = 0;
+    // The user has given up the trainings of this name whose `used_at` is lower, so they object to no launch.
+    std::uint64_t given_up_before = 0;
 
     // Whether snapshots of the training should be on some disk by now.
     [[nodiscard]] bool must_have_snapshots() const {
@@ -99,7 +101,7 @@ struct TrainingHistory {
     friend bool operator==(const TrainingHistory&, const TrainingHistory&) = default;
 };
 DDL_FIELDS(TrainingHistory, key, launch, used_at, minutes, has_ended, has_successor, abandoned_run, went_back_run,
-           went_back_to, resumed_step, resumes)
+           went_back_to, resumed_step, resumes, given_up_before)
 
 // The properties that can be observed when a program opens a training, and that may distinguish it from the program's
 // other trainings. Records store the enum's numbers, so they must not change. kTensors and kValues describe the freshly
@@ -127,6 +129,11 @@ struct Profile {
     friend bool operator==(const Profile&, const Profile&) = default;
 };
 DDL_FIELDS(Profile, traits, world_size, distinctions, was_left, was_closed)
+
+// Whether a release before 0.7.0 has written the record with this profile.
+[[nodiscard]] inline bool is_before_0_7(const Profile& profile) {
+    return profile.traits.size() < kTraitCount;
+}
 
 struct Variable {
     std::string name{};

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <cctype>
+#include <cstdlib>
 #include <span>
 
 #include "base/concat.hpp"
@@ -17,8 +18,9 @@ namespace {
 // arguments of rank 0 are compared.
 constexpr std::array<std::string_view, 5> kPlacementFlags{"local-rank", "node-rank", "master-addr", "master-port",
                                                           "dist-url"};
-constexpr std::array<std::string_view, 9> kHostWords{"host",    "hosts", "hostname", "nodelist", "addr",
-                                                     "address", "ip",    "node",     "endpoint"};
+constexpr std::array<std::string_view, 7> kHostWords{"host", "hosts", "hostname", "nodelist", "addr", "address", "ip"};
+// The words "node" and "endpoint" name a host only after one of these, since --drop_node is a setting.
+constexpr std::array<std::string_view, 4> kRoleWords{"head", "master", "main", "rdzv"};
 // These flags usually give the size of the job, but they may also be settings of a model. So such a flag is ignored in
 // a comparison only if its value equals the job's number of ranks or nodes.
 constexpr std::array<std::string_view, 3> kSizeFlags{"world-size", "nnodes", "num-nodes"};
@@ -184,12 +186,16 @@ std::vector<std::string> words_of_flag(const std::vector<std::string>& arguments
     return {words.begin(), words.end()};
 }
 
-// The flag's name alone does not show that its value is a host, since --node may as well count something.
+// The flag's name alone does not show that its value is a host, since --hosts may as well count something.
 bool differs_only_in_host(const Description& one, const Description& other, std::size_t at) {
     const std::vector<std::string> words = words_of_flag(one.arguments, at);
-    const bool names_host = !words.empty() && std::ranges::count(kHostWords, words.back()) > 0 &&
-                            words == words_of_flag(other.arguments, at) &&
-                            !parse_integer(one.arguments[at].substr(one.arguments[at].find('=') + 1));
+    const bool has_role = words.size() > 1 && std::ranges::count(kRoleWords, words[words.size() - 2]) > 0 &&
+                          (words.back() == "node" || words.back() == "endpoint");
+    const std::string value = one.arguments[at].substr(one.arguments[at].find('=') + 1);
+    char* after_number = nullptr;
+    static_cast<void>(std::strtod(value.c_str(), &after_number));
+    const bool names_host = (has_role || (!words.empty() && std::ranges::count(kHostWords, words.back()) > 0)) &&
+                            words == words_of_flag(other.arguments, at) && *after_number != '\0';
     return names_host || without_host(one.arguments[at], one.host) == without_host(other.arguments[at], other.host);
 }
 

@@ -1,7 +1,6 @@
 #include "state/training/choice.hpp"
 
 #include <algorithm>
-#include <array>
 #include <tuple>
 #include <utility>
 
@@ -15,8 +14,6 @@ namespace {
 using Kind = TrainingChoice::Kind;
 using Mode = ResumeMode::Kind;
 
-constexpr char kChoiceRemedy[] = "pass --resume=latest to continue it, or --resume=never to start a new training";
-
 bool is_later_attempt(const Description& earlier, const Description& now) {
     return !now.job.empty() && earlier.job == now.job && earlier.array_task == now.array_task &&
            now.requeues > earlier.requeues;
@@ -25,6 +22,11 @@ bool is_later_attempt(const Description& earlier, const Description& now) {
 // Whether the training has saved work that a launch could pass over. The snapshots may be on the disks of absent nodes.
 bool has_state(const StoredTraining& one) {
     return !one.is_finished && (!one.steps.empty() || one.record.history.must_have_snapshots());
+}
+
+// Whether the record shows no other training of the program, and no end of this one.
+bool is_sole_and_interrupted(const StoredTraining& one) {
+    return has_state(one) && !one.record.history.has_ended && one.record.profile.distinctions.empty();
 }
 
 // Compares the stored trainings with one call. Each function that returns a text returns "" if nothing differs.
@@ -117,7 +119,7 @@ public:
     // script's seed, so their trainings cannot be asked for equal data.
     [[nodiscard]] std::string doubt(const StoredTraining& one, Occasion occasion = Occasion::kNewLaunch) const {
         const Profile profile = profile_of(one);
-        const bool is_old = profile.traits.size() < kTraitCount;
+        const bool is_old = is_before_0_7(profile);
         if (one.is_finished) {
             const bool is_steady = !is_old && profile.distinctions.empty() && !request_.origin.has_drawn &&
                                    profile.world_size == request_.call.profile.world_size;
@@ -135,6 +137,20 @@ public:
 
     [[nodiscard]] TraitSet differing_inputs(const StoredTraining& one) const {
         return differing_traits(one.record.profile, request_.call.profile) & kInputTraits;
+    }
+
+    [[nodiscard]] bool has_other_settings(const StoredTraining& one) const {
+        return (differing_inputs(one) & ~trait_set(Trait::kData)) != 0;
+    }
+    // Other settings in a loop may be those of the next trial, whatever else could explain them.
+    [[nodiscard]] bool may_be_other_trial(const StoredTraining& one) const {
+        return request_.call.site == CallSite::kInLoop && !request_.call.has_identity && has_other_settings(one);
+    }
+
+    // With an identity no files are recorded, so only other settings or another model can show an edit.
+    [[nodiscard]] bool is_edited(const StoredTraining& one) const {
+        return !difference_of_files(one).empty() ||
+               (request_.call.has_identity && (has_other_settings(one) || !has_same_model(one)));
     }
 
     // Whether a changed variable has visibly changed how a seeded training begins. Only a Python script shows whether
@@ -166,16 +182,19 @@ public:
         take_from_call(Trait::kArguments, has_same_arguments(one));
         // A requeue may bring another seed, as a restart may.
         take_from_call(Trait::kSeed, is_requeued(one) && profile.distinctions.empty() && !one.record.history.has_ended);
+        // A requeue may bring another world size, and a program may divide its data among the ranks.
+        take_from_call(Trait::kData, is_requeued(one) && profile.world_size != request_.call.profile.world_size &&
+                                         profile.distinctions.empty() && !one.record.history.has_ended);
         // A training that the program has left unfinished is over only if the program went on to another training.
         profile.was_left = profile.was_left && one.record.history.has_successor;
         return profile;
     }
 
-private:
     [[nodiscard]] std::vector<std::string> changed_variables_of(const StoredTraining& one) const {
-        return changed_variables(one.record.origin, request_.digest_of_variable);
+        return changed_variables(one.record, request_.digest_of_variable);
     }
 
+private:
     // Returns the checkpoint that this launch is told to start from and the earlier launch was not. A program that has
     // loaded its checkpoint itself does not report the path, so a new argument that looks like one is taken for it.
     [[nodiscard]] std::string newly_named_checkpoint(const Description& earlier) const {
@@ -206,24 +225,48 @@ public:
             return std::tuple(one->is_running, compare_.is_requeued(*one), compare_.is_own_task(*one),
                               compare_.has_equal_arguments(*one), one->record.history.used_at);
         });
+        // Releases up to 0.6.0 refused no launch, so each of their trainings has replaced the earlier ones.
+        for (const StoredTraining& one : stored) {
+            const TrainingHistory& history = one.record.history;
+            const std::uint64_t use = is_before_0_7(one.record.profile) ? history.used_at : history.given_up_before;
+            given_up_before_ = use > given_up_before_ && has_same_name(one) ? use : given_up_before_;
+        }
     }
 
+    // This is the rule. If no branch sets another result, the call starts a new training.
     TrainingChoice choose() {
         const StoredTraining* const best = best_training();
         // --resume=never and --resume=STEP act only once, so a requeued job does not start anew or go back again.
         const bool is_of_this_job =
             best != nullptr && (best->record.history.launch == request_.launch || compare_.is_requeued(*best));
+        const bool may_refuse = request_.may_refuse && !request_.mode.is_explicit();
+        const bool has_own = best != nullptr && (has_state(*best) || best->is_running);
+
         if (request_.mode.kind == Mode::kStep && is_step_meant_for(best)) {
             choose_step();
-        } else if ((request_.mode.kind != Mode::kNever || is_of_this_job) && !asks_for_seed(best)) {
-            follow_rule(best);
+        } else if (request_.mode.kind == Mode::kNever && !is_of_this_job) {
+            for (const StoredTraining* one : trainings_) {
+                given_up_before_ = std::max(given_up_before_, one->record.history.used_at + 1);
+            }
+        } else if (const StoredTraining* const seeded = training_with_needed_seed(best)) {
+            choice_ = {.kind = Kind::kNeedsSeed, .subject = seeded};
+        } else if (const StoredTraining* const passed = may_refuse && !has_own ? first_objector() : nullptr) {
+            refuse(*passed, objection_of(*passed));
+        } else if (best != nullptr && best->is_finished) {
+            follow_finished(*best);
+        } else if (best != nullptr && may_refuse && !is_of_this_job && is_stopped_by_program(*best)) {
+            refuse(*best, "the program has stopped it itself, and may or may not be done with it");
+        } else if (best != nullptr && (request_.may_refuse || !best->is_running)) {
+            continue_with(*best);
         }
+
         if (choice_.kind == Kind::kNew) {
             relate_to_stored();
         }
-        if (choice_.kind == Kind::kNew || choice_.kind == Kind::kContinue) {
+        if (choice_.kind != Kind::kRefused && choice_.kind != Kind::kNeedsSeed) {
             name_what_is_passed_over();
         }
+        choice_.given_up_before = given_up_before_;
         return std::move(choice_);
     }
 
@@ -237,15 +280,25 @@ private:
         return compare_.difference_of_names(one).empty();
     }
 
+    [[nodiscard]] static bool is_stopped_by_program(const StoredTraining& one) {
+        return one.record.profile.was_left && !one.record.history.has_successor && !one.is_running;
+    }
+    // The user gives a training up with --resume=never, or by an edit after it was aborted in its first minutes.
+    [[nodiscard]] bool is_given_up(const StoredTraining& one) const {
+        return one.record.history.used_at < given_up_before_ ||
+               (one.was_aborted && one.record.history.minutes < kFirstMinutes && compare_.is_edited(one));
+    }
+
     // Whether --resume or a requeue lets this call continue a training although something differs. If the launch is
-    // unchanged, other settings in a loop are those of another trial, and a requeue accepts no other inputs at all.
+    // unchanged, a requeue accepts no other inputs.
     [[nodiscard]] bool is_accepted(const StoredTraining& one) const {
         const bool is_asked = request_.mode.is_explicit() && compare_.difference_of_names(one, false).empty();
-        if ((!is_asked && !(compare_.is_requeued(one) && has_same_name(one))) || !compare_.has_same_model(one)) {
+        if ((!is_asked && !(compare_.is_requeued(one) && has_same_name(one))) || !compare_.has_same_model(one) ||
+            compare_.is_other_run_of_sweep(one)) {
             return false;
         }
         if (one.is_finished) {
-            return is_asked && has_same_name(one) && !compare_.is_other_run_of_sweep(one);
+            return is_asked && has_same_name(one);
         }
         // A later run may have shown that this is only the first of the program's trainings.
         const auto shows_siblings = [&one](const StoredTraining& later) {
@@ -256,12 +309,10 @@ private:
         if (one.record.profile.distinctions.empty() && first_that(shows_siblings) != nullptr) {
             return false;
         }
-        // With an identity no files are recorded, so only other settings can show an edit.
-        const bool has_other_settings = (compare_.differing_inputs(one) & ~trait_set(Trait::kData)) != 0;
-        const bool has_changed = !compare_.has_same_arguments(one) || !compare_.difference_of_launches(one).empty() ||
-                                 (request_.call.has_identity && has_other_settings);
-        const bool is_other_trial = request_.call.site == CallSite::kInLoop && has_other_settings;
-        const bool accepts = has_changed || (is_asked && !is_other_trial && compare_.is_own_task(one));
+        const bool has_changed =
+            !compare_.has_same_arguments(one) || compare_.is_edited(one) || !compare_.changed_variables_of(one).empty();
+        const bool accepts =
+            (has_changed || (is_asked && compare_.is_own_task(one))) && !compare_.may_be_other_trial(one);
         return !one.is_running && (has_state(one) || has_same_name(one)) &&
                compare_.doubt(one, accepts ? Occasion::kAcceptedChange : Occasion::kNewLaunch).empty();
     }
@@ -275,16 +326,29 @@ private:
             const auto* const other = first_that([this](auto& one) { return has_state(one) && is_accepted(one); });
             accepted = other != nullptr ? other : accepted;
         }
-        if (equal == nullptr || accepted == nullptr) {
-            return equal != nullptr ? equal : accepted;
+        if (equal == nullptr) {
+            return accepted;
         }
+        // An equal training yields if it was a false start, if this job has run another before its requeue, or if it
+        // was a mere test, run in one go beside an older one. Other variables may be those of another run of a sweep.
         const bool is_false_start = !has_state(*equal) && !equal->is_finished && !equal->is_running;
-        const bool is_own_job = compare_.is_requeued(*accepted) && !compare_.is_requeued(*equal);
-        return has_state(*accepted) && (is_false_start || is_own_job) ? accepted : equal;
+        const bool may_be_test =
+            equal->is_finished && equal->record.history.resumed_step == 0 && equal->record.profile.distinctions.empty();
+        const StoredTraining* const better = first_that([&](const StoredTraining& one) {
+            const bool is_own_job = &one == accepted && compare_.is_requeued(one) && !compare_.is_requeued(*equal);
+            const bool was_beside = may_be_test && is_sole_and_interrupted(one) && !is_given_up(one) &&
+                                    one.record.history.used_at < equal->record.history.used_at && has_same_name(one) &&
+                                    (request_.call.has_identity || compare_.has_equal_arguments(one)) &&
+                                    is_accepted(one);
+            return has_state(one) && ((is_false_start && &one == accepted) ||
+                                      ((is_own_job || was_beside) && compare_.changed_variables_of(one).empty()));
+        });
+        return better != nullptr ? better : equal;
     }
 
     // An unseeded script builds its data from random numbers, so it can be compared only once it has the same seed.
-    bool asks_for_seed(const StoredTraining* best) {
+    // Returns the training whose seed the script needs, or null.
+    [[nodiscard]] const StoredTraining* training_with_needed_seed(const StoredTraining* best) const {
         const StoredTraining* const one =
             best != nullptr && !best->is_finished ? best : first_that([this](auto& other) {
                 return has_same_name(other) && (compare_.difference_of_launches(other).empty() || is_accepted(other));
@@ -292,35 +356,12 @@ private:
         const Origin& own = request_.origin;
         if (one == nullptr || !request_.may_restart_for_seed || one->is_finished || one->record.origin.seed == 0 ||
             one->record.origin.seed == own.seed) {
-            return false;
+            return nullptr;
         }
         const bool has_other_start =
             one->record.origin.fresh_state != own.fresh_state && one->record.profile.distinctions.empty() &&
             one->record.profile.world_size == request_.call.profile.world_size && !request_.call.has_loaded_checkpoint;
-        if (own.has_drawn || has_other_start || compare_.differing_inputs(*one) != 0) {
-            choice_ = {.kind = Kind::kNeedsSeed, .subject = one};
-        }
-        return choice_.kind == Kind::kNeedsSeed;
-    }
-
-    void follow_rule(const StoredTraining* best) {
-        if (best != nullptr && best->is_finished) {
-            follow_finished(*best);
-            return;
-        }
-        if (request_.may_refuse && (best == nullptr || (!has_state(*best) && !best->is_running))) {
-            refuse_to_pass_over();
-        }
-        if (best == nullptr || choice_.kind == Kind::kRefused || (best->is_running && !request_.may_refuse)) {
-            return;
-        }
-        const TrainingRecord& record = best->record;
-        if (record.profile.was_left && !record.history.has_successor && request_.may_refuse && !best->is_running &&
-            !request_.mode.is_explicit() && !compare_.is_requeued(*best)) {
-            refuse(*best, "the program has stopped it itself, and may or may not be done with it");
-        } else {
-            continue_with(*best);
-        }
+        return own.has_drawn || has_other_start || compare_.differing_inputs(*one) != 0 ? one : nullptr;
     }
 
     void follow_finished(const StoredTraining& one) {
@@ -341,52 +382,49 @@ private:
         }
     }
 
-    // Only the latest training of this name can object to a new one. The user has already passed over those before it.
-    void refuse_to_pass_over() {
-        const StoredTraining* const one = first_that([this](auto& other) {
-            return has_same_name(other) && !other.is_running && !compare_.is_other_run_of_sweep(other);
+    // Returns a training that the launch may not pass over unasked, or null. Among the trainings of a program that has
+    // several, only the latest can object.
+    [[nodiscard]] const StoredTraining* first_objector() const {
+        const auto is_candidate = [this](const StoredTraining& one) {
+            return has_same_name(one) && !one.is_running && !compare_.is_other_run_of_sweep(one);
+        };
+        const StoredTraining* const latest = first_that(is_candidate);
+        return first_that([&](const StoredTraining& one) {
+            const bool counts = latest == nullptr
+                                    ? is_renamed_requeue(one)
+                                    : &one == latest || (is_sole_and_interrupted(one) && is_candidate(one));
+            return counts && has_state(one) && !is_given_up(one) && one.record.history.used_at >= request_.latest_use &&
+                   !objection_of(one).empty();
         });
-        if (one == nullptr) {
-            refuse_renamed_requeue();
+    }
+
+    // Returns the difference for which a launch is refused, or "" if the call may be another of the program's
+    // trainings.
+    [[nodiscard]] std::string objection_of(const StoredTraining& one) const {
+        if (!has_same_name(one)) {
+            return "this job was requeued, but " + compare_.difference_of_names(one);
         }
-        if (one == nullptr || !has_state(*one) || request_.mode.is_explicit() ||
-            one->record.history.used_at < request_.latest_use) {
-            return;
+        if (const std::string difference = compare_.difference_of_launches(one); !difference.empty()) {
+            return compare_.is_requeued(one) && compare_.has_same_model(one) ? "" : difference;
         }
-        if (const std::string difference = compare_.difference_of_launches(*one); !difference.empty()) {
-            const bool is_debugging = one->was_aborted && one->record.history.minutes < kFirstMinutes &&
-                                      !compare_.difference_of_files(*one).empty();
-            if (!is_debugging && !(compare_.is_requeued(*one) && compare_.has_same_model(*one))) {
-                refuse(*one, difference);
-            }
-            return;
-        }
-        // A call that may be another of the program's trainings trains from its start instead.
-        const bool is_over = one->record.history.has_ended || compare_.profile_of(*one).was_left;
-        const bool is_named = request_.call.has_identity && one->record.profile.distinctions.empty();
-        const bool may_be_other =
-            !is_named && (is_over || (compare_.is_requeued(*one) && request_.call.site == CallSite::kInLoop));
+        const bool is_over = one.record.history.has_ended || compare_.profile_of(one).was_left;
+        const bool is_named = request_.call.has_identity && one.record.profile.distinctions.empty();
+        const bool has_several = request_.call.site == CallSite::kInLoop || !one.record.profile.distinctions.empty();
+        const bool may_be_other = !is_named && (is_over || (compare_.is_requeued(one) && has_several));
         const auto has_same_inputs = [this](const StoredTraining& other) {
             return has_same_name(other) && compare_.differing_inputs(other) == 0 &&
                    !other.record.profile.distinctions.empty();
         };
-        if (!may_be_other && first_that(has_same_inputs) == nullptr && !compare_.doubt(*one).empty()) {
-            refuse(*one, compare_.doubt(*one));
-        }
+        return may_be_other || first_that(has_same_inputs) != nullptr ? "" : compare_.doubt(one);
     }
 
     // A batch script may make up a name for each run. Its job would otherwise start anew after every requeue.
-    void refuse_renamed_requeue() {
+    [[nodiscard]] bool is_renamed_requeue(const StoredTraining& one) const {
         const Description now = recorded_description(request_.description);
-        const StoredTraining* const one = first_that([this, &now](const StoredTraining& other) {
-            const Description& earlier = other.record.description;
-            return is_later_attempt(earlier, now) && compare_.difference_of_names(other, false).empty() &&
-                   differ_only_in_labels(earlier, now) && !other.is_running;
-        });
-        if (one != nullptr && has_state(*one) && !one->record.history.has_ended && !request_.mode.is_explicit() &&
-            !request_.call.has_loaded_checkpoint && !has_same_name(*one)) {
-            refuse(*one, "this job was requeued, but " + compare_.difference_of_names(*one));
-        }
+        const Description& earlier = one.record.description;
+        return is_later_attempt(earlier, now) && compare_.difference_of_names(one, false).empty() &&
+               differ_only_in_labels(earlier, now) && !has_same_name(one) && !one.is_running &&
+               !one.record.history.has_ended && !request_.call.has_loaded_checkpoint;
     }
 
     // If a program runs several trainings, --resume=STEP is meant only for the training that was interrupted.
@@ -422,7 +460,9 @@ private:
                              : " has no snapshot of that step",
                          request_.is_first_of_launch ? "" : " (the step must be one of the interrupted training)",
                          "; `ddlaunch snapshots list ", command_text({request_.directory}), "` shows the choices"})});
-        } else if (!asks_for_seed(found)) {
+        } else if (const StoredTraining* const seeded = training_with_needed_seed(found)) {
+            choice_ = {.kind = Kind::kNeedsSeed, .subject = seeded};
+        } else {
             if (equal == nullptr && first_that([&](auto& one) { return fits(one) && &one != found; }) != nullptr) {
                 say(LogLevel::kWarning, {concat({"several trainings have step ", step, "; this launch takes ",
                                                  wire::training_name(found->record.history.key),
@@ -435,17 +475,12 @@ private:
 
     void continue_with(const StoredTraining& one) {
         if (one.is_running) {
-            refuse(one, "another job is running it",
-                   "pass --resume=never to start a second training beside it, or stop that job and pass "
-                   "--resume=latest");
+            refuse(one, "another job is running it");
             return;
         }
         choice_.kind = Kind::kContinue;
         choice_.subject = &one;
         choice_.profile = compare_.profile_of(one);
-        if (one.is_finished) {
-            choice_.superseded.push_back(one.record.history.key);
-        }
         const Description& earlier = one.record.description;
         if (one.steps.empty()) {
             return;
@@ -503,7 +538,9 @@ private:
                    one.furthest_step() > (own != nullptr ? own->furthest_step() : 0);
         };
         const StoredTraining* one = first_that([&](auto& other) { return is_passed(other) && has_same_name(other); });
-        one = one != nullptr || (request_.call.follows_steps && request_.latest_use > 0) ? one : first_that(is_passed);
+        const bool is_quiet =
+            choice_.kind == Kind::kFinished || (request_.call.follows_steps && request_.latest_use > 0);
+        one = one != nullptr || is_quiet ? one : first_that(is_passed);
         if (one == nullptr) {
             return;
         }
@@ -522,11 +559,23 @@ private:
                                " ", wire::training_name(one->record.history.key), "`"})});
     }
 
-    void refuse(const StoredTraining& one, const std::string& why, const char* remedy = kChoiceRemedy) {
+    [[nodiscard]] std::string remedy_for(const StoredTraining& one) const {
+        if (one.is_running) {
+            return "pass --resume=never to start a second training beside it, or stop that job and pass "
+                   "--resume=latest";
+        }
+        if (!compare_.has_same_model(one)) {
+            return "pass --resume=never to start a new training";
+        }
+        const bool needs_step = compare_.may_be_other_trial(one) && !one.steps.empty();
+        return concat({"pass --resume=", needs_step ? std::to_string(one.furthest_step()) : "latest",
+                       " to continue it, or --resume=never to start a new training"});
+    }
+    void refuse(const StoredTraining& one, const std::string& why) {
         const std::string step = one.steps.empty() ? "" : " at step " + std::to_string(one.furthest_step());
         choice_ = {.kind = Kind::kRefused, .subject = &one};
         say(LogLevel::kError, {.what = concat({request_.directory, " has an unfinished training", step, ", but ", why}),
-                               .remedy = remedy});
+                               .remedy = remedy_for(one)});
     }
     void say(LogLevel level, UserMessage message) {
         choice_.lines.push_back({level, std::move(message)});
@@ -537,6 +586,7 @@ private:
     // The stored trainings. Those that run, and those of this job and this command come first, and among them the
     // latest.
     std::vector<const StoredTraining*> trainings_;
+    std::uint64_t given_up_before_ = 0;
     TrainingChoice choice_;
 };
 

@@ -101,6 +101,8 @@ struct TrainingChoice {
     std::vector<wire::TrainingKey> superseded{};
     // With kNew, the key of the latest training that matches this call but has finished, or 0 if there is none.
     wire::TrainingKey predecessor{};
+    // The value for TrainingHistory::given_up_before.
+    std::uint64_t given_up_before = 0;
     // The messages for the user. With kRefused, the only message is the error.
     std::vector<UserLine> lines{};
 };

@@ -42,9 +42,8 @@ TrainingDecision TrainingLead::decide(const std::optional<std::vector<StoredTrai
     request_.launch = storage_.launch_id();
     const bool is_restart = lifecycle_.open(request_, generation_, notes.all).is_restart();
     const TrainingNote& note = tracker().note();
-    if (is_restart && !of_other_nodes && note.profile.world_size < request_.call.profile.world_size &&
-        !note.is_inherited) {
-        // The job has grown, and review() needs the records of its new nodes.
+    if (is_restart && !of_other_nodes && !note.is_inherited) {
+        // A node may have joined since the choice, and review() needs its records.
         return {.first_directory = note.directory != named_directory_ ? note.directory : "", .needs_records = true};
     }
     if (is_restart) {
@@ -177,7 +176,9 @@ TrainingDecision TrainingLead::choose_and_claim(std::vector<StoredTraining> stor
             return {.needed_seed = choice.subject->record.origin.seed};
         }
         if (choice.kind == TrainingChoice::Kind::kFinished) {
-            storage_.tell(choice.lines.front());
+            for (const UserLine& line : choice.lines) {
+                storage_.tell(line);
+            }
             return {.is_finished = true};
         }
         if (choice.kind == TrainingChoice::Kind::kRefused) {

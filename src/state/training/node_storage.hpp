@@ -38,4 +38,8 @@ private:
     const std::uint64_t generation_;
 };
 
+// Arranges that a note is left with the agent when this process exits normally, but not if it is killed. Any rank calls
+// this function when the program leaves a training unfinished.
+void note_exit_later(std::uint64_t generation, wire::SeriesId series);
+
 }  // namespace ddl::state

@@ -19,36 +19,43 @@ constexpr TraitSet kFreshState = trait_set(Trait::kTensors, Trait::kValues, Trai
 // than an interrupted one, because the program may skip it after a restart, and go on with the next.
 TraitSet excused_traits(const Profile& training, bool has_ended, const OpeningCall& call, Occasion occasion) {
     const bool is_over = has_ended || training.was_left;
+    const bool is_restart = occasion == Occasion::kRestart;
     const bool is_sole = training.distinctions.empty() && call.siblings.empty();
-    const bool is_same_site = (differing_traits(training, call.profile) & trait_set(Trait::kSite)) == 0;
-    // Whether this is the same call, whatever it passes. A later stage depends on the results of the earlier ones.
+    const TraitSet differing = differing_traits(training, call.profile);
+    const bool is_same_site = (differing & trait_set(Trait::kSite)) == 0;
+    // Whether this is the same call, whatever it passes. A later stage depends on the results of the earlier ones. An
+    // edit may move a call, but one with other data may also be the next after a `break` without finish().
+    const bool has_moved = is_sole && (differing & trait_set(Trait::kData)) == 0;
     const bool is_same_call =
-        call.site == CallSite::kOnce && (is_over ? is_same_site && !call.follows_steps : is_same_site || is_sole);
+        call.site == CallSite::kOnce && (is_over ? is_same_site && !call.follows_steps : is_same_site || has_moved);
     const bool is_resized = training.world_size != call.profile.world_size;
     const bool may_be_only_training = is_sole && call.site != CallSite::kInLoop;
+    // A world size explains other settings, but a new launch must be told to accept other data.
+    const TraitSet changeable = occasion == Occasion::kNewLaunch ? ~trait_set(Trait::kData) : ~TraitSet{0};
 
     if ((is_same_call || (call.has_identity && !is_over)) && (occasion != Occasion::kNewLaunch || is_resized)) {
-        return ~TraitSet{0};
+        return changeable;
     }
     if (!is_over && (occasion == Occasion::kAcceptedChange || (is_resized && call.site != CallSite::kInLoop))) {
         // An input in which the program's trainings differ may as well be that of a further one.
-        return ~(
-            std::accumulate(training.distinctions.begin(), training.distinctions.end(), TraitSet{0}, std::bit_or()) &
-            kInputTraits);
+        const TraitSet distinct =
+            std::accumulate(training.distinctions.begin(), training.distinctions.end(), TraitSet{0}, std::bit_or());
+        return changeable & ~(distinct & kInputTraits);
     }
     TraitSet excused = is_over ? 0 : trait_set(Trait::kTensors, Trait::kSite);
     if (call.has_identity || is_same_call) {
         excused |= trait_set(Trait::kTensors, Trait::kValues, Trait::kSite, Trait::kArguments);
-        excused |= is_resized || occasion == Occasion::kAcceptedChange ? kInputTraits : 0;
+        excused |= is_resized || occasion == Occasion::kAcceptedChange ? kInputTraits & changeable : 0;
     }
     if (call.has_loaded_checkpoint || call.has_outlived_round) {
         excused |= kFreshState | trait_set(Trait::kArguments);
     }
+    // A wrapper may pass another port, tag or folder in each round.
     if (may_be_only_training && !is_over) {
-        excused |= trait_set(occasion == Occasion::kRestart ? Trait::kDirectory : Trait::kValues);
+        excused |= is_restart ? kPlaceTraits : trait_set(Trait::kValues);
     }
     // A program may derive its seed from the time or from the number of its restarts.
-    if (is_sole && !is_over && occasion == Occasion::kRestart) {
+    if (is_sole && !is_over && is_restart) {
         excused |= trait_set(Trait::kSeed);
     }
     // The program was still busy with this training when it failed, for example with saving the model.

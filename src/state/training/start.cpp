@@ -139,8 +139,8 @@ void TrainingStart::agree(const std::optional<ddlaunch::Store>& store, const Wai
         const bool has_other_nodes = session_.world.local_world_size < session_.world.world_size;
         std::vector<StoredTraining> offered = trainings_in_offers(offers);
         if (has_records) {
-            late_records_ = lead_->tracker().is_restart() ? offered : std::vector<StoredTraining>();
             add_records_of_spares(offered, session_, directory_of(decision_, session_), limit);
+            late_records_ = lead_->tracker().is_restart() ? offered : std::vector<StoredTraining>();
             asked_spares_ = count_answered_spares(session_.world);
         }
         TrainingDecision decision = lead_->decide(has_records ? std::optional(offered) : std::nullopt);
@@ -268,9 +268,10 @@ void TrainingStart::review_late_nodes(std::uint64_t step) {
     const TrainingChoice review = lead_->review(std::exchange(late_records_, {}), step);
     if (review.kind == TrainingChoice::Kind::kContinue) {
         lead_->set_withdrawn(true);
-        restart_once("late-node-" + std::to_string(session_.world.generation),
-                     "a node has joined with another state of the training");
+        restart_once("late-node", "a node has joined with another state of the training");
         lead_->set_withdrawn(false);
+        tell_of_snapshots(LogLevel::kWarning,
+                          "going on, although a node has joined with another state of the training");
     } else if (review.kind == TrainingChoice::Kind::kRefused) {
         const std::string line = "on a node that has joined late, " + review.lines.front().message.line();
         if (step <= FirstSteps::kMaxSteps && is_in_first_steps()) {

@@ -11,20 +11,29 @@
 #include <vector>
 
 #include "state/training/directory.hpp"
-#include "state/training/launch_notes.hpp"
 #include "state/training/ownership.hpp"
+#include "state/training/tracker.hpp"
 
 namespace ddl::state {
+
+struct LaunchNotes {
+    // This lock excludes the node's other threads and processes, so that trainings which open at the same moment learn
+    // of each other.
+    os::Fd lock{};
+    // The notes of all trainings of the launch, as they were when the lock was taken.
+    std::vector<TrainingNote> all{};
+};
 
 class TrainingStorage {
 public:
     virtual ~TrainingStorage() = default;
 
-    // The following methods talk to the node's agent. launch_notes.hpp explains the notes that the agent keeps.
+    // The following methods talk to the node's agent, which keeps the launch's notes (wire/job_note.hpp).
     [[nodiscard]] virtual wire::LaunchId launch_id() = 0;
     [[nodiscard]] virtual LaunchNotes lock_notes() = 0;
     // Call it only while the result of lock_notes() lives.
     virtual void put_note(const TrainingNote& note) = 0;
+    // The agents keep a record's remarks too, since a restart may come before the record is written.
     virtual void put_remarks(wire::SeriesId series, const std::string& remarks) = 0;
     [[nodiscard]] virtual std::optional<std::string> remarks(wire::SeriesId series) = 0;
     [[nodiscard]] virtual bool has_exited(wire::SeriesId series) = 0;

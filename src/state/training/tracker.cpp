@@ -82,6 +82,14 @@ TrainingTracker::TrainingTracker(ChoiceRequest request, std::uint64_t generation
         is_restart_ = true;
         note_ = *restarted;
         note_.generation = generation;
+        // This start has saved nothing, and a later round has begun another, which the call may be passing over.
+        const auto is_later_start = [restarted, generation](const TrainingNote& other) {
+            return other.name == restarted->name && other.is_recorded && !is_over(other) &&
+                   other.generation > restarted->generation && other.generation < generation;
+        };
+        if (!note_.is_recorded && !note_.is_inherited && std::ranges::any_of(launch_, is_later_start)) {
+            warn_of_passed_sibling();
+        }
     }
     for (const TrainingNote& other : launch_) {
         if (is_in_same_directory(other)) {
@@ -201,13 +209,13 @@ void TrainingTracker::accept(const TrainingChoice& choice, const std::vector<Sto
     goes_back_ = choice.goes_back;
     // If the nodes have separate disks, a new training keeps the finished records. They are the only evidence that an
     // unfinished copy on a replaced node is out of date.
-    if (!has_separate_disks_ || choice.subject != nullptr) {
+    if (!has_separate_disks_) {
         superseded_ = choice.superseded;
     }
     note_.series = wire::SeriesId{checksum_of(concat({note_.directory, "\n", std::to_string(key)}))};
     note_.is_record_stale = note_.is_inherited = choice.subject != nullptr;
     // Up to release 0.6.0, all trainings of the class Snapshots without an identity had the same key.
-    note_.is_key_unique = std::ranges::count(superseded_, key) == 0 && key != checksum_of("");
+    note_.is_key_unique = key != checksum_of("");
     if (choice.subject != nullptr) {
         const TrainingRecord& earlier = choice.subject->record;
         record_.history = earlier.history;
@@ -215,8 +223,7 @@ void TrainingTracker::accept(const TrainingChoice& choice, const std::vector<Sto
         is_of_release_0_3_ = earlier.history.launch == 0;
         continue_record(earlier, choice.profile);
         // Releases up to 0.6.0 did not count the minutes, so their training may be a long one.
-        minutes_at_resume_ =
-            earlier.profile.traits.size() < kTraitCount && !choice.subject->steps.empty() ? kFirstMinutes : 0;
+        minutes_at_resume_ = is_before_0_7(earlier.profile) && !choice.subject->steps.empty() ? kFirstMinutes : 0;
     } else {
         record_.history = {.key = key};
         record_.profile.distinctions = choice.profile.distinctions;
@@ -224,6 +231,7 @@ void TrainingTracker::accept(const TrainingChoice& choice, const std::vector<Sto
     }
     look_at_other_users(stored);
     record_.history.launch = request_.launch;
+    record_.history.given_up_before = choice.given_up_before;
     has_effects_ = true;
 }
 
@@ -275,7 +283,7 @@ void TrainingTracker::continue_record(const TrainingRecord& earlier, Profile pro
 // Compares this training's last use with those of the others. An equal number means that two have run side by side.
 void TrainingTracker::look_at_other_users(const std::vector<StoredTraining>& stored) {
     const auto look_at = [this](const TrainingHistory& other, bool is_in_directory) {
-        next_use_ = std::max(next_use_, other.used_at + 1);
+        next_use_ = std::max({next_use_, other.used_at + 1, other.given_up_before});
         const bool is_later = other.key != record_.history.key && other.used_at >= record_.history.used_at;
         is_directory_used_by_others_ |= !is_new() && is_in_directory && is_later && other.used_at > 0;
     };
@@ -300,12 +308,12 @@ void TrainingTracker::warn_of_passed_sibling() {
     const TrainingNote* passed = nullptr;
     for (const TrainingNote& other : launch_) {
         const bool has_state = other.generation < note_.generation && (other.is_recorded || other.is_inherited);
-        if (other.name == note_.name && has_state &&
+        if (other.name == note_.name && has_state && (!request_.is_byte_interface || is_in_same_directory(other)) &&
             (is_similar(other) || (!call.follows_steps && passed == nullptr))) {
             passed = &other;
         }
     }
-    if (passed != nullptr && !request_.is_byte_interface) {
+    if (passed != nullptr) {
         const std::string doubt = doubt_about(passed->profile, passed->history.has_ended, call, Occasion::kRestart);
         lines_.push_back({LogLevel::kWarning,
                           {.what = concat({"starting a new training in ", note_.directory,

@@ -23,6 +23,8 @@ constexpr std::string_view kPlacementVariables =
     "SM_HOSTS TRAINING_JOB_* HOSTNAME TMPDIR SSH_* LD_PRELOAD PYTHONPATH _ "
     "HOST *_HOST *_HOSTS *_HOSTNAME *NODELIST HEAD_NODE MASTER_NODE *_ADDR *_ADDRESS *_IP *_PORT *_VISIBLE_DEVICES";
 constexpr std::uint64_t kUncompared = UINT32_MAX;
+// This bit is set in the digest of a value from which the host's name was removed.
+constexpr std::uint64_t kHadHost = 1U << 25U;
 
 }  // namespace
 
@@ -43,24 +45,28 @@ bool speaks_of_seed(std::string_view name) {
 // The value may be a password, so the digest must not reveal it. Hashing many times makes each guess slow, and the
 // digest has only 24 bits, so that many wrong guesses match it too.
 std::uint64_t digest_of_value(std::string_view name, const std::string& value, const std::string& host) {
-    if (is_credential(name, value) || without_host(value, host) != value) {
+    const std::string lasting = without_host(value, host);
+    const bool is_only_host = lasting != value && lasting.find_first_not_of("?:0123456789") == std::string::npos;
+    if (is_credential(name, value) || is_only_host) {
         return kUncompared;
     }
     constexpr int kRounds = 100'000;
     constexpr std::uint64_t kDigests = 1U << 24U;
-    std::uint64_t word = checksum_of(concat({name, "=", value}));
+    std::uint64_t word = checksum_of(concat({name, "=", lasting}));
     for (int round = 0; round < kRounds; ++round) {
         word = checksum_of(std::to_string(word));
     }
-    return 1 + (word % kDigests);
+    return 1 + (word % kDigests) + (lasting != value ? kHadHost : 0);
 }
 
-std::vector<std::string> changed_variables(const Origin& earlier, const VariableLookup& present) {
+std::vector<std::string> changed_variables(const TrainingRecord& earlier, const VariableLookup& present) {
     std::vector<std::string> names;
-    for (const Variable& variable : earlier.variables) {
+    for (const Variable& variable : earlier.origin.variables) {
         const bool is_compared = may_be_setting(variable.name) && variable.value_digest != kUncompared;
-        if (const std::uint64_t now = is_compared ? present(variable.name) : kUncompared;
-            now != kUncompared && now != variable.value_digest) {
+        const std::uint64_t now = is_compared ? present(variable.name) : kUncompared;
+        // Releases up to 0.6.0 left the host's name in the value.
+        const bool is_comparable = now != kUncompared && ((now & kHadHost) == 0 || !is_before_0_7(earlier.profile));
+        if (is_comparable && now != variable.value_digest) {
             names.push_back(variable.name);
         }
     }

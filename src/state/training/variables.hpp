@@ -23,12 +23,13 @@ using VariableLookup = std::function<std::uint64_t(const std::string& name)>;
 [[nodiscard]] bool may_be_setting(std::string_view name);
 [[nodiscard]] bool speaks_of_seed(std::string_view name);
 // Returns the digest of a variable's value, which is never 0. It takes some milliseconds on purpose, so that guessing a
-// secret from its digest is slow. A credential, or a value with the name `host`, gets a digest that equals any other.
+// secret from its digest is slow. The name `host` is left out. A credential or a mere host gets a digest that equals
+// any other.
 [[nodiscard]] std::uint64_t digest_of_value(std::string_view name, const std::string& value, const std::string& host);
 
 // Returns the names of the variables in `earlier` whose values have changed. Other variables are not compared, since a
 // resumed program may read other variables than one that starts from the beginning.
-[[nodiscard]] std::vector<std::string> changed_variables(const Origin& earlier, const VariableLookup& present);
+[[nodiscard]] std::vector<std::string> changed_variables(const TrainingRecord& earlier, const VariableLookup& present);
 // Returns a clause for a message, such as "the environment variable SEED has changed", or "" for no names.
 [[nodiscard]] std::string change_text(std::vector<std::string> names);
 

@@ -85,6 +85,9 @@ def trainer_calls():
             watch, stoppers = Watch(), [transformers.EarlyStoppingCallback(1, 1e9)] * (call == "early")
             trainer = transformers.Trainer(Net(), arguments, train_dataset=make_rows(seed), eval_dataset=make_rows(9),
                                            callbacks=[watch, *stoppers])
+        else:
+            # Calls that differ only in their initial weights would both start again after a fault.
+            trainer.train_dataset = make_rows(seed)
         present.update(call=call, steps=0)
         output, state = trainer.train(), trainer.state
         history = [{name: one for name, one in entry.items() if not name.endswith(("time", "second"))}

@@ -1,6 +1,7 @@
 #include <gtest/gtest.h>
 
 #include "state/training/arguments.hpp"
+#include "state/training/variables.hpp"
 
 namespace ddl::state {
 namespace {
@@ -52,6 +53,27 @@ TEST(TrainingArguments, CredentialsAndHostsNeverCount) {
     EXPECT_FALSE(are_same("--label_key", "label1", "label2"));
     EXPECT_FALSE(are_same("--placeholder_token", "<cat>", "<dog>"));
     EXPECT_FALSE(are_same("--tasks_per_node", "1", "2"));
+    EXPECT_TRUE(are_same("--head-node", "red", "blue"));
+    EXPECT_TRUE(are_same("--head-ip", "10.0.0.5", "10.0.0.6"));
+    EXPECT_FALSE(are_same("--drop_node", "0.1", "0.2"));
+    EXPECT_FALSE(are_same("--lambda_ip", "1e-3", "1e-4"));
+    EXPECT_FALSE(are_same("--endpoint", "mortality", "readmission"));
+}
+
+TEST(TrainingVariables, OnlyTheHostsNameIsLeftOutOfAValue) {
+    TrainingRecord record{.profile = {std::vector<std::uint64_t>(kTraitCount)}};
+    const auto has_changed = [&record](const char* earlier, const char* now) {
+        record.origin.variables = {{"DATA", digest_of_value("DATA", earlier, "node7")}};
+        const auto present = [now](const std::string& name) {
+            return digest_of_value(name, now, "node8");
+        };
+        return !changed_variables(record, present).empty();
+    };
+    EXPECT_FALSE(has_changed("/scratch/node7/cifar", "/scratch/node8/cifar"));
+    EXPECT_TRUE(has_changed("/scratch/node7/cifar", "/scratch/node8/mnist"));
+    EXPECT_FALSE(has_changed("node7:80", "node9:80"));
+    record.profile.traits.resize(7);
+    EXPECT_FALSE(has_changed("/scratch/node8/cifar", "/scratch/node8/cifar")) << "0.6.0 has hashed the whole value";
 }
 
 TEST(TrainingArguments, AJobsIdCountsOnlyAsAWholeNumberOfItsOwnJob) {

@@ -1,6 +1,9 @@
 // Which stored training a new launch continues, and what it says about the others.
 #include <gmock/gmock.h>
 
+#include <map>
+#include <random>
+
 #include "state/training/choice.hpp"
 
 namespace ddl::state {
@@ -145,6 +148,8 @@ TEST_F(TrainingChoiceTest, AFileOfUnknownContentEqualsNothing) {
 
 TEST_F(TrainingChoiceTest, AnotherModelIsNeverLoaded) {
     now.model = "wider";
+    EXPECT_TRUE(is_refused());
+    EXPECT_THAT(said, AllOf(HasSubstr("--resume=never"), ::testing::Not(HasSubstr("--resume=latest"))));
     EXPECT_EQ(choose({ModeKind::kLatest}), 0U);
     EXPECT_EQ(choose({ModeKind::kStep, 500}), 0U);
     EXPECT_EQ(choice.kind, ChoiceKind::kRefused);
@@ -194,7 +199,7 @@ TEST_F(TrainingChoiceTest, OtherSettingsOrDataAreRefusedEvenWithAnIdentityOrAfte
         request.call.profile = stored.front().record.profile;
         change(trait);
         for (now.requeues = 0; now.requeues < 2; ++now.requeues) {
-            EXPECT_TRUE(is_refused());
+            EXPECT_EQ(is_refused(), trait != Trait::kSeed || now.requeues == 0) << "a requeue may bring another seed";
             EXPECT_EQ(choose({ModeKind::kLatest}), 1U);
         }
     }
@@ -263,12 +268,105 @@ TEST_F(TrainingChoiceTest, OnlyALaunchThatDiffersStartsBesideARunningTraining) {
     EXPECT_TRUE(starts_anew());
 }
 
-TEST_F(TrainingChoiceTest, ATrainingThatWasPassedOverOnceStopsNoLaterLaunch) {
+TEST_F(TrainingChoiceTest, ATrainingThatWasGivenUpStopsNoLaterLaunch) {
+    now.files.front().digest = "second";
+    EXPECT_TRUE(starts_anew({ModeKind::kNever}));
+    StoredTraining& second = add({7});
+    second.record.history.given_up_before = choice.given_up_before;
+    request.origin.variables[0].value_digest = 2;
+    change(Trait::kTensors);
+    stored.front().record.origin.fresh_state = request.origin.fresh_state;
+    EXPECT_TRUE(starts_anew()) << "the next run of a sweep";
+    request.origin = second.record.origin;
+    now.files.front().digest = "third";
+    EXPECT_TRUE(is_refused());
+    second.is_running = true;
+    EXPECT_TRUE(starts_anew());
+    EXPECT_EQ(choice.given_up_before, 2U) << "the new record may outlive the second";
+}
+
+TEST_F(TrainingChoiceTest, ATestBesideARunningTrainingDoesNotHideIt) {
+    now.files.front().digest = "second";
+    StoredTraining& test = add({});
+    test.is_finished = true;
+    EXPECT_TRUE(is_refused());
+    EXPECT_EQ(choose({ModeKind::kLatest}), 1U);
+    test.is_finished = false;
+    test.was_aborted = true;
+    test.steps = {3};
+    now.files.front().digest = "third";
+    EXPECT_TRUE(is_refused());
+    EXPECT_EQ(choice.subject, &stored.front());
+}
+
+TEST_F(TrainingChoiceTest, AChainDoesNotReturnToAnAttemptAtDebugging) {
+    stored.front().was_aborted = true;
     now.files.front().digest = "second";
     add({}).is_finished = true;
-    now.files.front().digest = "third";
-    EXPECT_TRUE(starts_anew());
+    choose({ModeKind::kLatest});
+    EXPECT_EQ(choice.kind, ChoiceKind::kFinished);
     EXPECT_THAT(said, HasSubstr("--resume=500"));
+}
+
+TEST_F(TrainingChoiceTest, EachTrainingOfAnOldReleaseHasReplacedTheEarlierOnes) {
+    now.files.front().digest = "second";
+    add({}).is_finished = true;
+    stored[0].record.profile.traits.resize(7);
+    stored[1].record.profile.traits.resize(7);
+    EXPECT_TRUE(starts_anew());
+}
+
+TEST_F(TrainingChoiceTest, ARequeuedSweepKeepsItsRunsApart) {
+    now.job = then().job = "101";
+    now.requeues = 1;
+    request.origin.variables[0].value_digest = 2;
+    change(Trait::kTensors);
+    EXPECT_TRUE(starts_anew());
+    EXPECT_TRUE(starts_anew({ModeKind::kLatest}));
+    StoredTraining& finished = add({});
+    finished.is_finished = true;
+    finished.record.description.job = "100";
+    choose({ModeKind::kLatest});
+    EXPECT_EQ(choice.kind, ChoiceKind::kFinished);
+    stored.front().record.origin.fresh_state = request.origin.fresh_state;
+    choose({ModeKind::kLatest});
+    EXPECT_EQ(choice.kind, ChoiceKind::kFinished) << "the variable need not show";
+}
+
+TEST_F(TrainingChoiceTest, AnotherWorldSizeExplainsOtherSettingsButNoOtherData) {
+    request.call.profile.world_size = 2;
+    change(Trait::kSettings);
+    EXPECT_EQ(choose(), 1U);
+    change(Trait::kData);
+    EXPECT_TRUE(is_refused());
+    EXPECT_EQ(choose({ModeKind::kLatest}), 1U);
+    name_by_identity();
+    request.call.has_identity = true;
+    EXPECT_TRUE(is_refused());
+    now.job = then().job = "7";
+    now.requeues = 1;
+    EXPECT_EQ(choose(), 1U);
+}
+
+TEST_F(TrainingChoiceTest, WithAnIdentityOtherSettingsShowTheEditAfterAnEarlyAbort) {
+    name_by_identity();
+    request.call.has_identity = stored.front().was_aborted = true;
+    change(Trait::kData);
+    EXPECT_TRUE(is_refused());
+    change(Trait::kSettings);
+    EXPECT_TRUE(starts_anew());
+    stored.front().record.history.minutes = kFirstMinutes;
+    EXPECT_TRUE(is_refused());
+}
+
+TEST_F(TrainingChoiceTest, OtherSettingsInALoopContinueOnlyByTheirStep) {
+    request.call.site = CallSite::kInLoop;
+    now.files.front().digest = "edited";
+    change(Trait::kSettings);
+    EXPECT_TRUE(is_refused());
+    EXPECT_THAT(said, HasSubstr("--resume=500 to continue it"));
+    EXPECT_TRUE(starts_anew({ModeKind::kLatest}));
+    EXPECT_EQ(choose({ModeKind::kStep, 500}), 1U);
 }
 
 TEST_F(TrainingChoiceTest, ALaunchThatHasTrainedIsNotRefused) {
@@ -348,6 +446,87 @@ TEST_F(TrainingChoiceTest, ARequeueDoesNotGoBackAgain) {
     EXPECT_EQ(choose({ModeKind::kStep, 100}), 1U);
     EXPECT_FALSE(choice.goes_back);
     EXPECT_EQ(choose({ModeKind::kNever}), 1U);
+}
+
+// The histories of tests/sim have one job at a time. These have array tasks, sweeps, Ctrl-C and jobs side by side.
+class GeneratedDays : public TrainingChoiceTest {
+protected:
+    bool one_in(unsigned count) {
+        return dice() % count == 0;
+    }
+    [[nodiscard]] bool is_own(const StoredTraining& one) const {
+        return one.record.description.array_task == now.array_task && one.record.origin == request.origin;
+    }
+    [[nodiscard]] bool is_edited(const StoredTraining& one) const {
+        return one.record.description.files != now.files;
+    }
+    [[nodiscard]] bool is_wanted(const StoredTraining& one) const {
+        return is_own(one) && !one.is_finished && !one.is_running && !given_up[one.record.history.key] &&
+               !(one.was_aborted && is_edited(one));
+    }
+
+    void check_choice(ModeKind mode) const {
+        const bool is_any_wanted = std::ranges::any_of(stored, [this](const auto& one) { return is_wanted(one); });
+        const StoredTraining* const subject = choice.subject;
+        ASSERT_TRUE(subject == nullptr || is_own(*subject)) << said;
+        if (choice.kind == ChoiceKind::kContinue) {
+            ASSERT_TRUE(mode == ModeKind::kLatest || !is_edited(*subject));
+        } else if (choice.kind == ChoiceKind::kRefused) {
+            ASSERT_TRUE(subject->is_running         ? !is_edited(*subject)
+                        : mode == ModeKind::kLatest ? subject->is_finished
+                                                    : is_wanted(*subject));
+        } else if (is_any_wanted) {
+            ASSERT_TRUE(mode == ModeKind::kNever || choice.kind == ChoiceKind::kFinished) << said;
+            ASSERT_THAT(said, HasSubstr("not using the snapshot"));
+        }
+    }
+
+    // Runs the chosen training. Each running job then goes on, or is stopped, aborted or finished.
+    void train(ModeKind mode) {
+        const wire::TrainingKey key =
+            choice.subject != nullptr ? choice.subject->record.history.key : wire::TrainingKey{++uses};
+        std::erase_if(stored, [this, key](const StoredTraining& one) {
+            return one.record.history.key == key || std::ranges::count(choice.superseded, one.record.history.key) > 0;
+        });
+        for (const StoredTraining& one : stored) {
+            given_up[one.record.history.key] |=
+                mode == ModeKind::kNever && one.record.description.array_task == now.array_task;
+        }
+        given_up[key] = false;
+        add({5}).record.history = {.key = key, .used_at = ++uses, .given_up_before = choice.given_up_before};
+        stored.back().is_running = true;
+        for (StoredTraining& one : stored) {
+            if (one.is_running && !one_in(3)) {
+                one.is_running = false;
+                one.is_finished = one_in(3);
+                one.was_aborted = !one.is_finished && one_in(2);
+                one.steps = one.is_finished ? std::set<std::uint64_t>() : one.steps;
+            }
+        }
+    }
+
+    std::mt19937 dice;
+    std::uint64_t uses = 0;
+    mutable std::map<std::uint64_t, bool> given_up;
+};
+
+TEST_F(GeneratedDays, NoLaunchGetsAnotherTrainingOrPassesOverItsOwn) {
+    request.reads_array_index = true;
+    for (unsigned day = 0; day < 2000; ++day) {
+        dice.seed(day);
+        stored.clear();
+        for (int launch = 0; launch < 12; ++launch) {
+            now.array_task = one_in(4) ? "1" : "2";
+            now.files.front().digest = one_in(3) ? std::to_string(dice() % 4) : now.files.front().digest;
+            request.origin.fresh_state = request.origin.variables[0].value_digest = one_in(4) ? 1 : 2;
+            const ModeKind mode = one_in(6) ? ModeKind::kNever : one_in(3) ? ModeKind::kLatest : ModeKind::kAuto;
+            choose({mode});
+            ASSERT_NO_FATAL_FAILURE(check_choice(mode)) << "day " << day << ", launch " << launch;
+            if (choice.kind == ChoiceKind::kNew || choice.kind == ChoiceKind::kContinue) {
+                train(mode);
+            }
+        }
+    }
 }
 
 }  // namespace

@@ -105,10 +105,13 @@ struct Restart {
     Trait differing{};
     bool has_ended = false;
     bool is_closed = false;
+    bool is_byte_interface = false;
+    bool has_moved = false;
 
     [[nodiscard]] bool continues() {
         ChoiceRequest request{.description = {.named_by = NamedBy::kCommand}, .directory = "exp"};
         request.call = {.profile = {std::vector<std::uint64_t>(kTraitCount), 1}, .site = site};
+        request.is_byte_interface = is_byte_interface;
         TrainingTracker first(request, 1, {});
         first.accept({}, {}, wire::TrainingKey{1});
         first.on_resumed({});
@@ -117,6 +120,7 @@ struct Restart {
         is_closed ? first.on_close() : void();
         const std::vector<TrainingNote> notes = first.take_effects({}).notes;
         request.call.profile.traits[static_cast<std::size_t>(differing)] = 2;
+        request.call.profile.traits[static_cast<std::size_t>(Trait::kSite)] += has_moved ? 1 : 0;
         TrainingTracker second(request, 2, notes);
         second.is_restart() ? second.continue_restarted(first.record(), {}, false)
                             : second.accept({}, {}, wire::TrainingKey{2});
@@ -147,6 +151,22 @@ TEST(TrainingRestart, AnyOtherCallTrainsFromItsStartInDoubtAndSaysWhy) {
     }
     EXPECT_TRUE((Restart{CallSite::kUnknown, Trait::kTensors, true}.continues())) << "it has failed in its last save";
     EXPECT_FALSE((Restart{CallSite::kInLoop, Trait::kDirectory}.continues()));
+}
+
+TEST(TrainingRestart, AWrapperMayPassOtherArgumentsToItsOnlyTraining) {
+    for (const bool is_byte_interface : {false, true}) {
+        EXPECT_TRUE((Restart{.differing = Trait::kArguments, .is_byte_interface = is_byte_interface}.continues()));
+        Restart next{.differing = Trait::kArguments, .has_ended = true, .is_byte_interface = is_byte_interface};
+        EXPECT_FALSE(next.continues());
+        EXPECT_THAT(next.said, ::testing::HasSubstr("its arguments"));
+    }
+}
+
+TEST(TrainingRestart, TheFoldAfterABreakWithoutFinishIsKnownByItsData) {
+    for (const CallSite site : {CallSite::kUnknown, CallSite::kInLoop, CallSite::kOnce}) {
+        EXPECT_FALSE((Restart{.site = site, .differing = Trait::kData, .has_moved = true}.continues()));
+    }
+    EXPECT_TRUE((Restart{.site = CallSite::kOnce, .differing = Trait::kSettings, .has_moved = true}.continues()));
 }
 
 TEST(TrainingRestart, InAnotherFolderItSaysThatTheResultsAreSplit) {
