@@ -58,6 +58,7 @@ def train(folder, callback, steps, model=None, has_ended=False, is_resized=False
         for _ in range(training.step, steps):
             model[0].bias.data += 1
             callback.on_step(model)
+        training.check.conclude()  # as before a last snapshot
         assert training.offer(steps, None, lambda: {"has_ended": has_ended}, force=True)
         training.wait()
     return callback
