@@ -213,8 +213,8 @@ void LiveJob::on_request(core::Party from, std::uint64_t id, const control::Requ
                " has no coordinator at the moment; try again, or signal its agent (pid " + std::to_string(::getpid()) +
                ")");
     } else if (auto decision = steering_.decide(request, view)) {
-        steer({from, {control::Done{decision->what.text, view.status.generation}, id}}, request, std::move(*decision),
-              view);
+        core::Envelope reply{from, {control::Done{decision->what.text, view.status.generation}, id}};
+        steer(std::move(reply), request, std::move(*decision), view);
     } else {
         refuse(decision.error().message);
     }
