@@ -1,5 +1,6 @@
 """An interruption is not a death. The lease and the time for interruptions are the defaults, 5 s and 30 s."""
 import os
+import re
 import signal
 import time
 
@@ -79,6 +80,9 @@ def test_without_a_lease_a_workers_descendants_are_paused_too(started, tmp_path)
         assert not any(map(is_paused, worker_pids(running, "h1"))), "h1 still has its lease"
     wait_until(lambda: not is_paused(daemon), "the daemon continues", 10)
     assert_unharmed(running, tmp_path / "go")
+    daemons = [int(pid) for pid in re.findall(r'keep running: "sleep 600" \(pid (\d+)\)', running.said())]
+    assert len(daemons) == 3 and daemon in daemons, running.said()
+    kill_all(daemons)  # they outlive a success
 
 
 @pytest.mark.parametrize("seconds", [PAST_THE_LEASE, pytest.param(120, marks=RELEASE)])

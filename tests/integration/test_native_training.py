@@ -51,9 +51,9 @@ def launch(run, ddlaunch, tmp_path):
     return start
 
 
-def stopped(process):
+def stopped(process, after=2):
     """Stops the job, and returns the number of its steps."""
-    wait_until(lambda: "step 2\n" in process.out, process.describe, 60, 0.02)
+    wait_until(lambda: f"step {after}\n" in process.out, process.describe, 60, 0.02)
     process.signal(signal.SIGTERM)
     process.wait(60)
     return max(map(int, re.findall(r"step (\d+)\n", process.out))) + 1
@@ -72,15 +72,17 @@ def test_a_resumed_training_ends_like_one_without_a_launcher(launch, tmp_path):
 
 def test_each_kind_of_state_at_other_world_sizes(launch):
     three = launch(3, ranks=3).expect(FAILED, 60)
-    two = launch(6, ranks=2, variant="overlap").expect(FAILED, 60)
-    four = launch(9, ranks=4, variant="other-batch", code=0).expect(0, 60)
-    for before, after, step in [(three, two, 3), (two, four, 6)]:
+    two = launch(10**6, ranks=2, variant="overlap")
+    steps = stopped(two, after=5)  # only an interrupted training goes on with other settings
+    four = launch(steps + 3, ranks=4, variant="other-batch", code=0).expect(0, 60)
+    alone = launch(steps, ranks=0, code=0).expect(0, 60)  # all ranks are seeded alike, and draw once in each step
+    for saved, after, step in [(states(three, "end"), two, 3), (states(alone, "end") * 2, four, steps)]:
         loaded = states(after, "begin")
         assert {(one["step"], one["weight"], one["position"]) for one in loaded} == {(step, step, 10 * step)}
         assert [value for one in loaded for value in one["rows"]] == [step * index for index in range(6)]
         for rank in (0, 1):
             assert loaded[rank]["history"] == [rank] * step
-            assert loaded[rank]["random"] == states(before, "end")[rank]["random"]
+            assert loaded[rank]["random"] == saved[rank]["random"]
     assert [one["history"] for one in loaded[2:]] == [[], []]
     assert len({one["random"] for one in loaded}) == 1  # all ranks are seeded alike
     assert has_line(two, "rank 2", "dropped", "`history`"), two.err
@@ -95,13 +97,14 @@ def test_new_ranks_that_were_seeded_alike_share_a_stream(launch):
 
 
 def test_own_weights_are_refused_on_more_ranks(launch):
-    launch(3, variant="own-weights").expect(FAILED, 60)
+    launch(3, variant="own-weights ends-in-save").expect(FAILED, 60)
     assert has_line(launch(4, ranks=3, variant="own-weights").expect(NOT_RETRIED, 60), "`weights`", "world size 2")
     assert states(launch(4, ranks=1, variant="own-weights").expect(FAILED, 60), "begin")[0]["step"] == 3
 
 
 @pytest.mark.parametrize("variant", ["", "only-own", "only-replicated"])
 def test_a_finished_training_says_so_at_any_world_size_and_warns_if_it_trains_on(launch, variant):
+    variant += " ends-in-save"
     assert course(launch(3, variant=variant).expect(FAILED, 60)) == ["new", "new", "new finished"]
     for ranks in (2, 3, 1):
         process = launch(3, ranks=ranks, variant=variant).expect(FAILED, 60)
@@ -111,11 +114,24 @@ def test_a_finished_training_says_so_at_any_world_size_and_warns_if_it_trains_on
     assert process.err.count(TRAINS_ON) == 1, process.err
 
 
+def test_a_closed_training_with_other_shards_may_be_the_programs_next_one(launch):
+    launch(3).expect(FAILED, 60)
+    process = launch(3, ranks=1).expect(FAILED, 60)
+    assert course(process) == ["new", "new", "new finished"]
+    assert has_line(process, "starting a new training", "initial weights", "--resume=3"), process.err
+
+
+def test_a_refusal_that_the_program_does_not_catch_is_no_crash(launch):
+    steps = stopped(launch(10**6, variant="only-sampler"))
+    refused = launch(steps, variant="careless outlasts").expect(NOT_RETRIED, 60)
+    assert refused.err.count("tensor shapes") == 1 and "terminate" not in refused.err, refused.err
+
+
 @pytest.mark.parametrize("ranks", [2, 3])
 def test_newly_named_state_keeps_its_initial_value_only_under_an_explicit_resume(launch, ranks):
     steps = stopped(launch(10**6, variant="only-sampler"))
     refused = launch(steps, ranks=ranks, variant="outlasts").expect(NOT_RETRIED, 60)
-    assert len(re.findall("refused: .*weights", refused.out)) == ranks, refused.describe()
+    assert len(re.findall("refused: .*(?:tensor shapes|weights)", refused.out)) == ranks, refused.describe()
     process = launch(steps + 2, "--resume=latest", ranks=ranks).expect(FAILED, 60)
     expected = [{**initial, "step": steps, "position": 10 * steps} for initial in states(refused, "refused")]
     for of_new_rank in expected[2:]:
@@ -249,7 +265,8 @@ def test_the_manuals_c_example_resumes(run, ddlaunch, tmp_path):
     subprocess.run(["cc", "-std=c99", "-Wall", "-Wpedantic", "-Werror", f"-I{ROOT}/include", "-xc", "-", "-o", "train",
                     f"-L{library}", f"-Wl,-rpath,{library}", "-lddlaunch_worker"], cwd=tmp_path, text=True, check=True,
                    input=named_block("docs/library/cpp.md", "c").text + C_MAIN)
-    process = run(agent(ddlaunch, ["--no-python", tmp_path / "train"], "--max-restarts=1", workers_here=1))
+    flags = ["--max-restarts=1", "--allow-inexact"]  # the second round gives the finished training a further step
+    process = run(agent(ddlaunch, ["--no-python", tmp_path / "train"], *flags, workers_here=1))
     assert process.expect(0, 60).out == "step 0\nstep 1\nstep 2\n"
 
 

@@ -203,17 +203,18 @@ def test_a_new_launch_refuses_or_waits_until_its_nodes_have_all_parts(probes, cl
     assert found(probes.next_round(2)) == found(probes.log.lines("resumed")) == {("disk", 2)}
 
 
-def test_a_new_start_leaves_a_further_snapshot_alone_and_gives_way_to_it(probes):
-    probes.save(steps="50")
-    (part,) = probes.directory.glob("*.rank1")
+def test_an_older_start_leaves_a_further_snapshot_alone_and_gives_way_to_it(probes):
+    for step in ("1", "50"):
+        probes.save(steps=step)
+    (part,) = probes.directory.glob("*-step50-*.rank1")
     away = part.rename(probes.folder / part.name)
-    for step in "12":
+    for step in "23":
         probes.save(steps=step)
     probes.launch(holding(), "--max-restarts=1", "--shutdown-timeout=1")
     notes = probes.next_round(2)
     away.rename(part)
     notes = probes.kill_worker(notes)
-    assert found(notes) == {("disk", 50)} and probes.lines_with("step 50", "step 2")
+    assert found(notes) == {("disk", 50)} and probes.lines_with("step 50", "step 3")
     probes.stop()
     assert probes.load() == {("disk", 50)}
 

@@ -1,6 +1,9 @@
 #include "state/engine/refusal.hpp"
 
 #include <atomic>
+#include <cstdio>
+#include <cstdlib>
+#include <exception>
 #include <mutex>
 #include <string>
 
@@ -17,6 +20,27 @@ namespace {
 constexpr char kFirstStepsOverKey[] = "first-steps-over";
 
 std::atomic<bool> are_first_steps_over = false;
+
+struct Refusal : ddlaunch::CheckpointError {
+    using CheckpointError::CheckpointError;
+};
+
+std::atomic<std::terminate_handler> earlier_terminate_handler = std::abort;
+
+[[noreturn]] void exit_if_refused() {
+    constexpr int kDontRetry = 67;
+    try {
+        if (const std::exception_ptr uncaught = std::current_exception()) {
+            std::rethrow_exception(uncaught);
+        }
+    } catch (const Refusal&) {
+        std::fflush(stdout);
+        std::_Exit(kDontRetry);
+    } catch (...) {  // NOLINT(bugprone-empty-catch): the earlier handler reports any other exception
+    }
+    earlier_terminate_handler.load()();
+    std::abort();
+}
 
 }  // namespace
 
@@ -46,11 +70,20 @@ bool is_in_first_steps() {
     return !are_first_steps_over && worker::note_text(kFirstStepsOverKey).empty();
 }
 
+void throw_refusal(const std::string& error) {
+    // A process that ddlaunch has not started has no launcher to print the error.
+    if (!worker::text_of("DDLAUNCH_GENERATION").empty()) {
+        static std::once_flag once;
+        std::call_once(once, [] { earlier_terminate_handler = std::set_terminate(exit_if_refused); });
+    }
+    throw Refusal(error);
+}
+
 void refuse_as_inexact(UserMessage message) {
     message.remedy += concat({message.remedy.empty() ? "" : "; ", "to go on regardless, pass --allow-inexact"});
     const std::string error = "snapshots: " + message.line();
     ddlaunch::do_not_retry(error);
-    throw ddlaunch::CheckpointError(error);
+    throw_refusal(error);
 }
 
 // A process that ddlaunch has not started, such as one in a debugger, has no job to end.

@@ -4,6 +4,8 @@
 // block briefly. docs/reference/resumes.md states the rules for users.
 #pragma once
 
+#include <string>
+
 #include "base/message.hpp"
 
 namespace ddl::state {
@@ -15,6 +17,9 @@ namespace ddl::state {
 bool count_first_step();
 [[nodiscard]] bool is_in_first_steps();
 
+// Throws CheckpointError for an `error` that some rank has passed to do_not_retry(). If the program does not catch it,
+// the process exits with 67 and does not abort, since the launcher prints the error and a core dump would show nothing.
+[[noreturn]] void throw_refusal(const std::string& error);
 // Ends the job with exit code 67, and throws CheckpointError. It adds --allow-inexact to the remedy.
 [[noreturn]] void refuse_as_inexact(UserMessage message);
 // Returns whether a set-up that could not resume ends the job at this moment.

@@ -50,6 +50,11 @@ TraitSet excused_traits(const Profile& training, bool has_ended, const OpeningCa
     if (call.has_loaded_checkpoint || call.has_outlived_round) {
         excused |= kFreshState | trait_set(Trait::kArguments);
     }
+    // A C++ program's site is made of its state's round numbers and of the variables that it has read so far, and a
+    // round changes both.
+    if (call.has_outlived_round && call.site == CallSite::kUnknown) {
+        excused |= trait_set(Trait::kSite);
+    }
     // A wrapper may pass another port, tag or folder in each round.
     if (may_be_only_training && !is_over) {
         excused |= is_restart ? kPlaceTraits : trait_set(Trait::kValues);

@@ -103,7 +103,7 @@ TrainingStart::TrainingStart(Lifecycle& lifecycle, SnapshotSession& session, con
         }
     } while (decision_.needed_seed != 0);
     if (!decision_.error.empty()) {
-        throw ddlaunch::CheckpointError("snapshots: " + decision_.error);
+        throw_refusal("snapshots: " + decision_.error);
     }
     const std::string own_flag = resume_flag_of_launch();
     if (own_flag != "auto" && own_flag != decision_.resume_flag && is_first_on_node(session_.world)) {
@@ -182,7 +182,7 @@ void TrainingStart::join_series() {
     if (answer.value == wire::kSeriesIsTakenOver) {
         const std::string error = "snapshots: another job has taken over the training in " + answer.text;
         ddlaunch::do_not_retry(error);
-        throw ddlaunch::CheckpointError(error);
+        throw_refusal(error);
     }
     session_.use_training(answer.text, decision_.key);
     if (!lead_ && is_first_on_node(session_.world) && !decision_.owner_file.empty()) {
@@ -276,7 +276,7 @@ void TrainingStart::review_late_nodes(std::uint64_t step) {
         const std::string line = "on a node that has joined late, " + review.lines.front().message.line();
         if (step <= FirstSteps::kMaxSteps && is_in_first_steps()) {
             ddlaunch::do_not_retry("snapshots: " + line);
-            throw ddlaunch::CheckpointError("snapshots: " + line);
+            throw_refusal("snapshots: " + line);
         }
         tell_of_snapshots(LogLevel::kWarning, "going on with a new training, although " + line);
     }

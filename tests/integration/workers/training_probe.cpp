@@ -154,6 +154,10 @@ void train(Program& program, const char* log_path) {
     training.finish();
     print_course("closed", training);
     program.print("end", training.step());
+    if (is_variant("ends-in-save")) {  // as if the final save had failed, with the training still open
+        meet_other_ranks();
+        std::_Exit(std::stoi(variable("EXIT")));
+    }
 }
 
 // The last rank dies in the first step, when all have changed their state.
@@ -185,12 +189,20 @@ int main(int argc, char** argv) {
         ddlaunch::run_elastic([&program](ddlaunch::Round& round) { train_in_round(program, round); });
         return 0;
     }
-    try {
-        train(program, argc > 1 ? argv[1] : "/dev/null");
-    } catch (const std::invalid_argument& error) {
+    const auto report_refusal = [&program](const std::exception& error) {
         std::printf("refused: %s\n", error.what());
         program.print("refused", 0);
         return 1;
+    };
+    try {
+        train(program, argc > 1 ? argv[1] : "/dev/null");
+    } catch (const std::invalid_argument& error) {
+        return report_refusal(error);
+    } catch (const ddlaunch::CheckpointError& error) {
+        if (is_variant("careless")) {
+            throw;
+        }
+        return report_refusal(error);
     }
     meet_other_ranks();
     return std::stoi(variable("EXIT"));
