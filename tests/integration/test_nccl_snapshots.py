@@ -149,13 +149,13 @@ class Training:
         self.wait(lambda: self.last_step() > self.first_step + 5)
         self.job.end()
         stopped = self.last_step() + 1
-        self.agents.append(self.launch_on_one_host(stopped + 3))
+        self.agents.append(self.launch_on_one_host(stopped + 3, "--resume=latest"))
         assert set(re.findall(r"begins at step (\d+)", self.agents[-1].out)) == {str(stopped)}, self.job.said()
         assert not parts_on_disk(self.directory)
         return stopped + 3
 
-    def launch_on_one_host(self, steps):
-        command = agent(self.ddlaunch, ["--no-python", self.example, steps, 0], workers_here=self.ranks)
+    def launch_on_one_host(self, steps, *flags):
+        command = agent(self.ddlaunch, ["--no-python", self.example, steps, 0], *flags, workers_here=self.ranks)
         return self.hosts[0].run(command, env=self.gpus.environment(self.ranks, exchange=True)).expect(0, 300)
 
 

@@ -124,7 +124,10 @@ def test_a_disk_that_becomes_full_keeps_its_last_snapshot(probes, host):
 
 def test_a_file_in_the_directorys_place(probes):
     probes.directory.write_text("the user's")
-    probes.save()
+    script = "probe = Probe()\nprobe.resume()\nassert probe.take_all(1, 2)"
+    probes.launch(script).expect(67, 60)
+    assert probes.lines_with(str(probes.directory), "cannot be written", "--allow-inexact")
+    probes.launch(script, "--allow-inexact").expect(0, 60)
     assert probes.lines_with(str(probes.directory)) and probes.directory.read_text() == "the user's"
 
 

@@ -101,7 +101,7 @@ def test_without_a_disk_the_snapshot_is_given_up_and_the_program_lives(probes, s
 snapshots.resume()
 take(1, 2)
 grow(205, until=0)
-""", ranks=1, start=small).expect(0, 90)
+""", "--allow-inexact", ranks=1, start=small).expect(0, 90)
     assert probes.lines_with("cannot move") and probes.lines_with("given up", "step 2")
 
 

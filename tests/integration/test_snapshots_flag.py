@@ -55,10 +55,12 @@ def test_snapshots_work_without_torchruns_variables(shell, tmp_path, loopback_po
     assert shell(f"ddlaunch {line} --snapshots train.py", PORT=str(loopback_port)).out == "7\n"
 
 
-def test_a_trainer_runs_on_where_the_adapters_cannot_load(shell, tmp_path):
+def test_a_trainer_is_refused_where_the_adapters_cannot_load(shell, tmp_path):
     (tmp_path / "torch.py").write_text("raise ImportError('too old')")
     (tmp_path / "train.py").write_text("from transformers.trainer import Trainer\nprint(Trainer().train())")
-    done = shell("ddlaunch --snapshots --standalone train.py")
+    refused = shell("ddlaunch --snapshots --standalone train.py || test $? = 67")
+    assert not refused.out and "too old" in refused.err and "--allow-inexact" in refused.err
+    done = shell("ddlaunch --snapshots --allow-inexact --standalone train.py")
     assert done.out == "plain\n" and done.err.count("\n") == 1 and "too old" in done.err
 
 
@@ -194,7 +196,7 @@ os.write(1, f"{own} {any('/ddlaunch/' in file for file in loaded)}\\n".encode())
 """
 
 
-@pytest.mark.parametrize("flags, top, loads", [(["--snapshots"], "", False), ([], "import ddlaunch", False),
+@pytest.mark.parametrize("flags, top, loads", [(["--snapshots"], "", False), ([], "import ddlaunch", True),
                                                ([], "", True)], ids=["flag", "opening", "late"])
 def test_a_fork_gets_the_package_if_that_watches_from_the_start(project, flags, top, loads):  # noqa: F811
     if not flags:

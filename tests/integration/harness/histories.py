@@ -167,8 +167,6 @@ class Player:
             return self._entries(), STOPPED
         if isinstance(end, KillAfterSnapshot):
             point = self._step_to_snapshot(end)
-        elif end.saved:
-            self.saved[end.call] = end.saved
         entries = self._entries()
         self._prepare(end_of_restart)
         os.kill(pid, signal.SIGKILL)
@@ -218,6 +216,8 @@ class Player:
         lines = [line for launcher in self.agents for line in re.findall(r"warning: .*snapshots: .*", launcher.err)]
         found = [next((words for words in self.history.warnings if words in line), line) for line in lines]
         assert found == self.history.warnings, "\n".join(["the warnings were:", *lines])
+        displaced = [launcher.err for launcher in self.agents if "from the program's own checkpoint" in launcher.err]
+        assert not displaced, "a snapshot wins over the checkpoints of its own training"
 
 
 @pytest.fixture

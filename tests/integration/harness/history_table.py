@@ -46,7 +46,6 @@ class Kill:
 
     call: str
     at: str | int
-    saved: int = 0  # the step of the program's own checkpoint
 
 
 @dataclass(frozen=True)
@@ -173,7 +172,7 @@ HISTORIES = {
     ]),
     "own-checkpoint": History("saves", "", [
         Round({"saves": NEW}, KillAfterSnapshot("saves")),
-        Round({"saves": RESUMED}, Kill("saves", 52, saved=50)),
+        Round({"saves": RESUMED}, Kill("saves", 52)),
         Round({"saves": RESUMED}),
     ]),
     "requeue-with-the-time-in-an-argument": History("first stage", "", [

@@ -108,7 +108,9 @@ void pause_for_test(const ddlaunch::World& world) {
 
 void run(const ddlaunch::World& world, const std::string& kind, const std::vector<std::string>& commands) {
     const ddlaunch::Buffer state(allocate(kind, world.local_rank), kBytes);
-    ddlaunch::Snapshots snapshots(world, "snapshots");
+    ddlaunch::SnapshotOptions options;
+    options.identity = "overlap";  // each launch has other commands as its arguments
+    ddlaunch::Snapshots snapshots(world, "snapshots", options);
     std::uint64_t step = resume(world, snapshots);
     std::map<std::string, std::function<void()>> actions;
     actions["next"] = [&] {
