@@ -117,7 +117,7 @@ print("went on")
 
 
 def test_the_library_refuses_an_agent_that_does_not_name_its_release(run, tmp_path):
-    """The test plays the agent of 0.6.0, which has no note under the key that the library asks for."""
+    """The test plays the agent of 0.6.0, which has no note under the keys that the library asks for."""
     variables = {"PYTHONPATH": python_package(), "DDLAUNCH_AGENT_SOCKET": "agent", "DDLAUNCH_GENERATION": "1",
                  "DDLAUNCH_LONE_WORKER": "1"}
     with socket.socket(socket.AF_UNIX) as listener:
@@ -126,9 +126,11 @@ def test_the_library_refuses_an_agent_that_does_not_name_its_release(run, tmp_pa
         os.close(folder)
         listener.listen()
         worker = run([PYTHON, "-c", "import ddlaunch; ddlaunch.Snapshots('state')"], env=variables)
-        with listener.accept()[0] as question:
-            assert question.recv(4096).startswith(b"DDLNOTE1")
-            question.sendall(struct.pack("<Q", 0))
+        for key in (b"seed-of/", b"agent-facts"):  # the import asks for the first
+            with listener.accept()[0] as question:
+                request = question.recv(4096)
+                assert request.startswith(b"DDLNOTE1") and key in request
+                question.sendall(struct.pack("<Q", 0))
         with listener.accept()[0] as report, report.makefile("rb") as stream:
             _, verdict = (stream.read(*struct.unpack("<I", stream.read(4))) for _ in range(2))
     line = refusal(RELEASE, UNNAMED_RELEASE).encode()
