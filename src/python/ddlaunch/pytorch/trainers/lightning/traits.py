@@ -11,8 +11,8 @@ from typing import Any
 
 from torch.utils.data import DataLoader, Dataset
 
+from ...attributes.values import assigned_names, inherited_names
 from ...traits import of_data, of_settings
-from ..values import assigned_names, inherited_names
 
 _SETTINGS = ("max_epochs", "max_steps", "gradient_clip_val", "precision", "limit_train_batches",
              "accumulate_grad_batches")
