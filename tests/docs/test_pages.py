@@ -109,7 +109,9 @@ def test_links_and_names_exist(page, known):
     assert not broken_links(page)
     paths = [span for span in page.code_spans() if PATH.fullmatch(span)]
     assert not [path for path in paths if not (ROOT / path).exists()]
-    assert not [name for name in re.findall(r"\b(?:DDLAUNCH|DDL|PET)_\w+", page.prose) if name not in known]
+    variables = re.findall(r"\b(?:DDLAUNCH|DDL|PET)_\w+", page.prose)
+    # An upgrade step may name a variable in order to say that it no longer exists.
+    assert not [name for name in variables if (name in known) == (f"`{name}` is gone" in page.prose)]
     known = known.replace("_", "-")
     assert not [flag for flag in re.findall(r"`(--[\w-]+)", page.prose) if flag.replace("_", "-") not in known]
 

@@ -28,7 +28,9 @@ def digests(process, when):
 
 def expect_same_bits(run, ddlaunch, program, ranks, env=None):
     undisturbed = run(agent(ddlaunch, program, workers_here=ranks), env=env).expect(0, 120)
-    killed = run(agent(ddlaunch, [*program, "die"], "--max-restarts=1", workers_here=ranks), env=env).expect(0, 120)
+    # To get a snapshot of a known step, the program finishes early, and trains on after its restart.
+    flags = "--max-restarts=1", "--allow-inexact"
+    killed = run(agent(ddlaunch, [*program, "die"], *flags, workers_here=ranks), env=env).expect(0, 120)
     assert "resume from step 5 " in killed.err, killed.describe()
     assert digests(killed, "end") == digests(undisturbed, "end") != {}
 
