@@ -312,6 +312,9 @@ private:
         if (member.number <= 2 || &member == &members_.back()) {
             tally_.largest = std::max(tally_.largest, wire::encode(message).size());
         }
+        if (std::holds_alternative<wire::ControlChunk>(message)) {  // job notes, which core::Node never sees
+            return;
+        }
         const auto* stop = std::get_if<wire::Stop>(&message);
         if (stop != nullptr && std::exchange(member.stopped, stop->generation) != stop->generation &&
             --tally_.to_stop == 0) {
