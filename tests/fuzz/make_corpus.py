@@ -177,6 +177,11 @@ TEXTS = {
     "program_output": [
         b'Traceback (most recent call last):\n  File "x.py", line 1, in <module>\n    f()\nValueError: no\n\n'
         b"[rank1]: RuntimeError: Connection closed by peer\nframe #0: c10::Error + 0x57 (0x7f in libc10.so)\n",
+        b"  + Exception Group Traceback (most recent call last):\n  | ExceptionGroup: g (2 sub-exceptions)\n"
+        b"  +-+---------------- 1 ----------------\n    | E: raised:\n    | OSError: x\n    | \n"
+        b"    +---------------- 2 ----------------\n    | KeyError\n    +------------------------------------\n",
+        b"a.CheckpointException: CheckpointException ranks:dict_keys([1, 2])\n"
+        b"Traceback (most recent call last): (RANK 2)\n  File \"x.py\", line 1, in f\nOSError: full\n",
         b"terminate called after throwing an instance of 'E'\n  what():  Timed out waiting 5ms\n 5%\r\x1b[31m9%\r",
         b'{"message": {"message": "E: \\u00e9", "extraInfo": {"py_callstack": "a\\nb", "timestamp": [1, true]}}}',
         b"#0  0x00007f in poll (n=1) at ../poll.c:29\n#1  0x000055 in ?? () from /lib/libc.so.6\n",

@@ -47,6 +47,7 @@ void as_stderr(std::string_view text) {
     fuzz::promise(lines.size() <= run::kLinesLookedAt && is_plain(join(lines, "")), "a tail is short and plain");
     fuzz::promise(core::lines_of_error(lines, kLimit).size() <= kLimit, "an error's lines have a limit");
     fuzz::promise(core::without_frames(lines).size() <= lines.size(), "no line is made up");
+    fuzz::promise(core::plain_lines(lines).size() == lines.size(), "plain lines keep their numbers");
     for (const core::LastWords& words : {core::last_words("", lines), core::last_words(text, {})}) {
         fuzz::promise(words.kind == core::Words::kNoError || !words.error.empty(), "an error has its line");
     }
@@ -54,6 +55,8 @@ void as_stderr(std::string_view text) {
     wire::Death death;
     death.stderr_tail = lines;
     static_cast<void>(core::time_spent_waiting(death));
+    static_cast<void>(core::final_error(death));
+    static_cast<void>(run::lines_looked_at(text));
     run::OpenColour colour;
     colour.follow(text);
     fuzz::promise(colour.codes().find_first_not_of("\x1b[0123456789;:m") == std::string::npos, "only colours stay");

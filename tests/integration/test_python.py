@@ -2,6 +2,7 @@
 import os
 import re
 import signal
+import sys
 import time
 
 import pytest
@@ -70,6 +71,19 @@ finally:
     os._exit(4)
 """).expect(4)
     assert re.search("FileNotFoundError.*shard-17", process.err), process.describe()
+
+
+@pytest.mark.skipif(sys.version_info < (3, 11), reason="exception groups came with Python 3.11")
+def test_an_exception_group_stands_for_its_first_member(script):
+    process = script("""
+def train(entered):
+    raise ExceptionGroup("tasks", [ExceptionGroup("inner", [OSError("shard-17")]), KeyError(1)])
+try:
+    ddlaunch.run_elastic(train)
+finally:
+    os._exit(4)
+""").expect(4)
+    assert "OSError: shard-17" in process.err, process.describe()
 
 
 def test_mistakes_are_named(script):

@@ -51,10 +51,10 @@ constexpr auto kErrorTexts = std::to_array<ErrorText>({
     {"TCPStore", "all", kTimeout, "client socket has timed out"},
     {"DeepEP", "1", kTimeout, "deepep error: cpu recv timeout"},
     {"DeepEP", "1", kTimeout, "deepep error: timeout"},
-    // ddlaunch prints the next three when creating a context, a communicator or a process group times out.
-    {"ddlaunch", "all", kTimeout, "not made within"},
+    {"ddlaunch", "all", kTimeout, "not made within"},  // These three are about a context, a communicator or a group.
     {"ddlaunch", "all", kTimeout, "not taken it within"},
     {"ddlaunch", "all", kTimeout, "not done within"},
+    {"", "", kTimeout, "deadline_exceeded"},  // JAX's service says this, but so does any other client of gRPC.
     {"", "", kTimeout, "timed out waiting"},
     {"", "", kTimeout, "socket timeout"},
     {"", "", kTimeout, "wait timeout"},
@@ -98,7 +98,8 @@ constexpr auto kErrorTexts = std::to_array<ErrorText>({
 // that raised it contains one of kLibraryPaths.
 constexpr auto kLibraryNames = std::to_array<std::string_view>(
     {"gloo", "nccl", "c10d", "tcpstore", "torch.distributed.dist", "tensorpipe", "ucx", "mpi_", "mpich", "mpi4py",
-     "mca_btl", "horovod", "ddlaunch.", "ddlaunch::", "the store at "});
+     "mca_btl", "horovod", "ddlaunch.", "ddlaunch::", "the store at ", "jax distributed service", "xlaruntimeerror",
+     "jaxruntimeerror"});
 constexpr auto kLibraryPaths = std::to_array<std::string_view>(
     {"/torch/distributed/distributed_c10d", "/torch/distributed/rendezvous", "/torch/distributed/rpc/",
      "/torch/distributed/utils", "/torch/distributed/elastic/utils/", "/torch/nn/parallel/", "/horovod/",

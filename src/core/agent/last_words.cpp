@@ -83,13 +83,20 @@ bool is_indented(std::string_view line) {
            line.starts_with("\xE2\x95");
 }
 
+// A group's first member has no traceback if it was never raised, so the rule above that member counts too.
 bool begins_traceback(std::string_view line) {
-    return line.starts_with(kTraceback) || (is_indented(line) && line.find(kTraceback) != std::string_view::npos);
+    return line.starts_with(kTraceback) || (is_indented(line) && line.find(kTraceback) != std::string_view::npos) ||
+           trim(line).starts_with("+-+-");
 }
 
 bool links_exceptions(std::string_view line) {
-    return line.starts_with("During handling of the above exception") ||
-           line.starts_with("The above exception was the direct cause");
+    return starts_with_any(line,
+                           {"During handling of the above exception", "The above exception was the direct cause"});
+}
+
+// Python draws this rule after each member of an exception group.
+bool ends_member(std::string_view line) {
+    return is_indented(line) && trim(line).starts_with("+----------------");
 }
 
 // "torch.distributed.DistBackendError: NCCL error in: ...", "KeyError"
@@ -127,12 +134,14 @@ std::string text_of(const Lines& lines, std::size_t begin, std::size_t end) {
     return text;
 }
 
-// Only PyTorch's errors go on over several lines. After others, "closing NCCL" must not make them NCCL's.
+// Only PyTorch's errors go on over several lines, and those whose line ends in a colon. After others, "closing NCCL"
+// must not make them NCCL's.
 Error raised_at(const Lines& lines, std::size_t header, std::size_t line) {
     const bool is_multiline = has_one_of(lines[line], std::array{"NCCL"sv, "torch.distributed."sv});
     std::size_t end = line + 1;
-    while (is_multiline && end < lines.size() && end - line < kMaxExceptionLines && !begins_traceback(lines[end]) &&
-           !links_exceptions(lines[end]) && log_level(lines[end]) == '\0') {
+    while ((is_multiline || trim(lines[end - 1]).ends_with(':')) && end < lines.size() &&
+           end - line < kMaxExceptionLines && !begins_traceback(lines[end]) && !links_exceptions(lines[end]) &&
+           !ends_member(lines[end]) && log_level(lines[end]) == '\0') {
         ++end;
     }
     std::size_t place = line;
@@ -274,10 +283,29 @@ Findings findings_in(const Lines& lines, const Lines& printed) {
     return found;
 }
 
-std::vector<std::string> plain(const std::vector<std::string>& lines) {
-    std::vector<std::string> result;
-    std::ranges::transform(lines, std::back_inserter(result), [](const std::string& line) { return plain(line); });
-    return result;
+// Returns the line that lists the failed ranks, if the error is one that a distributed checkpoint has passed on.
+std::optional<std::size_t> list_of_ranks(const Lines& lines, const Error& error) {
+    for (std::size_t i = lines[error.begin].find("(RANK ") == std::string::npos ? 0 : error.begin; i-- > 0;) {
+        if (lines[i].find(kFailedRanks) != std::string::npos && lines[i].ends_with("])")) {
+            return i;
+        }
+    }
+    return std::nullopt;
+}
+
+LastWords words_of(const Lines& lines, const Error& error) {
+    LastWords words{error.kind, std::string(trim(lines[error.line])), error.form == Form::kLogged};
+    const std::size_t end = error.form == Form::kRaised ? error.end : 0;
+    for (std::size_t i = error.line + 1; i < end && trim(lines[i - 1]).ends_with(':'); ++i) {
+        words.continued += " " + std::string(trim(lines[i]));
+    }
+    if (const std::optional<std::size_t> list = list_of_ranks(lines, error)) {
+        const std::string_view ranks = std::string_view(lines[*list]).substr(lines[*list].rfind('[') + 1);
+        for (const std::string_view rank : split(ranks.substr(0, ranks.find(']')), ',')) {
+            words.failed_ranks.push_back(static_cast<int>(parse_integer(trim(rank)).value_or(-1)));
+        }
+    }
+    return words;
 }
 
 // The agent sends an error from stdout only where it says more than stderr.
@@ -304,14 +332,32 @@ std::string text_of_chain(const Lines& lines, const Error& first) {
 
 }  // namespace
 
-LastWords last_words(std::string_view message, const std::vector<std::string>& lines) {
-    std::vector<std::string> of_file;
-    for (const std::string_view line : split(trim(message), '\n')) {
-        if (std::string text = plain(line); !trim(text).empty()) {
-            of_file.push_back(std::move(text));
+// Tables and source code have bars too, so a margin counts only from a line on that no other text has.
+std::vector<std::string> plain_lines(const std::vector<std::string>& lines) {
+    Lines result;
+    bool is_in_group = true;  // The lines may begin within a group.
+    bool is_past_first = false;
+    for (const std::string& line : lines) {
+        std::string& text = result.emplace_back(plain(line));
+        const std::string_view rest = trim(text);
+        const bool is_header = rest.starts_with("+ Exception Group ");
+        const bool is_title = rest.ends_with(" sub-exception)") || rest.ends_with(" sub-exceptions)");
+        is_in_group = (is_header || rest == "|" || starts_with_any(rest, {"| ", "+-"})) &&
+                      (is_in_group || is_header || is_title || begins_traceback(text) || ends_member(text));
+        is_past_first = is_in_group && !is_header && (is_past_first || ends_member(text));
+        if (is_in_group && (is_header || rest.starts_with('|'))) {
+            const bool is_about_group = is_title || rest.find("Exception Group Traceback") != rest.npos;
+            text.erase(0, is_past_first || is_about_group ? text.npos : text.find('|') + 2);
         }
     }
-    const std::vector<std::string> of_stderr = plain(lines);
+    return result;
+}
+
+LastWords last_words(std::string_view message, const std::vector<std::string>& lines) {
+    const std::vector<std::string_view> of_message = split(trim(message), '\n');
+    Lines of_file = plain_lines({of_message.begin(), of_message.end()});
+    std::erase_if(of_file, [](const std::string& line) { return trim(line).empty(); });
+    const Lines of_stderr = plain_lines(lines);
     const Findings found = findings_in(of_stderr, lines);
     const std::optional<Error>& error = found.error();
     // An error file holds only the last exception, which may be a result of a failed collective.
@@ -320,13 +366,18 @@ LastWords last_words(std::string_view message, const std::vector<std::string>& l
     const bool explains_file =
         has_failed_collective && !of_file.empty() && is_result(of_stderr, *found.of_peers, of_file.back());
     if (of_file.empty() || explains_file) {
-        return error ? LastWords{error->kind, std::string(trim(of_stderr[error->line])), error->form == Form::kLogged,
-                                 found.own && found.of_peers && may_be_a_cause(*found.own, *found.of_peers)}
-                     : LastWords{Words::kNoError, lines.empty() ? "" : of_stderr.back()};
+        LastWords words =
+            error ? words_of(of_stderr, *error) : LastWords{Words::kNoError, lines.empty() ? "" : of_stderr.back()};
+        words.has_own_error_too = found.own && found.of_peers && may_be_a_cause(*found.own, *found.of_peers);
+        return words;
     }
     const std::optional<Error> raised = findings_in(of_file, of_file).error();
-    return raised && raised->form == Form::kRaised ? LastWords{raised->kind, of_file[raised->line]}
+    return raised && raised->form == Form::kRaised ? words_of(of_file, *raised)
                                                    : LastWords{kind_of_error(message), of_file.front()};
+}
+
+bool repeats_error_of_others(const LastWords& words, int rank) {
+    return rank >= 0 && !words.failed_ranks.empty() && std::ranges::count(words.failed_ranks, rank) == 0;
 }
 
 std::size_t find_last_traceback(std::string_view text, std::size_t from) {
@@ -340,7 +391,7 @@ std::size_t find_last_traceback(std::string_view text, std::size_t from) {
 }
 
 ErrorContext context_of_error(const std::vector<std::string>& lines) {
-    const Lines texts = plain(lines);
+    const Lines texts = plain_lines(lines);
     const std::optional<Error> error = findings_in(texts, lines).error();
     if (!error) {
         return {};
@@ -352,7 +403,7 @@ ErrorContext context_of_error(const std::vector<std::string>& lines) {
 }
 
 std::vector<std::string> lines_of_error(const std::vector<std::string>& lines, std::size_t limit) {
-    const Lines texts = plain(lines);
+    const Lines texts = plain_lines(lines);
     const Findings found = findings_in(texts, lines);
     std::set<std::size_t> kept;
     const auto keep = [&kept, limit](std::size_t begin, std::size_t end) {
@@ -362,10 +413,13 @@ std::vector<std::string> lines_of_error(const std::vector<std::string>& lines, s
     };
     const std::size_t frames = limit / (found.own && found.of_peers ? 8 : 3);
     for (const std::optional<Error>& error : {found.of_peers, found.own}) {
-        if (error) {  // the line after it may link it to the next exception
+        if (error) {  // the next line with a text may link it to the next exception, or end a member of a group
+            const std::size_t end = error->end + (error->end < texts.size() && texts[error->end].empty() ? 2 : 1);
+            const std::size_t list = list_of_ranks(texts, *error).value_or(error->begin);
+            keep(list, list + 1);
             keep(error->begin, error->begin + 1);
             keep(error->line, error->line + 1);
-            keep(error->line - std::min(frames, error->line - error->begin), std::min(error->end + 1, lines.size()));
+            keep(error->line - std::min(frames, error->line - error->begin), std::min(end, lines.size()));
         }
     }
     if (!kept.empty()) {
@@ -395,7 +449,7 @@ std::string final_error(const wire::Death& death) {
     const bool has_file = !death.message.empty();
     const std::vector<std::string_view> of_file = split(death.message, '\n');
     const Lines printed = has_file ? Lines(of_file.begin(), of_file.end()) : lines_with_error(death);
-    const Lines lines = plain(printed);
+    const Lines lines = plain_lines(printed);
     const std::optional<Error> error = findings_in(lines, printed).error();
     const bool is_thrown = error && error->form != Form::kLine;
     if (has_file || (is_thrown && was_uncaught(printed, *error))) {
@@ -403,7 +457,7 @@ std::string final_error(const wire::Death& death) {
     }
     const bool has_exited = death.kind == wire::DeathKind::kExited;
     const bool has_aborted = death.status == (has_exited ? 128 + SIGABRT : SIGABRT);
-    const bool is_last = error && error->end == lines.size();
+    const bool is_last = error && (error->end == lines.size() || ends_member(lines.back()));
     const bool is_recent = !death.may_be_old && !death.ran_on;
     // Python exits with 1 after an exception. Another code after further output means that the program went on.
     const bool fits_end = death.told_to_end || has_aborted || (has_exited && (death.status == 1 || is_last));
@@ -426,7 +480,7 @@ std::string failed_gpu_call(const wire::Death& death) {
     if (last_words(death).kind != Words::kNoError) {
         return "";
     }
-    for (const Lines& lines : {plain(death.stderr_tail), plain(death.stdout_tail)}) {
+    for (const Lines& lines : {plain_lines(death.stderr_tail), plain_lines(death.stdout_tail)}) {
         for (std::size_t i = lines.size() - std::min(lines.size(), kLastLines); i < lines.size(); ++i) {
             if (tells_of_failed_gpu_call(lines[i]) && !has_one_of(lines[i], kOfWarnings) &&
                 !has_one_of(lines[i], kOfRunningPrograms)) {

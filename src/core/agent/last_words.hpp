@@ -25,17 +25,26 @@ enum class Words : std::uint8_t {
 
 struct LastWords {
     Words kind = Words::kNoError;
-    std::string error;               // the line that says it; without an error the last line
-    bool is_logged = false;          // A library logged the failure; any later exception was caused by it.
-    bool has_own_error_too = false;  // Beside this error about a peer, it has printed one of its own.
+    std::string error;                // the line that says it; without an error the last line
+    bool is_logged = false;           // A library logged the failure; any later exception was caused by it.
+    bool has_own_error_too = false;   // Beside this error about a peer, it has printed one of its own.
+    std::string continued{};          // If `error` ends in a colon, this is the text that follows, after a space.
+    std::vector<int> failed_ranks{};  // A distributed checkpoint has raised the error of these ranks on all ranks.
 
     friend bool operator==(const LastWords&, const LastWords&) = default;
 };
 
 // `message`: of the error file; it counts for more than `lines`, the last ones on stderr. Of exceptions that led to
-// each other the first one counts. No later text cancels an error.
+// each other, or that form a group, the first one counts. No later text cancels an error.
 [[nodiscard]] LastWords last_words(std::string_view message, const std::vector<std::string>& lines);
 [[nodiscard]] LastWords last_words(const wire::Death& death);
+
+// Whether the rank has only repeated the error that other ranks have met in a distributed checkpoint.
+[[nodiscard]] bool repeats_error_of_others(const LastWords& words, int rank);
+
+// Returns the lines without colours, PyTorch's rank prefix and the margin of an exception group. Of a group, only the
+// first member remains, and the lines of the others are empty.
+[[nodiscard]] std::vector<std::string> plain_lines(const std::vector<std::string>& lines);
 
 // Returns the whole text of the error that ended the worker, with the exceptions that were its direct cause. An error
 // that the program has caught is left out. Without an exception, it is a failed_gpu_call(), or else the last line,
@@ -50,6 +59,8 @@ struct LastWords {
 [[nodiscard]] Duration time_spent_waiting(const wire::Death& death);
 
 inline constexpr std::string_view kTraceback = "Traceback (most recent call last)";
+// This text precedes the list of failed ranks. A traceback for each of these ranks follows the list.
+inline constexpr std::string_view kFailedRanks = "CheckpointException ranks:dict_keys([";
 
 // Where the last traceback from `from` on begins, or npos. Those that Python has ignored do not count.
 [[nodiscard]] std::size_t find_last_traceback(std::string_view text, std::size_t from = 0);

@@ -68,7 +68,8 @@ bool was_killed_from_outside(const wire::Death& death) {
 bool is_same_failure(const wire::Death& a, const wire::Death& b) {
     const LastWords words_a = last_words(a);
     const LastWords words_b = last_words(b);
-    if (words_a.kind != words_b.kind || lasting_part(words_a.error) != lasting_part(words_b.error)) {
+    if (words_a.kind != words_b.kind ||
+        lasting_part(words_a.error + words_a.continued) != lasting_part(words_b.error + words_b.continued)) {
         return false;
     }
     const bool same_end = a.told_to_end || b.told_to_end || (a.kind == b.kind && a.status == b.status);
@@ -82,14 +83,10 @@ wire::FailureStreak next_streak(const wire::FailureStreak& before, const std::ve
     const bool has_ended = first.kind == wire::DeathKind::kExited || first.kind == wire::DeathKind::kSignalled;
     const std::string signature =
         has_ended && words.kind != Words::kNoError
-            ? lasting_part(words.error)
+            ? lasting_part(words.error + words.continued)
             : std::to_string(static_cast<int>(first.kind)) + " " + std::to_string(first.status);
-    wire::FailureStreak streak{first.undecided ? "" : first.node,
-                               first.rank,
-                               digest(signature),
-                               digest(words.error),
-                               round_age,
-                               work.last_step};
+    wire::FailureStreak streak{first.undecided ? "" : first.node,     first.rank, digest(signature),
+                               digest(words.error + words.continued), round_age,  work.last_step};
 
     const bool is_same = streak.signature == before.signature;
     const bool is_error = first.kind != wire::DeathKind::kNodeLost && !was_killed_from_outside(first);

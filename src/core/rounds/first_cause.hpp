@@ -24,7 +24,7 @@ enum class Evidence : std::uint8_t {
     kLeftEarly,   // it exited with 0, or died after the end of its script       | never
     kOldError,    // it printed an error well before, and still ran              | never
     kBothErrors,  // it printed an error, and also lost a peer                   | never
-    kSurvivor     // it lost a peer, or waited for one in vain                   | never
+    kSurvivor     // it lost a peer, timed out, or repeated another's error      | never
 };
 
 struct NodeEvidence {
@@ -66,7 +66,7 @@ inline constexpr Duration kSlowestTidying = std::chrono::seconds(1);
 // True if the rank's error says that it lost a peer, or timed out waiting for one.
 [[nodiscard]] bool only_survived(const wire::Death& death);
 
-// It has lost its connection to another rank, or that one's GPU memory. The other may be about to say why.
+// It has lost another rank's connection or GPU memory, or repeats its error. The other may be about to say why.
 [[nodiscard]] bool has_lost_a_peer(const wire::Death& death);
 
 // It exited with 0 before the others had finished: a failure only if they needed it.

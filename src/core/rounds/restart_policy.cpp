@@ -186,7 +186,7 @@ UserMessage failure_and_error(const wire::Death& death) {
     }
     const std::string on_stderr = last_logged_error(death.stderr_tail);
     const std::string logged = on_stderr.empty() ? last_logged_error(death.stdout_tail) : on_stderr;
-    const std::string error = shortened(words.kind == Words::kNoError ? logged : words.error);
+    const std::string error = shortened(words.kind == Words::kNoError ? logged : words.error + words.continued);
     if (error.empty() || (may_have_other_reason && text.find(error) != std::string::npos)) {
         return {text};
     }

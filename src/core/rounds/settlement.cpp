@@ -31,10 +31,10 @@ bool are_all_ranks(std::size_t count, const std::vector<FormerPlace>& places) {
 // Keeps only the error line of a rank that died because it lost its connection to another rank. Such a traceback says
 // nothing about the cause, and thousands of them would make judging the round slow.
 void drop_survivors_traceback(wire::Death& death) {
-    const auto [kind, line, is_logged, has_own_error_too] = last_words(death);
-    if (kind == Words::kPeerLost && !has_own_error_too && death.kind == wire::DeathKind::kExited &&
-        last_words(death.message, {line}).kind == kind) {
-        death.stderr_tail = std::vector{line};
+    const LastWords words = last_words(death);
+    if (words.kind == Words::kPeerLost && !words.has_own_error_too && death.kind == wire::DeathKind::kExited &&
+        last_words(death.message, {words.error}).kind == words.kind) {
+        death.stderr_tail = std::vector{words.error};
         death.stdout_tail.clear();
     }
 }

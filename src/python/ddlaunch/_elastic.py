@@ -13,6 +13,7 @@ import traceback
 from . import _torch
 from ._library import OK, Abort, Error, Train, library, message_buffer, text_of
 from ._torch_results import results
+from ._uncaught import first_member
 from ._world import World
 
 
@@ -98,11 +99,11 @@ def copy_environment():
 
 
 def chain_of(error: BaseException | None) -> list[BaseException]:
-    """The exception and those that led to it, earliest first."""
+    """The exception and those that led to it, earliest first. A group stands for its first member."""
     chain: list[BaseException] = []
-    while error is not None and not any(error is known for known in chain):
-        chain.insert(0, error)
-        error = error.__cause__ or error.__context__
+    while error is not None and not any(first_member(error) is known for known in chain):
+        chain.insert(0, first_member(error))
+        error = chain[0].__cause__ or chain[0].__context__
     return chain
 
 

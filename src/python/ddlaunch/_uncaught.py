@@ -43,7 +43,13 @@ def _uncaught_error() -> BaseException | None:
         return None
     frame = traceback.tb_frame
     is_outermost = frame.f_back is None and frame.f_code.co_name in ("<module>", "_run_module_as_main")
-    return sys.last_value if is_outermost else None
+    return first_member(sys.last_value) if is_outermost and sys.last_value is not None else None
+
+
+def first_member(error: BaseException) -> BaseException:
+    """Returns the first exception within an exception group, of Python or of its backport, or else `error` itself."""
+    is_group = any(kind.__name__ == "BaseExceptionGroup" for kind in type(error).__mro__)
+    return first_member(error.exceptions[0]) if is_group else error  # type: ignore[attr-defined]
 
 
 def _tell_agent(path: str, error: BaseException) -> None:

@@ -37,9 +37,8 @@ wire::Frames traceback_of(const wire::Death& death, const std::string& error) {
     wire::Frames frames;
     wire::Frames found;
     bool is_in_crash = false;
-    for (const std::string_view printed : split(output, '\n')) {
-        // Strip colour codes and the rank prefix from the line.
-        const std::string plain = core::last_words("", {std::string(printed)}).error;
+    const std::vector<std::string_view> printed = split(output, '\n');
+    for (const std::string& plain : core::plain_lines({printed.begin(), printed.end()})) {
         const std::string_view line = trim(plain);
         const std::optional<wire::Frame> frame = python_frame(line);
         is_in_crash = frame ? is_in_crash : line.starts_with("Current thread 0x");
@@ -47,9 +46,10 @@ wire::Frames traceback_of(const wire::Death& death, const std::string& error) {
             found.push_back(*frame);
         } else if (frame) {
             frames.insert(frames.begin(), *frame);
-        } else if (line == error && frames.size() > found.size()) {
+        } else if ((line == error || (line.ends_with(':') && error.starts_with(line))) &&
+                   frames.size() > found.size()) {
             found = frames;
-        } else if (line.starts_with(core::kTraceback)) {
+        } else if (starts_with_any(line, {core::kTraceback, "+-+-"})) {
             frames.clear();
         } else if (is_in_crash) {
             found.clear();
@@ -81,8 +81,8 @@ std::string place_text(const wire::Frames& frames) {
 
 // Returns a line of the worker's output only if it is known to be an error, because other output is not to be recorded.
 std::string error_line(const wire::Death& death) {
-    if (core::LastWords words = core::last_words(death); words.kind != core::Words::kNoError) {
-        return std::move(words.error);
+    if (const core::LastWords words = core::last_words(death); words.kind != core::Words::kNoError) {
+        return words.error + words.continued;
     }
     return find_known_error(death) != nullptr ? core::final_error(death) : core::failed_gpu_call(death);
 }

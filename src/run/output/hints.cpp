@@ -60,6 +60,11 @@ std::string hint_for_error(const Death& death, const LocalProgram& local) {
             return "/dev/shm is probably full; check df -h /dev/shm, and enlarge it (Docker: --shm-size)";
         case ErrorCause::kDisk:
             return concat({"a disk or a quota is probably full; check df -h, df -i and quota on ", death.node});
+        case ErrorCause::kOpenFiles:
+            return "a process has too many open files; raise ulimit -n, or copy the batches that you keep from a "
+                   "loader";
+        case ErrorCause::kStaleFile:
+            return "a file on NFS was replaced while in use; put caches such as TRITON_CACHE_DIR on a local disk";
         case ErrorCause::kDebugger:
             return "pdb was quit or had no input; with several ranks, use torch.distributed.breakpoint() or --stdin "
                    "all";
@@ -216,8 +221,9 @@ std::string hint_for(const Death& death, std::string_view served_store, const Lo
 
 std::string hint_for_later(const Death& death, std::string_view first, std::string_view served_store,
                            const LocalProgram& local) {
-    const core::Words words = core::last_words(death).kind;
-    const bool survivor = words == core::Words::kPeerLost || words == core::Words::kTimedOut;
+    const core::LastWords words = core::last_words(death);
+    const bool survivor = words.kind == core::Words::kPeerLost || words.kind == core::Words::kTimedOut ||
+                          core::repeats_error_of_others(words, death.rank);
     const bool aborted = (death.kind == DeathKind::kSignalled && death.status == SIGABRT) ||
                          (death.kind == DeathKind::kExited && death.status == 128 + SIGABRT);
     return survivor || aborted ? concat({"it ended because of an earlier failure: look at ", first})

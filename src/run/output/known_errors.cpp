@@ -20,6 +20,11 @@ using enum ErrorCause;
 constexpr auto kKnownErrors = std::to_array<KnownError>({
     {kLockedMemory, "ibv_*Cannot allocate memory"},
     {kLockedMemory, "NCCL*unhandled system error", "NCCL WARN*ibv_*Cannot allocate memory"},
+    {kOpenFiles, "Too many open files"},
+    {kOpenFiles, "received 0 items of ancdata"},  // The kernel drops a passed descriptor for which there is no room.
+    {kOpenFiles, "NCCL*unhandled system error", "NCCL WARN*Too many open files"},
+    {kStaleFile, "Stale file handle"},
+    {kSharedMemory, "unable to allocate shared memory"},  // PyTorch may add the reason of an unrelated, earlier error.
     {kSharedMemory, "/dev/shm*No space left"},
     {kSharedMemory, "No space left on device: '/dev/shm"},
     {kSharedMemory, "</torch_*No space left"},
@@ -47,6 +52,7 @@ constexpr auto kKnownErrors = std::to_array<KnownError>({
     {kGpuMemory, "Failed to CUDA [cm]alloc"},
     {kGpuMemory, "NCCL*unhandled cuda error", "NCCL WARN Cuda failure*out of memory"},
     {kGpuMemory, "RESOURCE_EXHAUSTED*Out of memory while trying to allocate"},
+    {kGpuMemory, "RESOURCE_EXHAUSTED: Failed to allocate request for"},
     {kUnknown, "OutOfMemoryError"},
     {kUnknown, "static TLS block"},
     {kUnknown, "unable to mmap"},  // This error often means too many mappings, not too little memory.
@@ -66,6 +72,7 @@ constexpr auto kKnownErrors = std::to_array<KnownError>({
     {kRankArgument, "No such option*--local[-_]rank"},            // click
     {kRankArgument, "Unknown command line flag 'local[-_]rank"},  // Abseil and gflags
     {kUnknown, "error: "},  // Command-line parsers and many programs mark an error in this way.
+    {kDebugger, "", "Quitting pdb will kill the process"},  // Since Python 3.14, pdb exits without an exception.
 });
 
 bool matches(std::string_view text, const char* pattern) {

@@ -20,6 +20,8 @@ enum class ErrorCause : std::uint8_t {
     kLockedMemory,
     kSharedMemory,
     kDisk,
+    kOpenFiles,
+    kStaleFile,
     kDebugger,
     kNoInput,
     kLoopback,

@@ -59,6 +59,13 @@ std::vector<std::string> lines_looked_at(std::string_view text) {
         }
     }
     std::vector<std::string> lines = last_lines(end, kLinesLookedAt, wire::kMaxLineBytes);
+    // A distributed checkpoint prints a traceback for each failed rank, so its list of those ranks may be far above.
+    const std::string joined = join(lines, "");
+    const bool lacks_list = joined.find("): (RANK ") != text.npos && joined.find(core::kFailedRanks) == text.npos;
+    if (const std::size_t list = lacks_list ? text.rfind(core::kFailedRanks) : text.npos; list != text.npos) {
+        lines.insert(lines.begin(),
+                     printable(text.substr(list, std::min(text.find('\n', list) - list, wire::kMaxLineBytes))));
+    }
     if (core::last_words("", lines).kind == core::Words::kNoError) {
         const auto error_in = [](std::string_view part, std::size_t limit) {
             return core::lines_of_error(last_lines(part, limit, kEarlierLineBytes), wire::kMaxStderrTailLines);

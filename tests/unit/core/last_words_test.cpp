@@ -268,6 +268,13 @@ TEST(LastWords, OfAnErrorFurtherUpAreFound) {
     EXPECT_EQ(last_words("", lines_of_error(lines_of(traceback("KeyError")), 20)).error, "KeyError");
 }
 
+TEST(LastWords, TakeADeadlineOfJaxForATimeout) {
+    const std::string fatal =
+        "F0929 17:42:48.5 1044529 client.h:77] Terminating process because the JAX distributed service detected fatal "
+        "errors. absl::Status: DEADLINE_EXCEEDED: Deadline Exceeded";
+    EXPECT_EQ(last_words("", {fatal}).kind, Words::kTimedOut);
+}
+
 TEST(LastWords, ShowALostLoaderWheneverItDied) {
     EXPECT_TRUE(has_lost_a_loader({"RuntimeError: DataLoader worker (pid 7) is killed by signal: Terminated."}));
     EXPECT_TRUE(has_lost_a_loader(

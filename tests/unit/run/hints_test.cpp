@@ -30,6 +30,14 @@ std::string raised(const std::string& error) {
     return "Traceback (most recent call last):\n  File \"train.py\", line 9, in <module>\n    main()\n" + error;
 }
 
+// The second member was raised while another error was handled, which must not make the first count as caught.
+std::string in_group(const std::string& first, const std::string& second) {
+    return "  + Exception Group Traceback (most recent call last):\n  |   File \"train.py\", line 9, in <module>\n"
+           "  | ExceptionGroup: tasks (2 sub-exceptions)\n  +-+---------------- 1 ----------------\n    | " +
+           first + "\n    +---------------- 2 ----------------\n    | KeyError: 1\n    | \n    | " +
+           std::string(trim(kHandling)) + "\n    | \n    | " + second + "\n    +------------------------------------";
+}
+
 std::string nccl_error(const std::string& kind, const std::string& last_error) {
     return raised("torch.distributed.DistBackendError: NCCL error in: NCCLUtils.hpp:275, unhandled " + kind +
                   " error (run with NCCL_DEBUG=INFO for details), NCCL version 2.20.5\nA call has failed.\n"
@@ -79,6 +87,8 @@ std::vector<Example> examples() {
         {kGpu, nccl_error("cuda", "Failed to CUDA calloc 10485760 bytes")},
         {kGpu, "n1:7:7 [0] enqueue.cc:1085 NCCL WARN Cuda failure 'out of memory'\n" + nccl_error("cuda", "")},
         {kGpu, raised("jax.errors.JaxRuntimeError: RESOURCE_EXHAUSTED: Out of memory while trying to allocate 9GiB.")},
+        {kGpu, raised("jaxlib.xla_extension.XlaRuntimeError: RESOURCE_EXHAUSTED: Failed to allocate request for "
+                      "1.50GiB (1610612736B) on device ordinal 0")},
         {kGpu, "step 1\nFailed: Cuda error train.cu:42 'out of memory'"},
         {kGpu, "cudaMalloc failed: out of memory"},
         {kGpu, "GPUassert: out of memory train.cu 42"},
@@ -104,6 +114,7 @@ std::vector<Example> examples() {
         {kShm, raised("RuntimeError: unable to write to file </torch_82_60_0>: No space left on device (28)")},
         {kShm, raised("RuntimeError: unable to allocate shared memory(shm) for file </torch_8_6_0>: No space left on "
                       "device (28)")},
+        {kShm, raised("RuntimeError: unable to allocate shared memory(shm) for file </torch_8_6_0>: Success (0)")},
         {kShm, raised("OSError: [Errno 28] No space left on device: '/dev/shm/cache'")},
         {kShm,
          raised("    sl = self._semlock = _multiprocessing.SemLock(\nOSError: [Errno 28] No space left on device")},
@@ -117,6 +128,16 @@ std::vector<Example> examples() {
                     raised("RuntimeError: [enforce fail at inline_container.cc:424] . unexpected pos 704 vs 598")},
         {kDisk, raised("  File \"torch/serialization.py\", line 1314, in _save\n"
                        "RuntimeError: basic_ios::clear: iostream error")},
+        {kDisk, in_group("OSError: [Errno 28] No space left on device", "MemoryError")},
+        {"ulimit -n", raised("RuntimeError: received 0 items of ancdata")},
+        {"ulimit -n", raised("OSError: [Errno 24] Too many open files: 'shard.tar'")},
+        {"ulimit -n", nccl_error("system", segment + ", error: Too many open files (24)")},
+        {"ulimit -n", "socket.cc:4 NCCL WARN Call to accept failed : Too many open files\n" + nccl_error("system", "")},
+        {"TRITON_CACHE_DIR", raised("torch._dynamo.exc.BackendCompilerFailed: backend='inductor' raised:\n"
+                                    "OSError: [Errno 116] Stale file handle")},
+        {"timed out while", raised("jax.errors.JaxRuntimeError: DEADLINE_EXCEEDED: Barrier timed out. Id: save::0")},
+        {"", raised("grpc.RpcError: StatusCode.DEADLINE_EXCEEDED")},
+        {"--stdin all", "-> breakpoint()\n(Pdb) \nQuitting pdb will kill the process. Quit anyway? [y/n] "},
         {"use torch.distributed.breakpoint() or --stdin all", raised("bdb.BdbQuit")},
         {"pass --stdin 1 or --stdin all", raised("EOFError: EOF when reading a line")},
         {"GLOO_SOCKET_IFNAME", raised(gloo + "[127.0.1.1]:4711")},

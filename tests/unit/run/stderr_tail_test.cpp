@@ -3,6 +3,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "core/agent/last_words.hpp"
 #include "wire/agent_message.hpp"
 
 namespace ddl::run {
@@ -83,6 +84,20 @@ TEST(StderrTail, JoinsPiecesAndSurvivesHugeOnes) {
     const auto lines = tail.lines();
     EXPECT_EQ(lines.back(), "end");
     EXPECT_EQ(lines[lines.size() - 2].size(), wire::kMaxLineBytes);
+}
+
+TEST(StderrTail, KeepsACheckpointsListOfRanksAboveTheirTracebacks) {
+    StderrTail tail;
+    tail.feed(
+        "[rank0]: torch.distributed.checkpoint.api.CheckpointException: CheckpointException ranks:dict_keys([8, 9])\n");
+    for (const std::string rank : {"8", "9"}) {
+        tail.feed("[rank0]: Traceback (most recent call last): (RANK " + rank + ")\n");
+        for (std::size_t i = 0; i < kLinesLookedAt / 2; ++i) {
+            tail.feed("[rank0]:   File \"writer.py\", line 5, in put\n");
+        }
+        tail.feed("[rank0]: OSError: no room\n");
+    }
+    EXPECT_EQ(core::last_words("", tail.lines()).failed_ranks, (std::vector{8, 9}));
 }
 
 }  // namespace
