@@ -62,9 +62,12 @@ def test_the_user_may_accept_a_change(launch):
     assert told(job, "result") == told(launch(ranks=0).expect(0), "result")
 
 
-def test_a_requeue_continues_in_spite_of_a_change(launch):
+def test_a_requeue_continues_in_spite_of_a_change_but_takes_no_other_run_of_a_sweep(launch):
     job = launch(SEED="7", SLURM_JOB_ID="8", SLURM_RESTART_COUNT="1").expect(0)
-    assert told(job, "begins") >= 60 and "SEED" in job.err
+    assert told(job, "begins") == 0 and "SEED" in job.err
+
+    job = launch(RATE="12345", SLURM_JOB_ID="8", SLURM_RESTART_COUNT="2").expect(0)
+    assert told(job, "begins") >= 60 and "RATE" in job.err
 
 
 READER = """

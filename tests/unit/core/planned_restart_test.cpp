@@ -134,7 +134,8 @@ TEST(ResumeWait, GivesUpOnWorkersThatHangOrFailAgain) {
     ResumeWait wait(1, {});
     EXPECT_FALSE(wait.on_resumes({{}, 2, true}, {}));
     EXPECT_EQ(wait.on_time(Instant(10min)).value().code, ResumeWait::ExitCode::kUnknown);
-    const control::Resumes of_a_later_round{{{.check = wire::ResumeCheck::kExact}}, 3, true};
+    EXPECT_FALSE(wait.on_resumes({{}, 3, true}, {})) << "steps that differ lead to a second resume";
+    const control::Resumes of_a_later_round{{{.check = wire::ResumeCheck::kExact}}, 4, true};
     EXPECT_EQ(wait.on_resumes(of_a_later_round, {}).value().code, ResumeWait::ExitCode::kUnknown);
 }
 

@@ -70,7 +70,8 @@ TEST(EveryFlag, OnFailuresAndMembershipIsJobWideOrKnownToBeANodesOwn) {
         "join-timeout node-rank master-addr master-port local-addr token-file allow-users node-check on-node-excluded "
         "on-job-end hook-timeout end-notice restart-grace shutdown-timeout signals-to-handle forward-signals "
         "signal-ranks-only teardown-timeout keep-children crash-stacks exit-code "
-        "resume",  // rank 0 decides, and the other nodes warn of a difference
+        "allow-inexact "  // a node without it still refuses, which loses nothing
+        "resume",         // rank 0 decides, and the other nodes warn of a difference
 
         ' ');
     const JobSettings usual = make_plan(elastic_job(), host_with_token())->job;

@@ -69,11 +69,11 @@ TEST(TrainingVariables, OnlyTheHostsNameIsLeftOutOfAValue) {
         };
         return !changed_variables(record, present).empty();
     };
-    EXPECT_FALSE(has_changed("/scratch/node7/cifar", "/scratch/node8/cifar"));
-    EXPECT_TRUE(has_changed("/scratch/node7/cifar", "/scratch/node8/mnist"));
+    EXPECT_FALSE(has_changed("/data/node7/cifar", "/data/node8/cifar"));
+    EXPECT_TRUE(has_changed("/data/node7/cifar", "/data/node8/mnist"));
     EXPECT_FALSE(has_changed("node7:80", "node9:80"));
     record.profile.traits.resize(7);
-    EXPECT_FALSE(has_changed("/scratch/node8/cifar", "/scratch/node8/cifar")) << "0.6.0 has hashed the whole value";
+    EXPECT_FALSE(has_changed("/data/node8/cifar", "/data/node8/cifar")) << "0.6.0 has hashed the whole value";
 }
 
 TEST(TrainingArguments, AJobsIdCountsOnlyAsAWholeNumberOfItsOwnJob) {

@@ -116,7 +116,8 @@ TEST(AgentMessage, ThereIsASampleOfEachType) {
 
 TEST(AgentMessage, LeavingHasTheseBytes) {
     EXPECT_EQ(encode(Leaving{15, ""}),
-              framed(R"({"type":"leaving","signal":15,"unfit":"","by_hardware":false,"request":""})"));
+              framed(R"({"type":"leaving","signal":15,"unfit":"","by_hardware":false,"request":"",)"
+                     R"("job_stops":false,"awaits_verdict":false})"));
 }
 
 TEST(AgentMessage, OptionalRanksMayBeAbsent) {
@@ -267,7 +268,8 @@ TEST(AgentMessage, EveryFieldOfEveryMessageIsNeeded) {
 
 TEST(AgentMessage, DeepNestingIsRefusedUnread) {
     const auto with = [](std::size_t depth) {
-        return framed(R"({"type":"leaving","signal":15,"unfit":"[[[\"[[[","by_hardware":false,"request":"","x":)" +
+        return framed(R"({"type":"leaving","signal":15,"unfit":"[[[\"[[[","by_hardware":false,"request":"",)"
+                      R"("job_stops":false,"awaits_verdict":false,"x":)" +
                       std::string(depth, '[') + std::string(depth, ']') + "}");
     };
     EXPECT_EQ(read_as<Leaving>(with(kMaxJsonDepth - 1)), (Leaving{15, "[[[\"[[["}));
