@@ -54,7 +54,7 @@ struct JobSettings {
     bool takeover = false;
     // If true, `restart_backoff` is not used, and a restart is delayed only when the same error soon returns.
     bool auto_backoff = false;
-    // Whether hangs are detected automatically (core/rounds/hang_alarm.hpp), in addition to any `hang_timeout`.
+    // Whether hangs are detected automatically (core/hangs/hang_alarm.hpp), in addition to any `hang_timeout`.
     bool auto_hang_timeout = false;
     // The number of nodes in a round must be a multiple of this (core/rounds/job_sizes.hpp).
     int node_multiple = 1;

@@ -7,7 +7,6 @@
 #include "base/text.hpp"
 #include "os/ports.hpp"
 #include "os/procfs.hpp"
-#include "os/tcp_sockets.hpp"
 
 namespace ddl::os {
 namespace {
@@ -31,13 +30,17 @@ std::int64_t number_after(std::string_view text, std::string_view key) {
 IoCounters read_io_counters(pid_t pid) {
     const std::string text = proc_file(pid, "io");
     return {number_after(text, "rchar:"), number_after(text, "read_bytes:"), number_after(text, "wchar:"),
-            number_after(text, "syscw:")};
+            number_after(text, "syscw:"), number_after(text, "syscr:")};
 }
 
-std::optional<Duration> read_thread_cpu_time(pid_t pid, pid_t thread) {
+std::optional<ThreadCounters> read_thread_counters(pid_t pid, pid_t thread) {
     const std::string text = proc_file(pid, "task/" + std::to_string(thread) + "/schedstat");
-    const std::optional<std::int64_t> nanoseconds = parse_integer(std::string_view(text).substr(0, text.find(' ')));
-    return nanoseconds ? std::optional(Duration(std::chrono::nanoseconds(*nanoseconds))) : std::nullopt;
+    const std::vector<std::string_view> fields = split(trim(text), ' ');
+    if (fields.size() < 3) {
+        return std::nullopt;
+    }
+    return ThreadCounters{std::chrono::nanoseconds(parse_integer(fields[0]).value_or(0)),
+                          parse_integer(fields[2]).value_or(0)};
 }
 
 std::string descriptor_target(pid_t pid, int fd) {
@@ -67,7 +70,7 @@ std::map<std::string, TcpTraffic> read_tcp_traffic() {
     const PortRange ephemeral = configured.first <= configured.last ? configured : kKernelDefault;
     std::map<std::string, TcpTraffic> found;
     for (const TcpSocket& socket : find_tcp_sockets({TcpQuery::State::kEstablished})) {
-        found[socket.name()] = {socket.bytes, socket.local_port, socket.remote_port,
+        found[socket.name()] = {socket.carried, socket.local_port, socket.remote_port,
                                 ephemeral.meets(socket.local_port, socket.local_port),
                                 ephemeral.meets(socket.remote_port, socket.remote_port)};
     }

@@ -12,7 +12,7 @@
 #include <optional>
 #include <string>
 
-#include "base/time.hpp"
+#include "os/tcp_sockets.hpp"
 
 namespace ddl::os {
 
@@ -22,11 +22,16 @@ struct IoCounters {
     std::int64_t fetched_bytes = 0;  // bytes fetched from storage, including those for mapped files
     std::int64_t written_bytes = 0;  // bytes written with write(2) and related calls, to any kind of descriptor
     std::int64_t write_calls = 0;
+    std::int64_t read_calls = 0;
 };
 [[nodiscard]] IoCounters read_io_counters(pid_t pid);
 
+struct ThreadCounters {
+    Duration cpu_time{};
+    std::int64_t runs = 0;  // how often the thread has been given a CPU
+};
 // Returns nothing if the kernel keeps no scheduler statistics.
-[[nodiscard]] std::optional<Duration> read_thread_cpu_time(pid_t pid, pid_t thread);
+[[nodiscard]] std::optional<ThreadCounters> read_thread_counters(pid_t pid, pid_t thread);
 
 // Returns what a descriptor leads to, such as "/data/shard", "socket:[4711]" or "pipe:[4712]".
 [[nodiscard]] std::string descriptor_target(pid_t pid, int fd);
@@ -38,7 +43,7 @@ struct IoCounters {
 
 // Describes one TCP connection. A port is ephemeral if it lies in this machine's net.ipv4.ip_local_port_range.
 struct TcpTraffic {
-    std::int64_t bytes = 0;  // the sum of the bytes sent and received
+    TcpCounters carried{};
     std::uint16_t local_port = 0;
     std::uint16_t remote_port = 0;
     bool has_ephemeral_local_port = false;

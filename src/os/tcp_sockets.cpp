@@ -8,6 +8,7 @@
 
 #include <algorithm>
 #include <array>
+#include <cstddef>
 #include <cstring>
 #include <span>
 #include <sstream>
@@ -32,11 +33,13 @@ T value_at(std::string_view bytes, std::size_t offset) {
     return value;
 }
 
-// Returns tcpi_bytes_acked plus tcpi_bytes_received from a socket's netlink attributes. They are read by offset,
-// because the C library's struct tcp_info lacks them, although <linux/tcp.h> has had them since Linux 4.1.
-std::int64_t bytes_in_attributes(std::string_view attributes) {
+// Returns the counters in a socket's netlink attributes. They are read by offset, because the C library's struct
+// tcp_info lacks most of them, although <linux/tcp.h> has had them all since Linux 4.6.
+TcpCounters counters_in_attributes(std::string_view attributes) {
     constexpr std::size_t kBytesAcked = 120;
     constexpr std::size_t kBytesReceived = 128;
+    constexpr std::size_t kDataSegsIn = 152;
+    constexpr std::size_t kDataSegsOut = 156;
     constexpr std::size_t kAlignment = 4;
     for (std::size_t at = 0; at < attributes.size();) {
         const auto header = value_at<nlattr>(attributes, at);
@@ -45,11 +48,15 @@ std::int64_t bytes_in_attributes(std::string_view attributes) {
         }
         if (header.nla_type == INET_DIAG_INFO) {
             const std::string_view info = attributes.substr(at + sizeof header, header.nla_len - sizeof header);
-            return value_at<std::int64_t>(info, kBytesAcked) + value_at<std::int64_t>(info, kBytesReceived);
+            const auto silence = std::min(value_at<std::uint32_t>(info, offsetof(tcp_info, tcpi_last_data_sent)),
+                                          value_at<std::uint32_t>(info, offsetof(tcp_info, tcpi_last_data_recv)));
+            return {value_at<std::int64_t>(info, kBytesAcked) + value_at<std::int64_t>(info, kBytesReceived),
+                    value_at<std::uint32_t>(info, kDataSegsOut), value_at<std::uint32_t>(info, kDataSegsIn),
+                    std::chrono::milliseconds(silence)};
         }
         at += (header.nla_len + kAlignment - 1) / kAlignment * kAlignment;
     }
-    return 0;
+    return {};
 }
 
 // Returns the part of `address` that is the IP address itself.
@@ -90,7 +97,7 @@ TcpSocket socket_in_reply(std::string_view payload) {
                      .remote_port = ntohs(reply.id.idiag_dport),
                      .uid = reply.idiag_uid,
                      .inode = reply.idiag_inode,
-                     .bytes = bytes_in_attributes(payload.substr(sizeof reply))};
+                     .carried = counters_in_attributes(payload.substr(sizeof reply))};
     socket.local_address.ss_family = reply.idiag_family;
     const std::span<std::byte> address = ip_bytes(socket.local_address);
     std::memcpy(address.data(), reply.id.idiag_src, address.size());

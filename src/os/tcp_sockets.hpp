@@ -15,6 +15,7 @@
 #include <string_view>
 #include <vector>
 
+#include "base/time.hpp"
 #include "os/fd.hpp"
 
 namespace ddl::os {
@@ -36,13 +37,21 @@ struct TcpQuery {
     std::optional<Connection> connection{};
 };
 
+// What a connection has carried. Only segments with data count.
+struct TcpCounters {
+    std::int64_t bytes = 0;  // The sum of the bytes sent and received.
+    std::uint32_t sent_segments = 0;
+    std::uint32_t received_segments = 0;
+    Duration silent_for{};
+};
+
 struct TcpSocket {
     sockaddr_storage local_address{};  // It has no port, and may be empty for a listening socket.
     std::uint16_t local_port = 0;
     std::uint16_t remote_port = 0;
     uid_t uid = 0;
     std::uint64_t inode = 0;  // It is 0 if no process has the socket open, and `uid` then means nothing.
-    std::int64_t bytes = 0;   // The sum of the bytes sent and received. Only a query for kEstablished fills it in.
+    TcpCounters carried{};    // Only a query for kEstablished fills it in.
 
     // Returns what a descriptor of this socket leads to in /proc, such as "socket:[4711]".
     [[nodiscard]] std::string name() const {

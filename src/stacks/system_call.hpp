@@ -27,6 +27,7 @@ public:
         return numbers_.size() > 2;
     }
     [[nodiscard]] bool is(long number) const;
+    [[nodiscard]] bool is_any(std::initializer_list<long> numbers) const;
     [[nodiscard]] std::uint64_t argument(std::size_t index) const {
         return numbers_.at(index + 1);
     }
@@ -52,7 +53,6 @@ public:
     [[nodiscard]] bool waits_for_sockets() const;
 
 private:
-    [[nodiscard]] bool is_any(std::initializer_list<long> numbers) const;
     [[nodiscard]] bool polls() const;
 
     std::vector<std::uint64_t> numbers_;

@@ -307,8 +307,7 @@ struct StepPace {
     bool is_paused = false;     // for far longer than usual
     Duration since_step{};
     Duration longest_pause{};  // that they have come through
-    Duration allowed{};        // for this pause: by a section's own limit, or for a round's first steps
-    std::optional<std::int64_t> step{};
+    Duration allowed{};        // for this pause, by a section's own limit
 
     friend bool operator==(const StepPace&, const StepPace&) = default;
 };

@@ -30,9 +30,10 @@ DDL_FIELDS(NodeFailures, name, failures, in_a_row, excluded)
 DDL_FIELDS(JobAccount, rounds, failures, total, training, detecting, stopping, waiting, starting, repeating,
            repeated_steps, nodes, same_error_rounds, program_fault_rank, standstill, steps_reported, unknown)
 DDL_FIELDS(FailureStreak, node, rank, signature, error_line, round_age, step, on_this_node, same_error, followed_from)
-DDL_FIELDS(JobRecord, account, streak, failed_round, reached_step, step_time, unstarted, ended_pause, ended_step)
+DDL_FIELDS(DoubledLimits, deadlock, idle, doubt)
+DDL_FIELDS(JobRecord, account, streak, failed_round, reached_step, step_time, unstarted, hang_limits)
 DDL_FIELDS(Process, rank, pid)
-DDL_FIELDS(StepPace, is_reporting, is_paused, since_step, longest_pause, allowed, step)
+DDL_FIELDS(StepPace, is_reporting, is_paused, since_step, longest_pause, allowed)
 
 template <class Archive>
 void fields(Archive& archive, JobSettings& v) {

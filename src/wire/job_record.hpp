@@ -27,6 +27,15 @@ struct FailureStreak {
     friend bool operator==(const FailureStreak&, const FailureStreak&) = default;
 };
 
+// Each member is twice the limit with which --hang-timeout=auto has last ended a round in that case, or else zero.
+struct DoubledLimits {
+    Duration deadlock{};
+    Duration idle{};
+    Duration doubt{};  // The round was before its first steps, or a rank worked while the reported steps paused.
+
+    friend bool operator==(const DoubledLimits&, const DoubledLimits&) = default;
+};
+
 struct JobRecord {
     JobAccount account{};
     FailureStreak streak{};
@@ -39,10 +48,7 @@ struct JobRecord {
     // The time of rounds whose workers were never seen to finish starting. It counts as training time until some round
     // has a measured start, and is then moved to the starting time.
     Duration unstarted{};
-    // The length of the last pause for which --hang-timeout=auto ended a round without proof of a hang.
-    Duration ended_pause{};
-    // The step at which the job stood during `ended_pause`.
-    std::optional<std::int64_t> ended_step{};
+    DoubledLimits hang_limits{};
 
     friend bool operator==(const JobRecord&, const JobRecord&) = default;
 };

@@ -95,6 +95,7 @@ struct ProgressPage {
     SnapshotNews snapshot;
     std::atomic<StopPhase> stop_phase;            // the agent writes this
     std::atomic<std::uint32_t> deferred_signals;  // bit n: the library catches signal n in the program's place
+    std::atomic<std::uint64_t> collectives;  // how many of the library's collectives the program has completed
 
     void mark_broken(std::uint64_t generation) {
         broken.store(generation + 1);

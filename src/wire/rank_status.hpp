@@ -117,6 +117,10 @@ struct Activity {
     Duration section_limit{};
     // The frames of the waiting call and of the program's own code. Only users who may read stacks get them.
     Stack place{};
+    // Whether the round is past its first steps, which are either reported steps or completed collectives.
+    bool has_steps = false;
+    // The time since the rank last printed a line that it had not printed shortly before.
+    Duration same_output_for{};
 };
 
 struct RankStatus {
@@ -215,6 +219,8 @@ void members(Archive& archive, Activity& v) {
     by_name(archive, "collectives", v.collectives);
     archive("section_limit_s", v.section_limit);
     archive("place", v.place);
+    archive("has_steps", v.has_steps);
+    archive("same_output_for_s", v.same_output_for);
 }
 
 template <class Archive>

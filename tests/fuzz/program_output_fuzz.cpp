@@ -13,7 +13,7 @@
 #include "commands/hosts/job_end.hpp"
 #include "core/agent/last_words.hpp"
 #include "core/hangs/collective_counts.hpp"
-#include "core/stacks/ras_report.hpp"
+#include "core/hangs/ras_report.hpp"
 #include "fuzz_target.hpp"
 #include "os/fd.hpp"
 #include "run/output/console_lines.hpp"

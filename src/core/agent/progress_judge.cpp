@@ -137,14 +137,12 @@ std::optional<wire::StepPace> ProgressJudge::judge_steps(const NodeProgress& nod
     // Allow much longer pauses during a round's first steps, which may load data and compile code.
     const Duration shortest = is_past_first_steps() ? std::chrono::seconds(5) : std::chrono::minutes(10);
     wire::StepPace pace{.since_step = now - round_.steps.since, .longest_pause = round_.steps.longest()};
-    pace.allowed = is_past_first_steps() ? Duration::zero() : std::chrono::minutes(30);
     pace.is_paused = (round_.pace.is_paused && !advanced) ||
                      (expects_steps_ && pace.since_step >= learned_limit(pace.longest_pause, shortest));
     bool has_reporter = false;
     for (const auto& [pid, count] : node.counts) {
         has_reporter = has_reporter || (!count.has_finished && (count.asked != 0 || count.begun != 0));
         pace.allowed = std::max<Duration>(pace.allowed, milliseconds(count.section_limit));
-        pace.step = count.asked == 0 ? pace.step : static_cast<std::int64_t>(count.asked - 1);
     }
     pace.is_reporting = round_.steps.signs > 0 ? has_reporter && (has_steps() || pace.is_paused) : pace.is_paused;
     const wire::StepPace old = std::exchange(round_.pace, pace);

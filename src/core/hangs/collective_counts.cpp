@@ -86,4 +86,12 @@ bool CollectiveCounts::on_answer(const std::vector<std::string>& lines, const st
     return has_advanced && !is_first_answer;
 }
 
+bool CollectiveCounts::has_steps() const {
+    std::int64_t total = 0;
+    for (const auto& [communicator, launches] : launches_) {
+        total += std::min<std::int64_t>(launches, kFirstCollectives);
+    }
+    return total >= kFirstCollectives;
+}
+
 }  // namespace ddl::core

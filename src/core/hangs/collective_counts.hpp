@@ -15,14 +15,21 @@
 
 namespace ddl::core {
 
+// A round has made steps once it has completed this many collectives. Fewer may belong to the program's start: wrapping
+// a model in DDP takes three.
+inline constexpr std::uint32_t kFirstCollectives = 8;
+
 class CollectiveCounts {
 public:
-    // `lines` is the service's JSON, which has one member in each line and may be cut short. An answer that names none
-    // of `own_pids` is another job's, and is ignored. Returns whether the job has launched further collectives.
+    // `lines` is the service's JSON, which has one member in each line and is empty if it was cut short. An answer that
+    // names none of `own_pids` is another job's, and is ignored. Returns whether the job has launched further
+    // collectives.
     bool on_answer(const std::vector<std::string>& lines, const std::set<int>& own_pids, int world_size);
 
+    [[nodiscard]] bool has_steps() const;
+    // Counts that are merely in order tell nothing until they have shown that the job's steps raise them.
     [[nodiscard]] wire::Collectives state() const {
-        return state_;
+        return state_ == wire::Collectives::kInOrder && !has_steps() ? wire::Collectives::kUnknown : state_;
     }
 
 private:

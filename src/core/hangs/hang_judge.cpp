@@ -269,6 +269,9 @@ HangVerdict common_facts(const RankList& ranks) {
         if (rank->activity) {
             verdict.idle_for = std::clamp(rank->activity->idle_for, Duration::zero(), verdict.idle_for);
             verdict.section_limit = std::max(verdict.section_limit, rank->activity->section_limit);
+            verdict.has_steps = verdict.has_steps || rank->activity->has_steps;
+            verdict.same_output_for =
+                std::clamp(rank->activity->same_output_for, Duration::zero(), verdict.same_output_for);
         }
         if (rank->silent_for) {
             verdict.silent_for = std::min(verdict.silent_for.value_or(Duration::max()), *rank->silent_for);

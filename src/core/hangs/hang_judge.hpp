@@ -39,6 +39,9 @@ struct HangVerdict {
     Duration section_limit{};
     // Whether some node has not reported in time. Its ranks may be working.
     bool lacks_answers = false;
+    // These two combine the members of the same names in the ranks' wire::Activity.
+    bool has_steps = false;
+    Duration same_output_for = std::chrono::days(365);
 
     [[nodiscard]] bool is_idle() const {
         return state == JobWork::kWaitsOutside || state == JobWork::kDeadlocked;

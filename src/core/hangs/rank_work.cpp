@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "core/hangs/collective_counts.hpp"
 #include "core/stacks/waits.hpp"
 
 namespace ddl::core {
@@ -17,9 +18,26 @@ constexpr double kWorkingBytesPerSecond = 10'000;
 constexpr double kExchangingBytesPerSecond = 300;
 constexpr Duration kCpuClockError = std::chrono::milliseconds(30);  // The kernel counts in steps of 10 ms.
 constexpr std::size_t kMaxIntervals = 24;
+// The kernel does not count reads from /proc separately, but such a read returns a page at most, and mostly far less.
+constexpr std::int64_t kPageBytes = 4096;
 
 bool exceeds(std::int64_t bytes, double bytes_per_second, Duration length) {
     return static_cast<double>(bytes) > bytes_per_second * seconds(length);
+}
+
+// Returns how many reads between two readings were shorter than a page, at the least. They are taken for a monitor's.
+std::int64_t short_reads(const RankCounters& before, const RankCounters& after) {
+    const std::int64_t pages = std::max<std::int64_t>(after.read_bytes - before.read_bytes, 0) / kPageBytes;
+    return std::max<std::int64_t>(after.read_calls - before.read_calls - pages, 0);
+}
+
+// Whether a connection has carried a collective between two readings. A heartbeat is one message each way in each
+// period, and its period is at least as long as the silence that was seen. A collective is a burst of more than that.
+bool has_carried_collective(const ConnectionCounter& before, const ConnectionCounter& after, Duration length) {
+    const std::int64_t sent = std::int64_t{after.sent_segments} - before.sent_segments;
+    const std::int64_t received = std::int64_t{after.received_segments} - before.received_segments;
+    const std::int64_t periods = length / std::max(before.silent_for, Duration(std::chrono::milliseconds(1)));
+    return !after.has_outside_peer && sent > 0 && received > 0 && sent + received > 2 + 4 * periods;
 }
 
 }  // namespace
@@ -38,13 +56,14 @@ void RankWork::forget_counters() {
 
 WorkSign RankWork::on_counters(RankCounters counters, Instant now) {
     WorkSign sign = WorkSign::kNone;
+    note_output(counters.output_mark, now);
     if (counters_) {
         const bool has_traffic = has_moved_connections(counters, now - read_at_);
         const Interval interval = cpu_interval(counters, now);
         if (interval.certain >= interval.needed || has_moved_files(counters, now - read_at_)) {
             sign = WorkSign::kCpuOrFiles;
-        } else if (has_traffic) {
-            sign = WorkSign::kConnections;
+        } else if (has_traffic || (counters.waits_for_files && counters_->waits_for_files)) {
+            sign = WorkSign::kTransfers;
         } else if (counters.cpu_time - counters_->cpu_time >= interval.needed) {
             cpu_used_at_ = now;
             intervals_.push_back(interval);
@@ -62,23 +81,48 @@ WorkSign RankWork::on_counters(RankCounters counters, Instant now) {
     return sign;
 }
 
+void RankWork::note_output(const std::string& mark, Instant now) {
+    constexpr std::size_t kMaxMarks = 64;
+    if (recent_output_marks_.size() > kMaxMarks) {
+        recent_output_marks_.clear();
+    }
+    output_changed_at_ = recent_output_marks_.insert(mark).second ? now : output_changed_at_;
+}
+
+// Whether the rank has completed more collectives than a program's start needs. The totals of its connections tell
+// that afterwards, so a job that works need not be watched for it. A small collective of Gloo takes three segments each
+// way. Heartbeats go on during a hang, so only a connection that has fallen silent counts.
+bool RankWork::has_made_steps() const {
+    const auto has_carried_steps = [](const auto& socket) {
+        const ConnectionCounter& one = socket.second;
+        return one.is_to_a_rank && !one.has_outside_peer && one.silent_for >= std::chrono::seconds(40) &&
+               std::min(one.sent_segments, one.received_segments) >= 3 * kFirstCollectives;
+    };
+    return has_ever_moved_ ||
+           (counters_ && counters_->connections && std::ranges::any_of(*counters_->connections, has_carried_steps));
+}
+
 // Whether the rank has read or written enough file data to count as working. Printed output must not count, but output
 // to a terminal or to another program's pipe cannot be measured. So 256 bytes of each write call are assumed to be
-// output.
+// output. Likewise, a page of each read may come from /proc, and a monitor such as `ps` writes out what it has read.
 bool RankWork::has_moved_files(const RankCounters& counters, Duration length) const {
     constexpr std::int64_t kLineBytes = 256;
+    constexpr std::int64_t kReportBytesPerRead = 100;
     const auto added = [&](std::int64_t RankCounters::*counter) {
         return std::max<std::int64_t>(counters.*counter - (*counters_).*counter, 0);
     };
     const std::int64_t printed =
-        std::max(added(&RankCounters::printed_bytes), kLineBytes * added(&RankCounters::write_calls));
+        std::max(added(&RankCounters::printed_bytes), kLineBytes * added(&RankCounters::write_calls)) +
+        kReportBytesPerRead * short_reads(*counters_, counters);
     const std::int64_t written = std::max<std::int64_t>(added(&RankCounters::written_bytes) - printed, 0);
-    const std::int64_t read = std::max(added(&RankCounters::read_bytes), added(&RankCounters::fetched_bytes));
+    const std::int64_t read = std::max(added(&RankCounters::read_bytes) - kPageBytes * added(&RankCounters::read_calls),
+                                       added(&RankCounters::fetched_bytes));
     return exceeds(read + written, kWorkingBytesPerSecond, length);
 }
 
-// Whether the rank's network traffic counts as work. Traffic between ranks must last for two intervals, because
-// ddlaunch's own query to NCCL's diagnostic service (RAS) causes a short burst between the ranks too.
+// Whether the rank's network traffic counts as work. Traffic between ranks must be a collective or last for two
+// intervals, because ddlaunch's own query to NCCL's diagnostic service (RAS) causes a short burst between the ranks
+// too.
 bool RankWork::has_moved_connections(const RankCounters& counters, Duration length) {
     if (!counters.connections || !counters_->connections) {
         was_exchanging_ = false;
@@ -86,24 +130,29 @@ bool RankWork::has_moved_connections(const RankCounters& counters, Duration leng
     }
     std::int64_t with_servers = 0;
     bool is_exchanging = false;
+    bool has_collective = false;
     for (const auto& [socket, connection] : *counters.connections) {
-        const auto before = counters_->connections->find(socket);
-        const std::int64_t bytes =
-            connection.bytes - (before == counters_->connections->end() ? 0 : before->second.bytes);
+        const ConnectionCounter& before = (*counters_->connections)[socket];
+        const std::int64_t bytes = connection.bytes - before.bytes;
         if (connection.is_to_a_rank) {
+            has_collective = has_collective || has_carried_collective(before, connection, length);
             is_exchanging = is_exchanging || exceeds(bytes, kExchangingBytesPerSecond, length);
         } else {
             with_servers += bytes;
         }
     }
     const bool keeps_exchanging = std::exchange(was_exchanging_, is_exchanging) && is_exchanging;
-    return keeps_exchanging || exceeds(with_servers, kWorkingBytesPerSecond, length);
+    return has_collective || keeps_exchanging || exceeds(with_servers, kWorkingBytesPerSecond, length);
 }
 
 // Splits the CPU time since the last reading into certain work and each thread's doubtful time. Python's main thread is
-// judged at once: it has computed if its stack has changed, and has only waited if both stacks show a known wait.
+// judged at once: it has computed if its stack has changed, and has only waited if both stacks show a known wait. The
+// time that a monitor may have spent on its short reads raises the threshold, by a seventh of a core at most.
 RankWork::Interval RankWork::cpu_interval(const RankCounters& counters, Instant now) {
-    Interval interval{now, std::max((now - read_at_) * kWorkingCpuPercent / 100, kCpuClockError),
+    const Duration length = now - read_at_;
+    const Duration monitoring =
+        std::min<Duration>(short_reads(*counters_, counters) * std::chrono::microseconds(200), length / 7);
+    Interval interval{now, std::max(length * kWorkingCpuPercent / 100, kCpuClockError) + monitoring,
                       counters.cpu_time - counters_->cpu_time};
     for (const auto& [thread, time] : counters.thread_times) {
         const auto before = counters_->thread_times.find(thread);
@@ -159,6 +208,7 @@ void RankWork::on_inspection(RankWait wait) {
     }
     worked_at_ = wait_.has_moved ? std::max(worked_at_, read_at_) : worked_at_;
     wait_ = std::move(wait);
+    has_ever_moved_ = has_ever_moved_ || wait_.has_moved;
     was_busy_when_inspected_ = cpu_used_at_ == read_at_;
 }
 
@@ -189,7 +239,9 @@ wire::Activity RankWork::activity(Instant now) const {
             .wait = wait_.kind,
             .only_ranks_can_end = wait_.only_ranks_can_end,
             .spins = counters_ && cpu_used_at_ == read_at_,
-            .place = {wait_.place}};
+            .place = {wait_.place},
+            .has_steps = has_made_steps(),
+            .same_output_for = now - output_changed_at_};
 }
 
 }  // namespace ddl::core

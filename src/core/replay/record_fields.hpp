@@ -88,7 +88,7 @@ DDL_FIELDS(Resized, nodes)
 DDL_FIELDS(RestartRequested, why, by_worker_of)
 DDL_FIELDS(SnapshotNeeds, takes_snapshots, world_size, nodes, cause, has_own_checkpoint)
 DDL_FIELDS(HangVerdict, state, idle_for, ranks, have_exited, summary, outlook, places, digest, silent_for,
-           section_limit, lacks_answers)
+           section_limit, lacks_answers, has_steps, same_output_for)
 DDL_FIELDS(JobExamined, generation, was_inspected, verdict)
 DDL_FIELDS(RoundWritten, generation, written)
 

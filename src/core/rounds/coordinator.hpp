@@ -34,6 +34,7 @@
 #include <vector>
 
 #include "core/election/mandate.hpp"
+#include "core/hangs/round_standstill.hpp"
 #include "core/rounds/absences.hpp"
 #include "core/rounds/admission.hpp"
 #include "core/rounds/checkpoint.hpp"
@@ -49,7 +50,6 @@
 #include "core/rounds/planned_stop.hpp"
 #include "core/rounds/proposal.hpp"
 #include "core/rounds/round_history.hpp"
-#include "core/rounds/round_standstill.hpp"
 #include "core/rounds/settlement.hpp"
 #include "core/rounds/silent_nodes.hpp"
 #include "core/rounds/stragglers.hpp"

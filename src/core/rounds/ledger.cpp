@@ -81,11 +81,6 @@ void Ledger::end_standstill(Instant now) {
     }
 }
 
-void Ledger::note_ended_pause(Duration lasted, std::optional<std::int64_t> step) {
-    record_.ended_pause = lasted;
-    record_.ended_step = step;
-}
-
 void Ledger::stop_round(Instant now) {
     if (is_running()) {
         book(now);

@@ -38,8 +38,9 @@ public:
     }
     void begin_standstill(Duration lasted, Instant now);
     void end_standstill(Instant now);
-    // Records that --hang-timeout=auto has ended the round after a pause of the length `lasted` at `step`.
-    void note_ended_pause(Duration lasted, std::optional<std::int64_t> step);
+    void set_hang_limits(const wire::DoubledLimits& limits) {
+        record_.hang_limits = limits;
+    }
     void stop_round(Instant now);
     // Records that all workers of the round have exited.
     void end_round(Instant now);

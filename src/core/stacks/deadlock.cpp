@@ -11,9 +11,9 @@
 #include "base/cpu_list.hpp"
 #include "base/text.hpp"
 #include "core/agent/last_words.hpp"
+#include "core/hangs/ras_report.hpp"
 #include "core/rounds/first_cause.hpp"
 #include "core/stacks/awaited.hpp"
-#include "core/stacks/ras_report.hpp"
 #include "core/stacks/threads.hpp"
 #include "core/stacks/waits.hpp"
 

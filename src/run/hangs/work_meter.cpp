@@ -1,5 +1,6 @@
 #include "run/hangs/work_meter.hpp"
 
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include <utility>
@@ -7,27 +8,34 @@
 #include "base/text.hpp"
 #include "os/bounded_read.hpp"
 #include "os/clock.hpp"
+#include "stacks/system_call.hpp"
 #include "wire/progress.hpp"
 
 namespace ddl::run {
 namespace {
 
-// Removes from `own` the connections that have both ends inside one worker's process tree, since their traffic is not
-// work. For example, an experiment tracker may run as a child and receive a copy of all that the worker prints.
-void drop_inner_connections(std::map<std::string, core::ConnectionCounter>& own,
-                            const std::map<std::string, os::TcpTraffic>& all) {
-    std::set<std::pair<std::uint16_t, std::uint16_t>> ports;
-    for (const auto& [socket, counter] : own) {
-        ports.emplace(all.at(socket).local_port, all.at(socket).remote_port);
+// Whether the thread sleeps in a page fault, in a lookup of a path, or in a read from a file that is no device.
+bool waits_for_file_system(pid_t pid, pid_t thread) {
+    const std::string text = stacks::read_system_call(pid, thread);
+    const stacks::SystemCall call(text);
+    if (call.is_any({SYS_read, SYS_readv, SYS_pread64, SYS_preadv})) {
+        const std::string target = os::descriptor_target(pid, static_cast<int>(call.argument(0)));
+        return target.starts_with('/') && !starts_with_any(target, {"/dev/", "/proc/", "/sys/"});
     }
-    std::erase_if(own, [&](const auto& connection) {
-        return ports.contains({all.at(connection.first).remote_port, all.at(connection.first).local_port});
-    });
+#if defined(__x86_64__)
+    if (call.is_any({SYS_stat, SYS_lstat, SYS_access, SYS_open, SYS_readlink})) {
+        return true;
+    }
+#endif
+    const bool is_in_page_fault = text.starts_with("-1 ") && !text.starts_with("-1 0x0 ");  // A zombie has no stack.
+    return is_in_page_fault || call.is_any({SYS_newfstatat, SYS_statx, SYS_fstat, SYS_faccessat, SYS_openat,
+                                            SYS_readlinkat, SYS_getdents64});
 }
 
 }  // namespace
 
-WorkMeter::WorkMeter(WorkSources sources, Instant now) : sources_(sources), work_(now), steps_(count_steps()) {
+WorkMeter::WorkMeter(WorkSources sources, MeteredJob& job, Instant now)
+    : sources_(sources), job_(job), work_(now), steps_(count_steps()) {
 }
 
 // Returns a sum of step counters for each local rank. The value itself has no meaning; a change shows progress.
@@ -35,7 +43,7 @@ std::map<int, std::uint64_t> WorkMeter::count_steps() const {
     std::map<int, std::uint64_t> steps;
     for (const SharedPage& shared : sources_.channel.pages()) {
         const wire::StepCount count = wire::read_step_count(*shared.page);
-        steps[shared.local_rank] += count.asked + count.begun;
+        steps[shared.local_rank] += count.asked + count.begun + shared.page->collectives;
     }
     return steps;
 }
@@ -47,6 +55,8 @@ bool WorkMeter::read_progress(const std::vector<TraceTarget>& workers, Instant n
     for (const TraceTarget& worker : workers) {
         const int rank = worker.local_rank;
         const std::optional<GpuActivity> gpu = sources_.hardware.activity(rank, ranks_[rank].has_gpu_open);
+        job_.has_gpu_been_busy = job_.has_gpu_been_busy || (gpu && gpu->busy_percent > 0);
+        job_.has_gpu_used_memory = job_.has_gpu_used_memory || (gpu && gpu->memory_percent > 0);
         if (steps_[rank] != before[rank] || (gpu && gpu->memory_percent > 0)) {
             work_.note_progress(rank, now);
             has_progress = true;
@@ -62,13 +72,13 @@ bool WorkMeter::read(const std::vector<TraceTarget>& workers, Extent extent) {
         work_.forget_counters(std::nullopt);
         return true;
     }
-    const auto read_rank = [this, now](const TraceTarget& worker, bool with_connections) {
-        const core::WorkSign sign = work_.on_counters(worker.local_rank, read_counters(worker, with_connections), now);
+    const auto read_rank = [this, now](const TraceTarget& worker, bool with_transfers) {
+        const core::WorkSign sign = work_.on_counters(worker.local_rank, read_counters(worker, with_transfers), now);
         return core::needs_no_stack(sign);
     };
     const std::optional<core::NodeWork::Lead> lead = extent == Extent::kUntilWork ? work_.lead() : std::nullopt;
     const auto leader = lead ? std::ranges::find(workers, lead->local_rank, &TraceTarget::local_rank) : workers.end();
-    if (leader != workers.end() && read_rank(*leader, lead->sign == core::WorkSign::kConnections)) {
+    if (leader != workers.end() && read_rank(*leader, lead->sign == core::WorkSign::kTransfers)) {
         work_.forget_counters(lead->local_rank);
         has_worked = true;
     } else {
@@ -80,41 +90,83 @@ bool WorkMeter::read(const std::vector<TraceTarget>& workers, Extent extent) {
     return has_worked;
 }
 
-// Sums the counters of a worker's process tree. Threads are read individually only in the main program and in processes
-// that use a GPU, because only those may busy-wait, which looks like work. A DataLoader worker (pt_data_worker) does
-// not count as a GPU user, since it has merely inherited the GPU's descriptors.
-core::RankCounters WorkMeter::read_counters(const TraceTarget& worker, bool with_connections) {
+// Sums the counters of a worker's process tree. Threads are timed individually only in the main program and in
+// processes that use a GPU, because only those may busy-wait, which looks like work. A DataLoader worker
+// (pt_data_worker) does not count as a GPU user, since it has merely inherited the GPU's descriptors.
+core::RankCounters WorkMeter::read_counters(const TraceTarget& worker, bool with_transfers) {
     Rank& rank = ranks_[worker.local_rank];
     std::map<pid_t, Process> known = std::exchange(rank.processes, {});
     const std::vector<TreeProcess> tree = read_worker_tree(worker.pid);
     core::RankCounters counters{.printed_bytes = sources_.pump.seen_output(worker.local_rank).piped_bytes};
-    if (with_connections) {
+    if (with_transfers) {
         counters.connections.emplace();
     }
     rank.has_gpu_open = false;
     for (const auto& [facts, is_tracker] : tree) {
-        const bool has_gpu_open = read_descriptors(facts.pid, with_connections, counters);
+        const bool has_gpu_open = read_descriptors(facts.pid, with_transfers, counters);
         if (is_tracker) {
             continue;
         }
         const os::IoCounters io = os::read_io_counters(facts.pid);
         counters.cpu_time += Duration(std::chrono::seconds(1)) / ::sysconf(_SC_CLK_TCK) * facts.cpu_ticks;
         counters.read_bytes += io.read_bytes;
+        counters.read_calls += io.read_calls;
         counters.fetched_bytes += io.fetched_bytes;
         counters.written_bytes += io.written_bytes;
         counters.write_calls += io.write_calls;
         rank.has_gpu_open = rank.has_gpu_open || has_gpu_open;
         Process& process = rank.processes[facts.pid] = std::move(known[facts.pid]);
-        if (facts.pid == tree.front().facts.pid || (has_gpu_open && facts.command != "pt_data_worker")) {
-            read_threads(facts, process, counters);
+        const bool may_spin =
+            facts.pid == tree.front().facts.pid || (has_gpu_open && facts.command != "pt_data_worker");
+        if ((may_spin || with_transfers) && read_threads(facts.pid, process, with_transfers)) {
+            counters.waits_for_files = true;
+        }
+        if (may_spin) {
+            for (const auto& [thread, counted] : process.threads) {
+                counters.thread_times[thread] = counted.cpu_time;
+            }
+            read_python_stack(facts, process, counters);
         }
     }
     if (counters.connections && connections_) {
-        drop_inner_connections(*counters.connections, *connections_);
+        check_peers(rank, *counters.connections);
     }
+    counters.output_mark = with_transfers ? output_mark(worker, counters.write_calls) : "";
     counters.printed_bytes +=
         os::file_position(worker.pid, STDOUT_FILENO) + os::file_position(worker.pid, STDERR_FILENO);
     return counters;
+}
+
+// Output that bypasses the agent cannot be compared, so any of it counts as a change. If it goes to no file, any write
+// call may have been such output.
+std::string WorkMeter::output_mark(const TraceTarget& worker, std::int64_t write_calls) const {
+    const SeenOutput seen = sources_.pump.seen_output(worker.local_rank);
+    std::int64_t unseen = seen.has_stdout ? 0 : os::file_position(worker.pid, STDOUT_FILENO);
+    unseen = seen.has_stdout || unseen > 0 ? unseen : write_calls;
+    for (const int fd : seen.own_files) {
+        unseen += os::file_position(worker.pid, fd);
+    }
+    return sources_.pump.latest_lines(worker.local_rank) + std::to_string(unseen);
+}
+
+// Removes from `own` the connections that have both ends inside one worker's process tree, since their traffic is not
+// work. For example, an experiment tracker may run as a child and receive a copy of all that the worker prints. In a
+// job on one node, a peer is no rank unless another worker holds the other end.
+void WorkMeter::check_peers(Rank& rank, std::map<std::string, core::ConnectionCounter>& own) const {
+    const auto holds_peer = [this](const Rank& holder, const std::string& socket) {
+        return holder.ports.contains({connections_->at(socket).remote_port, connections_->at(socket).local_port});
+    };
+    rank.ports.clear();
+    for (const auto& [socket, counter] : own) {
+        rank.ports.emplace(connections_->at(socket).local_port, connections_->at(socket).remote_port);
+    }
+    std::erase_if(own, [&](const auto& connection) { return holds_peer(rank, connection.first); });
+    for (auto& connection : own) {
+        const auto is_peer = [&](const auto& other) {
+            return holds_peer(other.second, connection.first);
+        };
+        connection.second.has_outside_peer = job_.is_on_one_node && std::ranges::none_of(ranks_, is_peer);
+    }
 }
 
 // Returns whether the process has opened a GPU, and adds its TCP traffic to `counters` if `with_connections` is set.
@@ -132,19 +184,31 @@ bool WorkMeter::read_descriptors(pid_t pid, bool with_connections, core::RankCou
         }
         const auto found = connections_->find(target);
         if (found != connections_->end() && found->second.has_ephemeral_local_port) {
-            (*counters.connections)[target] = {found->second.bytes, found->second.has_ephemeral_remote_port};
+            const auto& [bytes, sent, received, silent_for] = found->second.carried;
+            (*counters.connections)[target] = {bytes, found->second.has_ephemeral_remote_port, sent, received,
+                                               silent_for};
         }
     }
     return has_gpu_open;
 }
 
-void WorkMeter::read_threads(const os::ProcessFacts& facts, Process& process, core::RankCounters& counters) {
-    constexpr Duration kReopenInterval = std::chrono::seconds(60);
-    for (const pid_t thread : os::threads_of(facts.pid)) {
-        if (const std::optional<Duration> time = os::read_thread_cpu_time(facts.pid, thread)) {
-            counters.thread_times[thread] = *time;
+// Reads the counters of the process's threads. With `with_file_waits`, it returns whether a thread that has run since
+// the previous reading waits for a file system. No byte count shows a scan of folders, or a mapped file on FUSE.
+bool WorkMeter::read_threads(pid_t pid, Process& process, bool with_file_waits) {
+    std::map<pid_t, os::ThreadCounters> before = std::exchange(process.threads, {});
+    bool waits = false;
+    for (const pid_t thread : os::threads_of(pid)) {
+        if (const std::optional<os::ThreadCounters> counted = os::read_thread_counters(pid, thread)) {
+            process.threads[thread] = *counted;
+            waits =
+                waits || (with_file_waits && counted->runs > before[thread].runs && waits_for_file_system(pid, thread));
         }
     }
+    return waits;
+}
+
+void WorkMeter::read_python_stack(const os::ProcessFacts& facts, Process& process, core::RankCounters& counters) {
+    constexpr Duration kReopenInterval = std::chrono::seconds(60);
     if (std::exchange(process.cpu_ticks, facts.cpu_ticks) == facts.cpu_ticks ||
         !(process.python || stacks::is_python_interpreter(facts.pid))) {
         return;
@@ -171,7 +235,8 @@ core::GpuState WorkMeter::gpu_state(int local_rank) const {
     const auto rank = ranks_.find(local_rank);
     const bool has_gpu_open = rank != ranks_.end() && rank->second.has_gpu_open;
     if (const std::optional<GpuActivity> gpu = sources_.hardware.activity(local_rank, has_gpu_open)) {
-        const bool is_told = gpu->busy_percent >= 0 && gpu->memory_percent >= 0;
+        const bool is_told = gpu->busy_percent >= 0 && gpu->memory_percent >= 0 &&
+                             (gpu->busy_percent > 0 ? job_.has_gpu_used_memory : job_.has_gpu_been_busy);
         return !is_told                ? core::GpuState::kUnread
                : gpu->busy_percent > 0 ? core::GpuState::kBusy
                                        : core::GpuState::kIdle;

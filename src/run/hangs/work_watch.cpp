@@ -36,8 +36,9 @@ WorkWatch::WorkWatch(net::Loop& loop, WorkSources sources, StackReader& reader, 
 void WorkWatch::begin_round(const wire::Assignment& round) {
     end_round();
     round_ = round;
+    job_.is_on_one_node = round.group_world_size == 1;
     own_work_at_ = os::now();
-    watched_.emplace(Observation{WorkMeter(sources_, own_work_at_), own_work_at_, own_work_at_});
+    watched_.emplace(Observation{WorkMeter(sources_, job_, own_work_at_), own_work_at_, own_work_at_});
     next_reading_.start(kIntervalWhileWorking, [this] { read(); });
     if (round.group_rank == 0) {
         is_witness_ = true;
@@ -185,7 +186,7 @@ void WorkWatch::sample(Duration window) {
     const Instant now = os::now();
     const bool is_first_request = !sampled_;
     if (is_first_request) {
-        sampled_.emplace(Observation{WorkMeter(sources_, now), now, now});
+        sampled_.emplace(Observation{WorkMeter(sources_, job_, now), now, now});
     }
     if (is_first_request || now - sampled_->read_at >= window / 4) {
         read_sample();
@@ -237,7 +238,9 @@ std::optional<wire::Activity> WorkWatch::activity(int local_rank, bool is_sample
     const core::GpuState gpu = observation.meter.gpu_state(local_rank);
     activity->is_gpu_read = gpu == core::GpuState::kIdle || gpu == core::GpuState::kBusy;
     activity->collectives = collectives_.state();
+    activity->has_steps = activity->has_steps || collectives_.has_steps();
     if (const wire::ProgressPage* const page = sources_.channel.page(local_rank)) {
+        activity->has_steps = activity->has_steps || page->collectives >= core::kFirstCollectives;
         constexpr std::uint64_t kMaxLimit = std::uint64_t{365} * 86'400'000;
         activity->section_limit =
             std::chrono::milliseconds(std::min(wire::read_step_count(*page).section_limit, kMaxLimit));

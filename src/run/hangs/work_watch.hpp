@@ -12,9 +12,9 @@
 #include <vector>
 
 #include "core/hangs/collective_counts.hpp"
+#include "run/hangs/nccl_ras.hpp"
 #include "run/hangs/work_meter.hpp"
 #include "run/hangs/worker_inspection.hpp"
-#include "run/workers/nccl_ras.hpp"
 
 namespace ddl::run {
 
@@ -74,6 +74,7 @@ private:
     Workers& workers_;
     std::function<void(std::uint64_t)> work_stopped_;
     wire::Assignment round_;
+    MeteredJob job_;
     bool is_paused_ = false;
     bool is_witness_ = false;
     std::optional<Observation> watched_;  // The regular observation of the round. Unset between rounds.

@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "os/bounded_read.hpp"
-#include "run/workers/nccl_ras.hpp"
+#include "run/hangs/nccl_ras.hpp"
 #include "stacks/process_snapshot.hpp"
 
 namespace ddl::run {

@@ -43,6 +43,9 @@ void RankReports::complete(Ranks ranks, const control::ReportRanks& order, std::
         if (rank.state == wire::RankState::kRunning) {
             look_at(rank);
             rank.activity = work_.activity(rank.local_rank, window > Duration::zero());
+            if (rank.activity && progress_.is_past_first_steps()) {
+                rank.activity->has_steps = true;
+            }
             if (window) {
                 measure(rank);
             }

@@ -459,6 +459,16 @@ SeenOutput LogPump::seen_output(int local_rank) const {
     return seen;
 }
 
+std::string LogPump::latest_lines(int local_rank) const {
+    std::string lines;
+    for (const Channel* const channel : impl_->workers[local_rank].channels) {
+        if (channel != nullptr) {
+            lines += join(channel->stream.tail().last_line(), "") + join(channel->stream.stdout_tail().last_line(), "");
+        }
+    }
+    return lines;
+}
+
 std::optional<Instant> LogPump::next_deadline() const {
     return impl_->channels.next_deadline();
 }

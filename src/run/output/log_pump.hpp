@@ -89,6 +89,8 @@ public:
     // When any worker wrote last, as far as it went through a pipe; now, while the console keeps one waiting.
     [[nodiscard]] Instant last_output() const;
     [[nodiscard]] SeenOutput seen_output(int local_rank) const;  // of a worker that was opened
+    // Returns the last line of each of the worker's streams that pass through the agent, in one text.
+    [[nodiscard]] std::string latest_lines(int local_rank) const;
     // When the worker last began a traceback, as far as its output has passed through the agent.
     [[nodiscard]] std::optional<Instant> last_traceback_at(int local_rank) const;
 

@@ -1,6 +1,7 @@
 // The last lines of a stream, for reports. Keeps its end and its last traceback, and looks at lines only when asked.
 #pragma once
 
+#include <algorithm>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -26,7 +27,11 @@ inline constexpr std::size_t kBytesSearched = 512 * 1024;
 class StderrTail {
 public:
     void feed(std::string_view bytes, Instant now = {});
-    [[nodiscard]] std::vector<std::string> lines() const;           // see lines_looked_at()
+    [[nodiscard]] std::vector<std::string> lines() const;       // see lines_looked_at()
+    [[nodiscard]] std::vector<std::string> last_line() const {  // It has one element at most.
+        constexpr std::size_t kLongestLine = 1024;
+        return last_lines(recent_.substr(recent_.size() - std::min(recent_.size(), kLongestLine)), 1, kLongestLine);
+    }
     [[nodiscard]] std::optional<Duration> age(Instant now) const {  // of the last bytes
         return fed_at_ ? std::optional(now - *fed_at_) : std::nullopt;
     }

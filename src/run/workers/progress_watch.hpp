@@ -36,6 +36,9 @@ public:
     void on_store_connection(const std::string& address);
     void pass_on(core::AgentEvent event);  // Forwards a worker's event. An exit is preceded by a report of steps.
     [[nodiscard]] std::optional<double> steps_per_second(int local_rank);  // by the rank's step numbers
+    [[nodiscard]] bool is_past_first_steps() const {
+        return judge_.is_past_first_steps();
+    }
     [[nodiscard]] Duration longest_pause() const {
         return judge_.longest_pause();
     }

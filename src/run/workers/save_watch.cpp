@@ -11,7 +11,7 @@
 #include "os/process.hpp"
 #include "os/process_counters.hpp"
 #include "os/procfs.hpp"
-#include "run/workers/nccl_ras.hpp"
+#include "run/hangs/nccl_ras.hpp"
 #include "stacks/python_stack.hpp"
 
 namespace ddl::run {

@@ -361,7 +361,8 @@ std::vector<wire::Trace> Tracer::told() const {
         }
     }
     if (!ras_lines_.empty()) {
-        wire::Trace of_nccl{.text = "NCCL's RAS service:\n  " + join(ras_lines_, "\n  ")};
+        constexpr std::size_t kBytesShown = std::size_t{64} * 1024;
+        wire::Trace of_nccl{.text = "NCCL's RAS service:\n  " + join(ras_lines_, "\n  ").substr(0, kBytesShown)};
         const std::vector<core::RasProcess> lagging = core::lagging_processes(ras_lines_);
         const std::vector<std::string> here = lagging.empty() ? std::vector<std::string>() : os::interface_addresses();
         for (const std::unique_ptr<Inquiry>& inquiry : inquiries_) {

@@ -16,7 +16,7 @@
 #include "core/agent/agent.hpp"
 #include "net/timer.hpp"
 #include "run/children/command.hpp"
-#include "run/workers/nccl_ras.hpp"
+#include "run/hangs/nccl_ras.hpp"
 #include "run/workers/recorder_dump.hpp"
 #include "run/workers/stack_reader.hpp"
 #include "run/workers/worker_channel.hpp"

@@ -5,6 +5,7 @@
 
 #include "base/concat.hpp"
 #include "ddlaunch/worker.hpp"
+#include "worker/agent_link.hpp"
 #include "worker/collectives/channel.hpp"
 
 namespace ddl::worker {
@@ -100,7 +101,9 @@ std::vector<std::string> run_collective(const CollectiveCall& call, std::string_
     if (!process->channel) {
         process->open(call, deadline);
     }
-    return process->channel->run(call, request, deadline);
+    std::vector<std::string> result = process->channel->run(call, request, deadline);
+    ++worker::progress_page().collectives;
+    return result;
 }
 
 }  // namespace ddlaunch::detail

@@ -21,13 +21,16 @@ protected:
         CoordinatorSettings settings = coordinator_settings();
         settings.terms.auto_hang_timeout = is_automatic;
         settings.terms.hang_timeout = hang_timeout;
+        settings.terms.max_restarts = 9;
         job_ = CoordinatorHarness(settings);
         job_.run();
+        round_ = 1;
     }
     std::string tell(int peer, wire::StepPace pace) {
         return job_.say(peer, wire::RoundProgress{.generation = {0, round_}, .pace = pace});
     }
     void train() {
+        has_steps_ = true;
         tell(0, {.is_reporting = true});
         tell(1, {.is_reporting = true});
         job_.advance(100s);
@@ -58,6 +61,8 @@ protected:
         verdict.silent_for = prints_ ? 1s : idle_for;
         verdict.section_limit = section_limit_;
         verdict.lacks_answers = lacks_answers_;
+        verdict.has_steps = has_steps_;
+        verdict.same_output_for = output_changes_ ? 1s : idle_for;
         job_.step(JobExamined{round_, was_inspected, verdict});
         if (was_inspected) {
             inspected_at_.push_back(seconds_since_begin());
@@ -93,10 +98,27 @@ protected:
         begin(state, works_for);
         pause_steps(pace);
         const int limit = run_until(24h);
-        job_.say(0, CoordinatorHarness::ready(0, round_));
-        job_.say(1, CoordinatorHarness::ready(1, round_++));
+        restart();
         train();
         return limit;
+    }
+    int limit_without_reports(JobWork state, bool has_steps) {
+        has_steps_ = has_steps;
+        begin(state, 0s);
+        const int limit = run_until(24h);
+        restart();
+        return limit;
+    }
+    void restart() {
+        job_.say(0, CoordinatorHarness::ready(0, round_));
+        job_.say(1, CoordinatorHarness::ready(1, round_++));
+    }
+    // Nothing works for `length`, and then the job works for 100 s.
+    void come_through(Duration length, JobWork state = JobWork::kWaitsOutside) {
+        begin(state, 0s);
+        EXPECT_EQ(run_until(length), -1);
+        begin(state, 48h);
+        EXPECT_EQ(run_until(100s), -1);
     }
 
     CoordinatorHarness job_;
@@ -105,7 +127,9 @@ protected:
     Instant work_ends_{};
     Instant witness_speaks_at_{};
     JobWork idle_state_{};
+    bool has_steps_ = false;
     bool prints_ = false;
+    bool output_changes_ = false;
     bool keeps_moving_ = false;
     bool lacks_answers_ = false;
     Duration section_limit_{};
@@ -186,9 +210,11 @@ TEST_F(HangAlarmTest, AutoEndsADeadlockAfter90SecondsWithOrWithoutSteps) {
     start(true);
     train();
     EXPECT_EQ(limit_with_steps({.longest_pause = 200s, .allowed = 30min}, JobWork::kDeadlocked), 90);
+    start(true);
+    train();
     EXPECT_EQ(limit_with_steps({}, JobWork::kDeadlocked, 240s), 330) << "after work";
     start(true);
-    round_ = 1;
+    has_steps_ = false;
     begin(JobWork::kDeadlocked, 240s);
     EXPECT_EQ(run_until(1h), 330);
     EXPECT_THAT(job_.sent<wire::Stop>(1).why, HasSubstr("nothing has worked for 90 s, and rank 1 is late"));
@@ -218,27 +244,104 @@ TEST_F(HangAlarmTest, WithoutStepsDoubtEndsNothing) {
     EXPECT_THAT(said_at_, IsEmpty());
 }
 
-TEST_F(HangAlarmTest, AnOpenWaitIsEndedLaterWhileTheJobGetsNoFurther) {
-    start(true);
-    train();
-    EXPECT_EQ(limit_with_steps({.step = 50}), 120);
-    EXPECT_EQ(limit_with_steps({.step = 50}, JobWork::kUnknown), 240);
-    EXPECT_EQ(limit_with_steps({.step = 51}), 300) << "as long as it has trained";
+// The kinds of hangs and healthy pauses that were seen in real jobs. A healthy pause lasts 150 s.
+TEST_F(HangAlarmTest, RealHangsEndWithinSixMinutesAndRealPausesAreSpared) {
+    using enum JobWork;
+    struct Row {
+        const char* job;
+        JobWork state;
+        bool has_steps;
+        bool output_changes;
+        Duration lasts;
+        int ended_after;
+    };
+    const std::vector<Row> rows{
+        {"Trainer, Lightning or DDP with a collective or a save on rank 0 only", kDeadlocked, true, false, 24h, 90},
+        {"a loader's worker, a pool's tasks or two mutexes deadlock", kDeadlocked, true, false, 24h, 90},
+        {"a rank cannot exit, or waits for a child whose pipe is full", kDeadlocked, true, false, 24h, 90},
+        {"two communicators in opposite order", kDeadlocked, true, false, 24h, 90},
+        {"a mismatch beside a memory monitor that prints", kDeadlocked, true, true, 24h, 90},
+        {"a lock beside TensorBoard, MLflow, a stream or a compiler's pool", kWaitsOutside, true, false, 24h, 300},
+        {"a lock beside Rich's progress bar or a thread that flushes the log", kWaitsOutside, true, true, 24h, 300},
+        {"a mutex and the GIL in opposite order", kWaitsOutside, true, false, 24h, 300},
+        {"an extra all-reduce of NCCL on rank 0", kWaitsOutside, true, false, 24h, 300},
+        {"DDP waits for a semaphore, a signal, a server, a pipe or SIGCONT", kWaitsOutside, true, false, 150s, -1},
+        {"a bare script waits for flock, a FIFO, io_uring or a daemon", kWaitsOutside, false, false, 150s, -1},
+        {"the whole job is suspended or frozen", kUnknown, true, false, 150s, -1},
+        {"a container's client relays the steps of a daemon", kWaitsOutside, false, true, 24h, -1},
+    };
+    for (const Row& row : rows) {
+        start(true);
+        has_steps_ = row.has_steps;
+        output_changes_ = row.output_changes;
+        begin(row.state, 0s);
+        EXPECT_EQ(run_until(row.lasts), row.ended_after) << row.job;
+        EXPECT_TRUE(row.ended_after < 0 || said_at_.at(0) == 60) << row.job;
+    }
+    EXPECT_THAT(last_.message.line(), HasSubstr("unless its output changes"));
 }
 
-TEST_F(HangAlarmTest, AnOpenWaitHasRoomForKnownPausesAndDeclaredLimits) {
+TEST_F(HangAlarmTest, EachLimitDoublesWhenItHasEndedARound) {
+    start(true);
+    EXPECT_EQ(limit_without_reports(JobWork::kWaitsOutside, false), 1800);
+    EXPECT_EQ(limit_without_reports(JobWork::kWaitsOutside, true), 300);
+    EXPECT_EQ(limit_without_reports(JobWork::kDeadlocked, true), 90);
+    EXPECT_EQ(limit_without_reports(JobWork::kWaitsOutside, false), 3600);
+    EXPECT_EQ(limit_without_reports(JobWork::kWaitsOutside, true), 600);
+    EXPECT_EQ(limit_without_reports(JobWork::kDeadlocked, true), 180);
+}
+
+TEST_F(HangAlarmTest, AWaitThatIsMistakenForADeadlockGetsTwiceTheTimeInEachRound) {
     start(true);
     train();
-    EXPECT_EQ(limit_with_steps({.longest_pause = 200s, .step = 1}), 1000);
-    EXPECT_EQ(limit_with_steps({.allowed = 3000s, .step = 2}), 3000);
+    for (const int limit : {90, 180, 360, 720}) {
+        EXPECT_EQ(limit_with_steps({}, JobWork::kDeadlocked), limit);
+    }
+}
+
+TEST_F(HangAlarmTest, TheLimitIsFiveTimesTheLongestPauseWithoutWork) {
+    start(true);
+    has_steps_ = true;
+    come_through(149s);
+    come_through(70s);
+    EXPECT_EQ(limit_without_reports(JobWork::kWaitsOutside, true), 750);
+    start(true);
+    come_through(10h, JobWork::kInDebugger);
+    EXPECT_EQ(limit_without_reports(JobWork::kWaitsOutside, true), 300) << "A debugger's time is no pause.";
+}
+
+TEST_F(HangAlarmTest, AJobWhoseStepsAreCollectivesIsNotEndedWhileItWorks) {
+    start(true);
+    has_steps_ = true;
+    begin(JobWork::kWaitsOutside, 10h);
+    EXPECT_FALSE(answer(true));
+    has_steps_ = false;  // The connections that showed the steps have been closed.
+    EXPECT_EQ(run_until(24h), 10 * 3600 + 300);
+}
+
+TEST_F(HangAlarmTest, APauseOfReportedStepsGetsTheSameLimitUnlessTheProgramHasSetOne) {
+    start(true);
+    train();
+    EXPECT_EQ(limit_with_steps({.longest_pause = 200s}, JobWork::kUnknown), 300) << "That pause had work.";
+    EXPECT_EQ(limit_with_steps({.allowed = 3000s}), 3000);
+    EXPECT_EQ(limit_with_steps({}), 1200) << "The program's limit is not doubled.";
+    has_steps_ = false;
+    EXPECT_EQ(limit_with_steps({}), 2400);
+    start(true);
+    has_steps_ = false;
+    EXPECT_EQ(limit_with_steps({}), 1800) << "before the first steps";
 }
 
 TEST_F(HangAlarmTest, WorkDuringAPauseOfTheStepsLengthensItsLimitTo30Minutes) {
-    start(true);
-    train();
-    EXPECT_EQ(limit_with_steps({.step = 1}, JobWork::kWaitsOutside, 5s), 120) << "the rest of the last step";
-    EXPECT_EQ(limit_with_steps({.step = 2}, JobWork::kWaitsOutside, 50s), 1800);
-    EXPECT_EQ(limit_with_steps({.step = 3}, JobWork::kWaitsOutside, 48h), 1800);
+    const auto limit_after = [this](Duration works_for, Duration longest_pause = {}) {
+        start(true);
+        train();
+        return limit_with_steps({.longest_pause = longest_pause}, JobWork::kWaitsOutside, works_for);
+    };
+    EXPECT_EQ(limit_after(5s), 300) << "the rest of the last step";
+    EXPECT_EQ(limit_after(50s), 1800);
+    EXPECT_EQ(limit_after(48h, 1000s), 5000);
+    EXPECT_EQ(limit_after(48h), 1800);
     EXPECT_THAT(said_at_, ElementsAre(20));
     EXPECT_FALSE(last_.warning);
     EXPECT_THAT(last_.message.line(), HasSubstr("rank 1 is working"));

@@ -1,7 +1,7 @@
 // Which thread of a native program matters, and what NCCL's RAS service says.
 #include <gmock/gmock.h>
 
-#include "core/stacks/ras_report.hpp"
+#include "core/hangs/ras_report.hpp"
 #include "core/stacks/threads.hpp"
 #include "core/stacks/waits.hpp"
 #include "support/stack_text.hpp"

@@ -30,6 +30,27 @@ Change connection_carries(std::int64_t bytes, bool is_to_a_rank) {
     };
 }
 
+// Each side sends `segments` small messages, and the connection is then silent for `silent_for`.
+Change ranks_exchange(std::uint32_t segments, Duration silent_for) {
+    return [segments, silent_for](RankCounters& counters) {
+        ConnectionCounter& connection = (*counters.connections)["socket:[2]"];
+        connection.is_to_a_rank = true;
+        connection.bytes += std::int64_t{96} * segments;
+        connection.sent_segments += segments;
+        connection.received_segments += segments;
+        connection.silent_for = silent_for;
+    };
+}
+
+Change reads(std::int64_t calls, std::int64_t bytes, Duration cpu_time, std::int64_t written = 0) {
+    return [calls, bytes, cpu_time, written](RankCounters& counters) {
+        counters.read_calls += calls;
+        counters.read_bytes += bytes;
+        counters.cpu_time += cpu_time;
+        counters.written_bytes += written;
+    };
+}
+
 Change writes(std::int64_t calls, std::int64_t bytes, bool are_counted_as_output) {
     return [calls, bytes, are_counted_as_output](RankCounters& counters) {
         counters.write_calls += calls;
@@ -94,6 +115,53 @@ TEST_F(NodeWorkTest, TrafficBetweenRanksCountsIfItLastsAndIsMoreThanKeepAlives) 
     }
     EXPECT_EQ(activity().idle_for, 80s);
     EXPECT_TRUE(is_work(connection_carries(4'000, true)));
+}
+
+TEST_F(NodeWorkTest, ReadingProcIsNoWork) {
+    EXPECT_FALSE(is_work(reads(600, 2'000'000, 100ms))) << "smaps";
+    EXPECT_FALSE(is_work(reads(9'000, 3'000'000, 600ms, 300'000))) << "ps, each second";
+    EXPECT_TRUE(is_work(reads(20, 1'000'000, 10ms))) << "cached files, or a pipe";
+    EXPECT_TRUE(is_work(reads(5'000, 5'000 * 4096, 400ms))) << "a parser that reads through stdio";
+    EXPECT_TRUE(is_work(reads(900'000, 900'000, 2s))) << "a fifth of a core";
+}
+
+TEST_F(NodeWorkTest, AThreadThatKeepsGettingAnswersFromAFileSystemWorks) {
+    pass(60s, [](RankCounters& counters) { counters.waits_for_files = !counters.waits_for_files; });
+    EXPECT_EQ(activity().idle_for, 60s) << "A poll for a file is seldom seen.";
+    EXPECT_TRUE(is_work([](RankCounters& counters) { counters.waits_for_files = true; }));
+}
+
+TEST_F(NodeWorkTest, ASingleCollectiveIsWorkAndAHeartbeatIsNot) {
+    pass(60s, ranks_exchange(12, 900ms));
+    pass(60s, ranks_exchange(2, 7s));
+    pass(10s, ranks_exchange(0, 17s));
+    pass(10s, ranks_exchange(1, 9s));
+    pass(10s, ranks_exchange(0, 19s));
+    EXPECT_EQ(activity().idle_for, 150s);
+    pass(10s, ranks_exchange(3, 1s));
+    EXPECT_EQ(activity().idle_for, 0s);
+}
+
+TEST_F(NodeWorkTest, CollectivesAreStepsIfThereAreSeveralAndTheyHaveStopped) {
+    pass(10s, ranks_exchange(17, 50s));
+    EXPECT_FALSE(activity().has_steps) << "DDP's start and three barriers";
+    pass(10s, ranks_exchange(12, 50s));
+    EXPECT_TRUE(activity().has_steps);
+    pass(10s, ranks_exchange(10, 1s));
+    EXPECT_FALSE(activity().has_steps) << "heartbeats";
+    (*counters_.connections)["socket:[2]"].has_outside_peer = true;
+    pass(10s, ranks_exchange(0, 50s));
+    EXPECT_FALSE(activity().has_steps) << "requests to a server";
+    inspect({.has_moved = true});
+    inspect({});
+    EXPECT_TRUE(activity().has_steps) << "MPI through shared memory";
+}
+
+TEST_F(NodeWorkTest, OutputChangesOnlyWithNewLines) {
+    pass(60s, [step = 0](RankCounters& counters) mutable { counters.output_mark = std::to_string(++step); });
+    EXPECT_EQ(activity().same_output_for, 0s);
+    pass(60s, [](RankCounters& counters) { counters.output_mark = counters.output_mark == "ping" ? "pong" : "ping"; });
+    EXPECT_EQ(activity().same_output_for, 40s);
 }
 
 TEST_F(NodeWorkTest, CpuTimeCountsAsWorkUntilAStackShowsThatItIsASpin) {
@@ -188,6 +256,16 @@ TEST(CollectiveCounts, OnlyRisingCountsOfThisJobAreWork) {
     EXPECT_FALSE(counts.on_answer(ras_json({{1, 5}}), {100}, 2)) << "a rank did not answer";
     EXPECT_FALSE(counts.on_answer(ras_json({{1, 6}, {1, 5}}), {100}, 2));
     EXPECT_FALSE(counts.on_answer(ras_json({{1, 9}, {1, 9}}), {55}, 2)) << "another job has the port";
+}
+
+TEST(CollectiveCounts, AreNoEvidenceUntilTheyHaveShownSteps) {
+    CollectiveCounts counts;
+    counts.on_answer(ras_json({{2, 1}, {2, 1}}), {100}, 2);
+    EXPECT_FALSE(counts.has_steps());
+    EXPECT_EQ(counts.state(), wire::Collectives::kUnknown);
+    EXPECT_TRUE(counts.on_answer(ras_json({{2, 6}, {2, 6}}), {100}, 2));
+    EXPECT_TRUE(counts.has_steps());
+    EXPECT_EQ(counts.state(), wire::Collectives::kInOrder);
 }
 
 TEST(CollectiveCounts, TellARankThatIsBehindFromOneInAnotherCollective) {

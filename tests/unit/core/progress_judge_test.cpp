@@ -95,7 +95,6 @@ TEST_F(Steps, APauseIsToldOnceAndSoIsItsEnd) {
     EXPECT_EQ(pauses_, 0);
     wait(1h);
     EXPECT_EQ(pauses_, 1);
-    EXPECT_EQ(last_.step, 19);
     steps(1, 2s);
     EXPECT_TRUE(last_.is_reporting && !last_.is_paused);
     node_.counts.clear();
@@ -145,7 +144,7 @@ TEST_F(Steps, ARestartThatNeverReachesAStepIsAPauseWithRoom) {
     EXPECT_EQ(pauses_, 0);
     wait(2min);
     EXPECT_TRUE(last_.is_reporting && last_.is_paused);
-    EXPECT_EQ(last_.allowed, 30min);
+    EXPECT_FALSE(watch_.is_past_first_steps());
 }
 
 TEST_F(Steps, TimeThatDdlaunchTakesIsNoPause) {

@@ -69,7 +69,9 @@ TEST_F(TcpSockets, TheBytesOfAConnectionAreCounted) {
     ASSERT_EQ(::write(client_.get(), bytes.data(), bytes.size()), 1000);
     ASSERT_EQ(::recv(server.get(), bytes.data(), bytes.size(), MSG_WAITALL), 1000);
     const TcpTraffic traffic = read_tcp_traffic()[descriptor_target(::getpid(), server.get())];
-    EXPECT_EQ(traffic.bytes, 1000);
+    EXPECT_EQ(traffic.carried.bytes, 1000);
+    EXPECT_EQ(traffic.carried.received_segments, 1U);
+    EXPECT_EQ(traffic.carried.sent_segments, 0U);
     EXPECT_EQ(traffic.local_port, port_);
 }
 

@@ -122,7 +122,9 @@ inline std::vector<Message> sample_messages() {
                            {"n1", 9, "ab", "cd", Duration(8), 70, 3, 2, "n0"},
                            6,
                            71,
-                           Duration(9)};
+                           Duration(9),
+                           Duration(10),
+                           {Duration(11), Duration(12), Duration(13)}};
     all.emplace_back(
         Notice{{"2 of 4 nodes here", "why", "outcome", "remedy"}, true, true, std::nullopt, record, "n1", true});
     all.emplace_back(sample_assignment());
@@ -151,7 +153,7 @@ inline std::vector<Message> sample_messages() {
                                    false,
                                    false,
                                    Duration(3),
-                                   StepPace{true, true, Duration(4), Duration(5), Duration(6), 7}});
+                                   StepPace{true, true, Duration(4), Duration(5), Duration(6)}});
     all.emplace_back(JobKey{"00ff", Joining::kByPlace});
     all.emplace_back(KeyRefused{"copy the token", true});
     all.emplace_back(AdvanceSignal{{1, 6}, 10, true});

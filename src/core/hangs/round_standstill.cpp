@@ -1,4 +1,4 @@
-#include "core/rounds/round_standstill.hpp"
+#include "core/hangs/round_standstill.hpp"
 
 #include <algorithm>
 #include <csignal>
@@ -8,18 +8,6 @@
 
 namespace ddl::core {
 namespace {
-
-using std::chrono::minutes;
-
-// Returns how long the steps may pause before --hang-timeout=auto ends the round. The length of the first evaluation or
-// save is unknown, but it seldom exceeds the training time before it. If the limit has wrongly ended such a pause, the
-// job will pause at the same step again, so twice that pause is allowed until the job has passed the step.
-Duration automatic_limit(const wire::JobRecord& record, Duration longest_pause, std::optional<std::int64_t> step) {
-    constexpr int kTimesTheLongestPause = 5;
-    const bool is_further = step && record.ended_step && *step > *record.ended_step;
-    return std::max({std::clamp<Duration>(record.account.training, minutes(2), minutes(10)),
-                     kTimesTheLongestPause * longest_pause, is_further ? Duration::zero() : 2 * record.ended_pause});
-}
 
 Duration plausible(Duration time) {
     return std::clamp<Duration>(time, Duration::zero(), std::chrono::days(365));
@@ -101,20 +89,17 @@ void RoundStandstill::on_pace(Job& job, Ledger& ledger, PeerId id, const wire::S
     }
     stepped_at_ = std::max(stepped_at_, job.now - plausible(pace.since_step));
     longest_pause_ = std::max(longest_pause_, plausible(pace.longest_pause));
-    step_ = std::max(step_, pace.step);
     ledger.note_steps();
     if (stepping_.empty() && !paused_.empty()) {
         ledger.begin_standstill(job.now - stepped_at_, job.now);
-        const Duration limit = std::max(allowed_, automatic_limit(ledger.record(job.now), longest_pause_, step_));
-        alarm_.begin_standstill({stepped_at_, longest_pause_, limit}, job.now);
+        alarm_.begin_standstill({stepped_at_, longest_pause_, allowed_}, job.now);
     }
 }
 
 std::optional<wire::Death> RoundStandstill::on_examined(Job& job, Ledger& ledger, const JobExamined& examined,
                                                         bool have_scripts_ended) {
-    const bool has_steps = !stepping_.empty() || !paused_.empty();
     const std::optional<HangAlarm::Ending> ending =
-        alarm_.on_verdict(job, examined, {has_steps, ledger.record(job.now).ended_pause, have_scripts_ended});
+        alarm_.on_verdict(job, examined, {ledger.record(job.now).hang_limits, have_scripts_ended});
     // A standstill of the steps is booked already. A program that reports no steps loses time only by a hang.
     if (!status(job.now) && job.stall) {
         ledger.begin_standstill(job.now - job.stall->since, job.now);
@@ -124,9 +109,7 @@ std::optional<wire::Death> RoundStandstill::on_examined(Job& job, Ledger& ledger
     if (!ending) {
         return std::nullopt;
     }
-    if (!ending->is_proven) {
-        ledger.note_ended_pause(ending->lasted, step_);
-    }
+    ledger.set_hang_limits(ending->limits);
     if (!status(job.now)) {  // A standstill is booked already.
         ledger.note_stall(ending->lasted, job.now);
     }

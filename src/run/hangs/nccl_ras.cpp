@@ -1,5 +1,7 @@
-#include "run/workers/nccl_ras.hpp"
+#include "run/hangs/nccl_ras.hpp"
 
+#include <algorithm>
+#include <iterator>
 #include <string_view>
 #include <utility>
 
@@ -19,8 +21,9 @@ constexpr std::string_view kQuestion = "timeout 1\nverbose status\n";
 constexpr auto kFirstByteLimit = std::chrono::seconds(2);
 // After its timeout, the service waits up to 5 s more for a peer that it has heard from lately.
 constexpr auto kAnswerLimit = std::chrono::milliseconds(6'500);
-constexpr std::size_t kLongestText = 64 * 1024;
-constexpr std::size_t kLongestJson = 1024 * 1024;  // It has room for about 1,500 ranks.
+// NCCL writes about 560 bytes for each rank of each communicator. This limit only guards against a stranger at the
+// port.
+constexpr std::size_t kLongestAnswer = std::size_t{256} << 20U;
 
 // NCCL binds the first address that the name has, so it is one of this machine's. A look-up might block.
 std::vector<std::string> addresses_of(const std::string& host) {
@@ -75,12 +78,12 @@ void NcclRas::connect() {
 
 void NcclRas::connected(os::Fd fd) {
     stream_ = std::make_unique<net::Stream>(
-        loop_, std::move(fd), [this](std::string_view bytes) { on_bytes(bytes); }, [this] { finish(); });
+        loop_, std::move(fd), [this](std::string_view bytes) { on_bytes(bytes); }, [this] { finish(true); });
     stream_->send(std::string(format_ == Format::kJson ? "set format json\n" : kQuestion));
 }
 
 void NcclRas::on_bytes(std::string_view bytes) {
-    if (answer_.empty()) {
+    if (std::exchange(received_, received_ + bytes.size()) == 0) {
         timer_.start(kAnswerLimit, [this] { finish(); });
         if (format_ == Format::kJson) {
             if (!bytes.starts_with("OK")) {
@@ -90,16 +93,27 @@ void NcclRas::on_bytes(std::string_view bytes) {
             stream_->send(std::string(kQuestion));
         }
     }
-    if (answer_.append(bytes).size() > (format_ == Format::kJson ? kLongestJson : kLongestText)) {
+    // The lines are split off as they arrive, so that a long answer does not hold up the event loop at its end.
+    const std::size_t line_end = bytes.rfind('\n') + 1;
+    if (line_end > 0) {
+        std::ranges::move(core::lines_of_ras_answer(open_line_.append(bytes.substr(0, line_end))),
+                          std::back_inserter(lines_));
+        open_line_.clear();
+    }
+    open_line_.append(bytes.substr(line_end));
+    if (received_ > kLongestAnswer) {
         finish();
     }
 }
 
-void NcclRas::finish() {
+// A part of the JSON would give wrong counts, but a part of the text still helps the reader.
+void NcclRas::finish(bool is_whole) {
+    std::ranges::move(core::lines_of_ras_answer(open_line_), std::back_inserter(lines_));
+    lines_.resize(is_whole || format_ == Format::kText ? lines_.size() : 0);
     timer_.cancel();
     stream_.reset();
     if (const Done done = std::exchange(done_, nullptr)) {
-        done(core::lines_of_ras_answer(answer_));  // the last thing: this object may be gone
+        done(std::move(lines_));  // the last thing: this object may be gone
     }
 }
 

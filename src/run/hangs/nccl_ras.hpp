@@ -12,7 +12,7 @@
 #include <vector>
 
 #include "base/time.hpp"
-#include "core/stacks/ras_report.hpp"
+#include "core/hangs/ras_report.hpp"
 #include "net/connector.hpp"
 #include "net/loop.hpp"
 #include "net/stream.hpp"
@@ -39,14 +39,16 @@ private:
     void connect();
     void connected(os::Fd fd);
     void on_bytes(std::string_view bytes);
-    void finish();
+    void finish(bool is_whole = false);
 
     net::Loop& loop_;
     Format format_;
     Done done_;
     std::vector<std::string> untried_;  // the next one last
     std::uint16_t port_;
-    std::string answer_;
+    std::size_t received_ = 0;
+    std::vector<std::string> lines_;
+    std::string open_line_;
     std::unique_ptr<net::Stream> stream_;
     std::unique_ptr<net::Connector> connector_;
     net::Timer timer_;

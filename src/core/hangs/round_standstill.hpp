@@ -11,7 +11,7 @@
 #include <set>
 #include <unordered_set>
 
-#include "core/rounds/hang_alarm.hpp"
+#include "core/hangs/hang_alarm.hpp"
 #include "core/rounds/job.hpp"
 #include "core/rounds/ledger.hpp"
 
@@ -54,7 +54,6 @@ private:
     Duration longest_pause_{};
     // The longest pause that any of the paused nodes has reported as allowed.
     Duration allowed_{};
-    std::optional<std::int64_t> step_;
     HangAlarm alarm_;
 
     Instant opened_at_;

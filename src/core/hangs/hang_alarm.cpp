@@ -1,4 +1,4 @@
-#include "core/rounds/hang_alarm.hpp"
+#include "core/hangs/hang_alarm.hpp"
 
 #include <algorithm>
 #include <utility>
@@ -14,17 +14,21 @@ constexpr Duration kTellOfPauseAfter = std::chrono::seconds(20);
 constexpr Duration kEndDeadlockAfter = std::chrono::seconds(90);
 constexpr Duration kConfirmDeadlockAfter = std::chrono::seconds(20);
 constexpr Duration kCheckInterval = std::chrono::seconds(30);
-constexpr Duration kLongLimit = std::chrono::minutes(30);
+constexpr Duration kIdleLimit = std::chrono::minutes(5);
+constexpr Duration kLimitInDoubt = std::chrono::minutes(30);
+constexpr int kTimesTheLongestPause = 5;
 
-std::string what_to_do(const Job& job, const HangVerdict& verdict, std::optional<Instant> end_at,
-                       const HangAlarm::History& history) {
+}  // namespace
+
+std::string HangAlarm::what_to_do(const Job& job, std::optional<Instant> end_at, const History& history) const {
     if (history.have_scripts_ended) {
         return "all scripts have ended, and only a thread or an exit handler is left; " +
                (end_at ? "--hang-timeout=auto ends the job in " + whole_seconds(*end_at - job.now)
                        : "end the job with `ddlaunch stop`");
     }
     if (end_at) {
-        return "--hang-timeout=auto ends the round in " + whole_seconds(*end_at - job.now);
+        return "--hang-timeout=auto ends the round in " + whole_seconds(*end_at - job.now) +
+               (verdict_.has_steps || pause_ || deadlock_ ? "" : ", unless its output changes");
     }
     const wire::JobConfig& terms = job.settings.terms;
     const std::string by_hand = "see `ddlaunch status --stacks`, and restart the workers with `ddlaunch restart`";
@@ -35,15 +39,13 @@ std::string what_to_do(const Job& job, const HangVerdict& verdict, std::optional
         return by_hand + ", or let --hang-timeout=auto do that";
     }
     const std::string limit = decimal(seconds(terms.hang_timeout));
-    const Duration silent_for = verdict.silent_for.value_or(Duration::max());
-    if (silent_for < std::min(verdict.idle_for / 2, terms.hang_timeout)) {
+    const Duration silent_for = verdict_.silent_for.value_or(Duration::max());
+    if (silent_for < std::min(verdict_.idle_for / 2, terms.hang_timeout)) {
         return "--hang-timeout does not end the round while a worker keeps printing; use --hang-timeout=auto," + limit +
                "s";
     }
     return "--hang-timeout ends the round after " + limit + " s without output";
 }
-
-}  // namespace
 
 void HangAlarm::begin_standstill(const StepPause& pause, Instant now) {
     pause_ = Pause{pause, std::max(pause.since + kTellOfPauseAfter, now)};
@@ -57,6 +59,7 @@ void HangAlarm::begin_standstill(const StepPause& pause, Instant now) {
 // schedules a check, which appoints one.
 void HangAlarm::end_standstill(Job& job, bool steps_go_on) {
     if (pause_ && steps_go_on) {
+        note_end_of_idleness(job.now);
         if (pause_->was_told || hung_since_) {
             job.news.push_back({wire::EventKind::kStandstillOver,
                                 "the job makes steps again after " + whole_seconds(job.now - pause_->since)});
@@ -79,14 +82,27 @@ bool HangAlarm::is_hung() const {
     return verdict_.is_idle() && verdict_.idle_for >= kHungAfter;
 }
 
+void HangAlarm::note_end_of_idleness(Instant end) {
+    if (const std::optional<Instant> since = std::exchange(idle_since_, std::nullopt)) {
+        longest_idle_ = std::max(longest_idle_, std::min<Duration>(end - *since, std::chrono::days(365)));
+    }
+}
+
 void HangAlarm::note_verdict(Job& job, const JobExamined& examined) {
-    verdict_ = examined.verdict;
+    const Instant worked_at = job.now - examined.verdict.idle_for;
+    if (idle_since_ && worked_at > *idle_since_ + kRecentWork) {
+        note_end_of_idleness(std::min(worked_at, *idle_since_ + verdict_.idle_for + kCheckInterval));
+    }
+    const bool had_steps = std::exchange(verdict_, examined.verdict).has_steps;
+    verdict_.has_steps = verdict_.has_steps || had_steps;
     if (verdict_.state == JobWork::kInDebugger) {
         limits_from_ = job.now;
     } else {
         has_told_of_debugger_ = false;
     }
-    if (verdict_.idle_for < kHungAfter) {
+    if (verdict_.idle_for >= kHungAfter) {
+        idle_since_ = std::max(worked_at, limits_from_);
+    } else {
         if (const std::optional<Instant> since = std::exchange(hung_since_, std::nullopt)) {
             job.news.push_back(
                 {wire::EventKind::kStandstillOver,
@@ -108,14 +124,12 @@ void HangAlarm::note_verdict(Job& job, const JobExamined& examined) {
 std::optional<HangAlarm::Ending> HangAlarm::on_verdict(Job& job, const JobExamined& examined, const History& history) {
     note_verdict(job, examined);
     job.extend_stall();
-    std::optional<Instant> end_at;
-    if (job.settings.terms.auto_hang_timeout) {
-        const std::optional<Instant> of_deadlock = end_of_deadlock(job.now);
-        end_at = earliest({of_deadlock, end_of_open_wait(history, job.now)});
-        if (examined.was_inspected && end_at && *end_at <= job.now) {
-            return ending(of_deadlock && *of_deadlock <= job.now, job.now);
-        }
+    const std::optional<End> end =
+        job.settings.terms.auto_hang_timeout ? first_end(history.limits, job.now) : std::nullopt;
+    if (examined.was_inspected && end && end->at <= job.now) {
+        return ending(*end, history.limits, job.now);
     }
+    const std::optional<Instant> end_at = end ? std::optional(end->at) : std::nullopt;
     if (examined.was_inspected) {
         tell_what_is_due(job, end_at, history);
     }
@@ -123,35 +137,44 @@ std::optional<HangAlarm::Ending> HangAlarm::on_verdict(Job& job, const JobExamin
     return std::nullopt;
 }
 
-std::optional<Instant> HangAlarm::end_of_deadlock(Instant now) const {
+// Applies the limit that needs no proof of a deadlock. It counts from the last work, or from the last reported step if
+// those steps have paused. Work in the first seconds of such a pause is only the rest of a rank's last step.
+std::optional<HangAlarm::End> HangAlarm::end_by_limit(const wire::DoubledLimits& doubled, Instant now) const {
+    if (!pause_ && !is_hung()) {
+        return std::nullopt;
+    }
+    const Instant worked_at = now - verdict_.idle_for;
+    const bool has_worked = pause_ && (verdict_.lacks_answers || worked_at > pause_->since + kTellOfPauseAfter);
+    const Duration longest_pause = std::max(longest_idle_, has_worked ? pause_->longest_before : Duration::zero());
+    Duration limit = std::max({kIdleLimit, kTimesTheLongestPause * longest_pause, doubled.idle, doubled.deadlock});
+    const bool is_in_doubt = has_worked || !verdict_.has_steps;
+    if (is_in_doubt) {
+        limit = std::max({limit, kLimitInDoubt, doubled.doubt});
+    }
+    const Instant sign_of_life = verdict_.has_steps ? worked_at : std::max(worked_at, now - verdict_.same_output_for);
+    const Instant since = std::max(pause_ ? pause_->since : sign_of_life, limits_from_);
+    return End{since + std::max(limit, pause_ ? pause_->allowed : verdict_.section_limit), limit,
+               is_in_doubt ? &wire::DoubledLimits::doubt : &wire::DoubledLimits::idle};
+}
+
+std::optional<HangAlarm::End> HangAlarm::first_end(const wire::DoubledLimits& doubled, Instant now) const {
+    const std::optional<End> end = end_by_limit(doubled, now);
     if (!deadlock_) {
-        return std::nullopt;
+        return end;
     }
-    return std::max(std::max(now - verdict_.idle_for, limits_from_) + kEndDeadlockAfter, deadlock_->confirm_at);
+    const Duration limit = std::max(kEndDeadlockAfter, doubled.deadlock);
+    const Instant at = std::max(std::max(now - verdict_.idle_for, limits_from_) + limit, deadlock_->confirm_at);
+    return end && end->at < at ? *end : End{at, limit, &wire::DoubledLimits::deadlock};
 }
 
-// Returns when --hang-timeout=auto ends a wait that is not a proven deadlock. A pause gets the long limit if a rank has
-// worked during it. Work in its first seconds does not count, because that is only the rest of the rank's last step.
-std::optional<Instant> HangAlarm::end_of_open_wait(const History& history, Instant now) const {
-    const Instant idle_since = now - verdict_.idle_for;
-    if (pause_) {
-        const bool has_worked = verdict_.lacks_answers || idle_since > pause_->since + kTellOfPauseAfter;
-        return std::max(pause_->since, limits_from_) +
-               (has_worked ? std::max(pause_->limit, kLongLimit) : pause_->limit);
-    }
-    if (history.has_steps || !is_hung()) {
-        return std::nullopt;
-    }
-    return std::max(idle_since, limits_from_) + std::max({kLongLimit, verdict_.section_limit, 2 * history.ended_pause});
-}
-
-HangAlarm::Ending HangAlarm::ending(bool is_proven, Instant now) const {
+HangAlarm::Ending HangAlarm::ending(const End& end, wire::DoubledLimits doubled, Instant now) const {
+    doubled.*end.doubled = 2 * end.limit;
     const std::optional<wire::Standstill> pause = standstill(now);
-    if (pause && !is_proven) {
-        return {wire::standstill_text(*pause), pause->lasted};
+    if (pause && end.doubled != &wire::DoubledLimits::deadlock) {
+        return {wire::standstill_text(*pause), pause->lasted, doubled};
     }
     const std::string why = "nothing has worked for " + whole_seconds(verdict_.idle_for) + ", and " + verdict_.summary;
-    return {why, pause ? pause->lasted : verdict_.idle_for, is_proven};
+    return {why, pause ? pause->lasted : verdict_.idle_for, doubled};
 }
 
 void HangAlarm::tell_what_is_due(Job& job, std::optional<Instant> end_at, const History& history) {
@@ -159,7 +182,7 @@ void HangAlarm::tell_what_is_due(Job& job, std::optional<Instant> end_at, const 
     const bool is_pause_due = pause_ && take_if_due(pause_->tell_at, job.now);
     if (is_look_due) {
         constexpr Duration kLongestInterval = std::chrono::days(1);
-        next_look_at_ = job.now + std::min(verdict_.idle_for, is_hung() ? kLongestInterval : kLongLimit / 3);
+        next_look_at_ = job.now + std::min(verdict_.idle_for, is_hung() ? kLongestInterval : kLimitInDoubt / 3);
     }
     if (verdict_.state == JobWork::kInDebugger) {
         if (!std::exchange(has_told_of_debugger_, true)) {
@@ -170,11 +193,11 @@ void HangAlarm::tell_what_is_due(Job& job, std::optional<Instant> end_at, const 
         next_look_at_ = job.now + verdict_.idle_for;
         job.stall = Stall{*hung_since_, job.now, true, verdict_.summary, verdict_.places};
         tell(job, "the job has hung for " + whole_seconds(verdict_.idle_for) + ": " + verdict_.summary,
-             verdict_.outlook + "; " + what_to_do(job, verdict_, end_at, history));
+             verdict_.outlook + "; " + what_to_do(job, end_at, history));
     } else if (const std::optional<wire::Standstill> pause = standstill(job.now); is_pause_due && !hung_since_) {
         pause_->was_told = true;
         job.stall = Stall{pause_->since, job.now, false, verdict_.summary, verdict_.places};
-        tell(job, wire::standstill_text(*pause), pause->are_working ? "" : what_to_do(job, verdict_, end_at, history));
+        tell(job, wire::standstill_text(*pause), pause->are_working ? "" : what_to_do(job, end_at, history));
         if (!pause->are_working) {
             pause_->tell_at = pause_->since + std::max(2 * pause->lasted, kEndDeadlockAfter);
         }

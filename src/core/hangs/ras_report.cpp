@@ -1,4 +1,4 @@
-#include "core/stacks/ras_report.hpp"
+#include "core/hangs/ras_report.hpp"
 
 #include <map>
 #include <optional>

@@ -10,6 +10,7 @@
 #include <string>
 
 #include "core/rounds/job.hpp"
+#include "wire/job_record.hpp"
 
 namespace ddl::core {
 
@@ -19,22 +20,18 @@ public:
     struct StepPause {
         Instant since{};
         Duration longest_before{};
-        // --hang-timeout=auto ends the round after a pause of this length. If a rank does work during the pause, the
-        // limit is at least 30 minutes.
-        Duration limit{};
+        // The time limit that the program has set for this pause.
+        Duration allowed{};
     };
-    // Facts from the job's past that are needed to choose a time limit for a hang.
     struct History {
-        bool has_steps = false;
-        // The length of the last pause after which --hang-timeout=auto ended a round without proof of a deadlock.
-        Duration ended_pause{};
+        wire::DoubledLimits limits{};
         // Whether only their shutdown keeps the remaining ranks alive.
         bool have_scripts_ended = false;
     };
     struct Ending {
         std::string why;
         Duration lasted{};
-        bool is_proven = false;
+        wire::DoubledLimits limits{};  // The limits for the following rounds.
     };
 
     void begin_standstill(const StepPause& pause, Instant now);
@@ -56,20 +53,32 @@ private:
         Instant confirm_at{};
     };
 
+    // Says when --hang-timeout=auto will end the round, by which limit, and where that limit's double is kept.
+    struct End {
+        Instant at{};
+        Duration limit{};
+        Duration wire::DoubledLimits::*doubled = nullptr;
+    };
+
     void note_verdict(Job& job, const JobExamined& examined);
-    [[nodiscard]] std::optional<Instant> end_of_open_wait(const History& history, Instant now) const;
-    [[nodiscard]] std::optional<Instant> end_of_deadlock(Instant now) const;
-    [[nodiscard]] Ending ending(bool is_proven, Instant now) const;
+    void note_end_of_idleness(Instant end);
+    [[nodiscard]] std::optional<End> end_by_limit(const wire::DoubledLimits& doubled, Instant now) const;
+    [[nodiscard]] std::optional<End> first_end(const wire::DoubledLimits& doubled, Instant now) const;
+    [[nodiscard]] Ending ending(const End& end, wire::DoubledLimits doubled, Instant now) const;
+    [[nodiscard]] std::string what_to_do(const Job& job, std::optional<Instant> end_at, const History& history) const;
     void tell_what_is_due(Job& job, std::optional<Instant> end_at, const History& history);
     void tell(Job& job, const std::string& finding, const std::string& advice) const;
     void plan_next_examination(std::optional<Instant> end_at, Instant now);
     [[nodiscard]] bool is_hung() const;
 
-    // The verdict of the latest examination.
+    // The verdict of the latest examination. Once its `has_steps` is set, it stays so.
     HangVerdict verdict_;
     std::optional<Pause> pause_;
     // When the hang began. It is set only once a warning has reported the job as hung.
     std::optional<Instant> hung_since_;
+    // When the job's work stopped. It is set only after kHungAfter, since shorter pauses cannot lengthen the limit.
+    std::optional<Instant> idle_since_;
+    Duration longest_idle_{};
     // When to inspect the job again if it stays idle.
     Instant next_look_at_{};
     bool has_told_of_debugger_ = false;
