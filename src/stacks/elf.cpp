@@ -87,12 +87,12 @@ std::optional<std::uint64_t> hexadecimal(std::string_view text) {
 
 }  // namespace
 
-std::vector<Mapping> parse_memory_map(std::string_view text) {
+std::vector<Mapping> parse_memory_map(std::string_view text, char flag) {
     std::vector<Mapping> mappings;
     for (const std::string_view line : split(text, '\n')) {
         const std::size_t slash = line.find('/');
         const std::vector<std::string_view> words = split(line.substr(0, slash), ' ');
-        if (slash == std::string_view::npos || words.size() < 3 || words[1].find('x') == std::string_view::npos) {
+        if (slash == std::string_view::npos || words.size() < 5 || words[1].find(flag) == std::string_view::npos) {
             continue;
         }
         const std::size_t dash = words[0].find('-');
@@ -100,7 +100,8 @@ std::vector<Mapping> parse_memory_map(std::string_view text) {
         const auto end = dash == std::string_view::npos ? std::nullopt : hexadecimal(words[0].substr(dash + 1));
         const auto offset = hexadecimal(words[2]);
         if (begin && end && offset) {
-            mappings.push_back({*begin, *end, *offset, std::string(line.substr(slash))});
+            mappings.push_back(
+                {*begin, *end, *offset, std::string(line.substr(slash)), std::string(words[3]), std::string(words[4])});
         }
     }
     return mappings;

@@ -21,12 +21,14 @@ struct Mapping {
     std::uint64_t end = 0;
     std::uint64_t offset = 0;  // of `begin` in the file
     std::string path;
+    std::string device{};
+    std::string inode{};
 
     friend bool operator==(const Mapping&, const Mapping&) = default;
 };
 
-// The lines of /proc/PID/maps that are about executable files.
-[[nodiscard]] std::vector<Mapping> parse_memory_map(std::string_view text);
+// The lines of /proc/PID/maps that are about files and have this `flag`: 'x' for executable, or 's' for shared.
+[[nodiscard]] std::vector<Mapping> parse_memory_map(std::string_view text, char flag = 'x');
 
 // Bytes of a file; fewer than asked for at its end.
 using ReadAt = std::function<std::string(std::uint64_t offset, std::size_t size)>;

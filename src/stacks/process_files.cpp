@@ -8,8 +8,8 @@
 
 namespace ddl::stacks {
 
-std::vector<Mapping> mappings_of(pid_t pid) {
-    return parse_memory_map(os::read_whole("/proc/" + std::to_string(pid) + "/maps").value_or(""));
+std::vector<Mapping> mappings_of(pid_t pid, char flag) {
+    return parse_memory_map(os::read_whole("/proc/" + std::to_string(pid) + "/maps").value_or(""), flag);
 }
 
 // If the target process has called chroot, /proc shows its paths relative to our own root. So the plain path is tried

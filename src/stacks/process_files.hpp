@@ -8,7 +8,7 @@
 
 namespace ddl::stacks {
 
-[[nodiscard]] std::vector<Mapping> mappings_of(pid_t pid);
+[[nodiscard]] std::vector<Mapping> mappings_of(pid_t pid, char flag = 'x');  // as parse_memory_map()
 // Opens the file at a Mapping's `path`, even if the process is in another mount namespace.
 [[nodiscard]] os::Fd open_mapped_file(pid_t pid, const std::string& path);
 // Returns a function that reads from `file` at an offset. `file` must outlive that function.

@@ -1,5 +1,6 @@
 #include "stacks/system_call.hpp"
 
+#include <linux/futex.h>
 #include <sys/socket.h>
 #include <sys/syscall.h>
 
@@ -77,14 +78,20 @@ bool SystemCall::waits_without_timeout() const {
     return (is(SYS_futex) && argument(3) == 0) || is_any({SYS_wait4, SYS_waitid});
 }
 
+bool SystemCall::waits_at_shared_futex() const {
+    return is(SYS_futex) && (argument(1) & FUTEX_PRIVATE_FLAG) == 0;
+}
+
 // Python before 3.11 sleeps in a select(2) without descriptors.
 bool SystemCall::sleeps_for_a_time() const {
     return is_any({SYS_nanosleep, SYS_clock_nanosleep}) || (is(SYS_futex) && argument(3) != 0) ||
            (is_any({kSelectCall, SYS_pselect6}) && argument(0) == 0);
 }
 
+// Where the kernel lacks pause(2), glibc calls ppoll(2) without descriptors and without a timeout.
 bool SystemCall::waits_for_signal() const {
-    return is_any({kPauseCall, SYS_rt_sigsuspend, SYS_rt_sigtimedwait});
+    return is_any({kPauseCall, SYS_rt_sigsuspend, SYS_rt_sigtimedwait}) ||
+           (is(SYS_ppoll) && argument(1) == 0 && argument(2) == 0);
 }
 
 bool SystemCall::reads_or_writes() const {

@@ -1,6 +1,6 @@
 // The system call in which a thread sleeps, as /proc/PID/task/TID/syscall shows it without stopping the thread.
 //
-// NativeProcess uses it to decide whether a ptrace stop would disturb the thread. process_snapshot.hpp uses it to tell
+// NativeProcess uses it to decide whether a ptrace stop would disturb the thread. The watch for hangs uses it to tell
 // what the thread is waiting for.
 #pragma once
 
@@ -45,6 +45,8 @@ public:
 
     // The thread waits without a timeout for a lock, another thread or a child.
     [[nodiscard]] bool waits_without_timeout() const;
+    // The thread is in a futex that other processes can wake if they map the address in argument 0.
+    [[nodiscard]] bool waits_at_shared_futex() const;
     [[nodiscard]] bool sleeps_for_a_time() const;
     [[nodiscard]] bool waits_for_signal() const;
     // The thread reads or writes the descriptor in argument 0.

@@ -66,7 +66,8 @@ struct Profile {
 
 // What a rank or a thread is waiting for. With kRendezvous, it waits to connect to the other ranks. With kLock, it
 // waits for a lock without a timeout, or for another thread or process of the same worker. With kFile, it waits for a
-// file system or a driver.
+// file system or a driver. With kShared, it waits for a semaphore or a pipe that a process outside the job can reach.
+// With kHandler, the program's own signal handler may end the wait.
 enum class WaitKind : std::uint8_t {
     kUnknown,
     kRanks,
@@ -79,11 +80,14 @@ enum class WaitKind : std::uint8_t {
     kFile,
     kSignal,
     kSnapshots,
-    kDebugger
+    kDebugger,
+    kShared,
+    kSuspended,
+    kHandler
 };
 inline constexpr auto kWaitKindNames =
     std::to_array<std::string_view>({"", "ranks", "rendezvous", "gpu", "lock", "socket", "timer", "console", "file",
-                                     "signal", "snapshots", "debugger"});
+                                     "signal", "snapshots", "debugger", "shared", "suspended", "handler"});
 constexpr std::span<const std::string_view> names_in_status(WaitKind /*tag*/) {
     return kWaitKindNames;
 }
@@ -96,6 +100,13 @@ inline constexpr auto kCollectivesNames = std::to_array<std::string_view>({"", "
 constexpr std::span<const std::string_view> names_in_status(Collectives /*tag*/) {
     return kCollectivesNames;
 }
+
+// A thread that something outside the job can wake.
+struct OpenWait {
+    WaitKind kind{};
+    // Its `thread` names the thread in a sentence, as "thread upload" does. Only users who may read stacks get it.
+    Stack place{};
+};
 
 // Says whether a rank is working, and what it was waiting for when its agent last inspected it. The code in core/hangs/
 // uses this to decide whether the job hangs.
@@ -121,6 +132,15 @@ struct Activity {
     bool has_steps = false;
     // The time since the rank last printed a line that it had not printed shortly before.
     Duration same_output_for{};
+    // The stacks from which `place` is chosen, if more than one thread comes into question.
+    std::vector<Stack> threads{};
+    // The thread that keeps the wait open. If `only_ranks_can_end` is set too, it runs beside a collective.
+    std::optional<OpenWait> open_wait{};
+    // The XOR of the hashes of the rank's connections to peers. A connection has the same hash at both ends, so the
+    // values of all ranks cancel out unless a peer is outside the job.
+    int peers_hash = 0;
+    // The error that the rank has printed when its work stopped. Only users who may read stacks get it.
+    std::string error{};
 };
 
 struct RankStatus {
@@ -209,6 +229,12 @@ void members(Archive& archive, Profile& v) {
 }
 
 template <class Archive>
+void members(Archive& archive, OpenWait& v) {
+    by_name(archive, "kind", v.kind);
+    archive("place", v.place);
+}
+
+template <class Archive>
 void members(Archive& archive, Activity& v) {
     archive("since_work_s", v.since_work);
     archive("idle_for_s", v.idle_for);
@@ -221,6 +247,10 @@ void members(Archive& archive, Activity& v) {
     archive("place", v.place);
     archive("has_steps", v.has_steps);
     archive("same_output_for_s", v.same_output_for);
+    archive("threads", v.threads);
+    archive("open_wait", v.open_wait);
+    archive("peers_hash", v.peers_hash);
+    archive("error", v.error);
 }
 
 template <class Archive>

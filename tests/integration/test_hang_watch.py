@@ -4,6 +4,8 @@ A verdict takes a minute and a half, in which a job hardly uses a core. So each 
 import contextlib
 import json
 import os
+import pathlib
+import platform
 import re
 import signal
 import socket
@@ -59,11 +61,19 @@ def slow_server(loopback_port):
 
 
 @pytest.fixture
-def start(run, ddlaunch, tmp_path, mark, slow_server):
+def outsiders(mark):
+    """The variables that name a peer and a semaphore outside the job. The peer's port is an ephemeral one."""
+    with socket.create_server(("127.0.0.1", 0)) as peer:
+        yield {"PEER_PORT": str(peer.getsockname()[1]), "SEMAPHORE": f"/{mark}"}
+    pathlib.Path(f"/dev/shm/sem.{mark}").unlink(missing_ok=True)
+
+
+@pytest.fixture
+def start(run, ddlaunch, tmp_path, mark, slow_server, outsiders):
     (tmp_path / "gpus").write_text("GPU-0 0:1:0 A100\n")
 
     def job(kind, *flags):
-        env = {"PYTHONPATH": python_package(), "SERVER_PORT": str(slow_server)}
+        env = {"PYTHONPATH": python_package(), "SERVER_PORT": str(slow_server), **outsiders}
         if kind.endswith("_gpu"):
             env |= {"LD_LIBRARY_PATH": os.environ["STAND_IN_NVML_DIR"], "STAND_IN_NVML": str(tmp_path / "gpus"),
                     "STAND_IN_PROCESS_FILE": str(tmp_path / kind)}
@@ -78,7 +88,11 @@ def test_hangs_are_named_and_ended_and_pauses_are_spared(start, run, ddlaunch, m
     working = [start(kind, AUTO) for kind in ("tokenise", "download", "working_gpu", "debug")]
     open_waits = [start(kind, AUTO) for kind in ("await_server", "busy_gpu")]
     by_default, printing = start("deadlock", f"--rdzv-id={mark}"), start("deadlock", "--hang-timeout=1h")
-    ended = [start("deadlock", f"{AUTO},1h"), start("idle_gpu", AUTO), start("many_children", AUTO)]
+    ended = [start("deadlock", f"{AUTO},1h"), start("idle_gpu", AUTO), start("many_children", AUTO),
+             start("between_processes", AUTO), start("fail", AUTO)]
+    reasons = {"named_semaphore": "semaphore", "orphan_at_lock": "semaphore", "orphan_at_pipe": "pipe",
+               "signal": "SIGUSR2", "outside_peer": "is connected"}
+    unproven = {kind: start(kind, AUTO) for kind in reasons}
 
     place = f"rank 1 is in deadlock ({SOURCE}:{marked_line(SOURCE, 'deadlock')})"
     assert warning_of(by_default).count(f" wait for rank 1; {place}; nothing outside the job") == 1
@@ -88,9 +102,12 @@ def test_hangs_are_named_and_ended_and_pauses_are_spared(start, run, ddlaunch, m
     assert warning_of(printing).endswith("use --hang-timeout=auto,3600s")
     assert "rank 1 waits for a socket" in warning_of(open_waits[0])
     assert "await_data" in warning_of(strict["sleeps"])
+    for kind, job in unproven.items():
+        assert reasons[kind] in warning_of(job).partition("because")[2], job.describe()
+    assert "ValueError: shard 17" in warning_of(ended[-1])
     for job in ended:
         assert_ended_for_the_lock(job, 1)
-    for job in [by_default, printing, *open_waits, strict["sleeps"]]:
+    for job in [by_default, printing, *open_waits, *unproven.values(), strict["sleeps"]]:
         assert_runs_on(job, warnings=True)
     for job in [*working, strict["computes"]]:
         assert_runs_on(job, warnings=False)
@@ -101,6 +118,15 @@ def test_hangs_are_named_and_ended_and_pauses_are_spared(start, run, ddlaunch, m
     time.sleep(0.5)
     os.kill(pid, signal.SIGCONT)
     strict["computes"].expect(3)
+
+
+@pytest.mark.skipif(platform.machine() != "x86_64", reason="only x86-64 keeps the arguments of a system call")
+def test_sampling_cuts_no_transfer_short(run, ddlaunch, mark):
+    probe = program("STRICT_CALLS_PROBE_BIN", "build/tests/integration/strict_calls_probe")
+    job = run(agent(ddlaunch, [probe, "copies"], f"--rdzv-id={mark}", workers_here=1))
+    job.wait_for_text("pid", 30, stream="out")
+    assert "copy_in_a_loop" in run([ddlaunch, "status", "--sample=2", "--stacks", "--json", mark]).expect(0).out
+    assert job.running and job.err.count("whole") == 0, job.describe()
 
 
 @pytest.mark.tier("release")

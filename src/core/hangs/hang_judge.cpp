@@ -7,6 +7,7 @@
 
 #include "base/cpu_list.hpp"
 #include "base/text.hpp"
+#include "core/hangs/places.hpp"
 #include "core/stacks/stuck_ranks.hpp"
 
 namespace ddl::core {
@@ -42,6 +43,14 @@ RankTest waiting_for(WaitKind kind) {
 
 std::string place_of(const wire::RankStatus& rank) {
     return rank.activity ? wire::call_chain(wire::without_directories(rank.activity->place.frames)) : "";
+}
+
+std::string ranks_text(const std::vector<int>& ranks) {
+    return (ranks.size() == 1 ? "rank " : "ranks ") + cpu_list_text(ranks);
+}
+
+bool is_suspended(const wire::RankStatus& rank) {
+    return rank.state == wire::RankState::kStopped;
 }
 
 std::size_t count_places(const RankList& ranks) {
@@ -130,35 +139,112 @@ bool may_be_transferring(const RankList& ranks) {
     return calls.size() == 1 || std::ranges::any_of(calls, is_between_two);
 }
 
-// Whether the job is provably deadlocked, which requires that every rank waits for another rank. Even that is no proof
-// if all ranks wait for the same GPU kernel, if they may be moving data, or if they share a communicator with processes
-// outside the job.
-bool is_deadlocked(const RankList& ranks, bool has_exited_rank) {
+std::string_view open_wait_text(WaitKind kind) {
+    switch (kind) {
+        case WaitKind::kSocket:
+            return "waits for a socket or a pipe";
+        case WaitKind::kTimer:
+            return "waits for a timer or with a timeout";
+        case WaitKind::kConsole:
+            return "waits for its input, or for room for its output";
+        case WaitKind::kFile:
+            return "waits for a file system or a driver";
+        case WaitKind::kSignal:
+            return "waits for a signal";
+        case WaitKind::kSnapshots:
+            return "waits for a snapshot or checkpoint";
+        case WaitKind::kShared:
+            return "waits for a semaphore or a pipe that can be reached from outside the job";
+        case WaitKind::kSuspended:
+            return "is suspended";
+        case WaitKind::kHandler:
+            return "can be woken by the program's handler for SIGUSR1, SIGUSR2 or SIGALRM";
+        default:
+            return "was running";
+    }
+}
+
+std::string open_thread_text(int rank, const wire::OpenWait& open) {
+    const wire::Stack& place = open.place;
+    const std::string call = wire::call_chain(wire::without_directories(place.frames));
+    return (place.thread.empty() ? "a thread" : place.thread) + " of " + ranks_text({rank}) + " " +
+           std::string(open_wait_text(open.kind)) + (call.empty() ? "" : " in " + call);
+}
+
+bool any_rank_waits_in(const RankList& ranks, std::initializer_list<std::string_view> calls) {
+    return any_rank(ranks, [calls](const wire::RankStatus& rank) {
+        return waits_in_call(rank.activity->place.frames, calls) ||
+               std::ranges::any_of(rank.activity->threads,
+                                   [calls](const wire::Stack& stack) { return waits_in_call(stack.frames, calls); });
+    });
+}
+
+// Describes the first thread that could end the wait. A thread beside a collective counts only if some rank waits for
+// data that this thread might send. A sleeping thread is taken for a sender only in a send or receive, because nearly
+// every program has one, and broadcasts and waits for a GPU are common in mismatched collectives.
+std::string find_open_thread(const RankList& ranks) {
+    const bool awaits_message = any_rank_waits_in(ranks, {"send", "Send", "recv", "Recv", "p2p"});
+    const bool may_await_data =
+        any_rank_waits_in(ranks, {"broadcast", "scatter"}) || any_rank(ranks, waiting_for(WaitKind::kGpu));
+    for (const wire::RankStatus* rank : ranks) {
+        const std::optional<wire::OpenWait>& open = rank->activity->open_wait;
+        const bool awaits_answer = open && open->kind != WaitKind::kTimer && open->kind != WaitKind::kHandler;
+        if (open && (!rank->activity->only_ranks_can_end || awaits_message || (may_await_data && awaits_answer))) {
+            return open_thread_text(rank->rank, *open);
+        }
+    }
+    return "";
+}
+
+// Says why the idle job may still go on, or returns nothing if it is provably deadlocked. Of several open waits, that
+// of the first of `ranks` is described.
+std::string reason_to_wait(const RankList& ranks, bool has_exited_rank) {
+    if (const std::vector<int> suspended = numbers_of(ranks, is_suspended); !suspended.empty()) {
+        return "SIGCONT would resume " + ranks_text(suspended);
+    }
+    if (std::string thread = find_open_thread(ranks); !thread.empty()) {
+        return thread;
+    }
+    int peers_hash = 0;
+    for (const wire::RankStatus* rank : ranks) {
+        if (!rank->activity->only_ranks_can_end) {
+            return rank->activity->wait == WaitKind::kUnknown
+                       ? "it is not known what " + ranks_text({rank->rank}) + " waits for"
+                       : "the GPU of " + ranks_text({rank->rank}) + " is busy or gives no readings";
+        }
+        peers_hash ^= rank->activity->peers_hash;
+    }
     const wire::Collectives collectives = collectives_of(ranks);
-    if (!all_ranks(ranks, [](const auto& rank) { return rank.activity->only_ranks_can_end; }) ||
-        collectives == wire::Collectives::kShared) {
-        return false;
+    if (peers_hash != 0 || collectives == wire::Collectives::kShared) {
+        return "a rank is connected to a process outside the job";
     }
     if (has_exited_rank || any_rank(ranks, waiting_for(WaitKind::kLock))) {
-        return true;
+        return "";
     }
     if (all_ranks(ranks, waiting_for(WaitKind::kGpu))) {
-        return collectives == wire::Collectives::kCrossed;
+        return collectives == wire::Collectives::kCrossed ? "" : "a long kernel or transfer on a GPU looks the same";
     }
-    return ranks.size() > 1 && !may_be_transferring(ranks);
+    if (ranks.size() == 1 || any_rank(ranks, waiting_for(WaitKind::kRendezvous))) {
+        return "a process outside the job may still take part";
+    }
+    return may_be_transferring(ranks) ? "a long transfer through shared memory or RDMA looks the same" : "";
+}
+
+bool has_finished_rank(const wire::JobStatus& status) {
+    return std::ranges::any_of(status.nodes, [](const wire::NodeStatus& node) {
+        return std::ranges::count(node.ranks, wire::RankState::kFinished, &wire::RankStatus::state) > 0;
+    });
 }
 
 JobWork state_of_idle_job(const wire::JobStatus& status, const RankList& ranks, Duration span, Duration idle_for) {
-    const bool has_exited_rank = std::ranges::any_of(status.nodes, [](const wire::NodeStatus& node) {
-        return std::ranges::count(node.ranks, wire::RankState::kFinished, &wire::RankStatus::state) > 0;
-    });
+    const bool has_exited_rank = has_finished_rank(status);
     const bool is_short_sample =
         idle_for < kHungAfter && any_rank(ranks, [](const auto& rank) { return rank.profile.has_value(); });
     if (!all_ranks(ranks, [span](const auto& rank) { return is_idle(rank, span); }) ||
         (is_short_sample && !samples_show_a_hang(ranks, span, has_exited_rank))) {
         return JobWork::kUnknown;
     }
-    if (is_deadlocked(ranks, has_exited_rank)) {
+    if (reason_to_wait(ranks, has_exited_rank).empty()) {
         return JobWork::kDeadlocked;
     }
     return gpus_may_work(ranks, idle_for) ? JobWork::kUnknown : JobWork::kWaitsOutside;
@@ -166,16 +252,13 @@ JobWork state_of_idle_job(const wire::JobStatus& status, const RankList& ranks, 
 
 // ---- the texts --------------------------------------------------------------------------------------------------
 
-std::string ranks_text(const std::vector<int>& ranks) {
-    return (ranks.size() == 1 ? "rank " : "ranks ") + cpu_list_text(ranks);
-}
-
 std::string summary_of(const Awaited& awaited, const RankList& ranks) {
     if (awaited.have_exited) {
         return ranks_text(awaited.ranks) + (awaited.ranks.size() == 1 ? " has exited" : " have exited");
     }
-    if (ranks.size() == 1) {
-        return "rank " + std::to_string(ranks.front()->rank) + " is idle";
+    if (ranks.size() == 1 || awaited.ranks.size() == ranks.size()) {
+        return (ranks.size() == 1 ? ranks_text({ranks.front()->rank}) : "every rank") +
+               (all_ranks(ranks, is_suspended) ? " is suspended" : " is idle");
     }
     if (!awaited.ranks.empty()) {
         return (awaited.is_certain ? "the other ranks wait for " : "the other ranks may be waiting for ") +
@@ -196,45 +279,18 @@ std::string summary_of(const Awaited& awaited, const RankList& ranks) {
     return "every rank is idle";
 }
 
-std::string_view outside_wait_text(WaitKind kind) {
-    switch (kind) {
-        case WaitKind::kSocket:
-            return "waits for a socket or a pipe";
-        case WaitKind::kTimer:
-            return "waits for a timer";
-        case WaitKind::kConsole:
-            return "waits for its input, or for room for its output";
-        case WaitKind::kFile:
-            return "waits for a file system or a driver";
-        case WaitKind::kSignal:
-            return "waits for a signal";
-        case WaitKind::kSnapshots:
-            return "waits for a snapshot or checkpoint";
-        default:
-            return "";
-    }
-}
-
 // Says whether anything could still end the wait. The ranks that the others wait for are examined first, because what
 // those ranks wait for decides whether the job goes on.
-std::string outlook_of(const HangVerdict& verdict, RankList ranks) {
-    if (verdict.state == JobWork::kDeadlocked) {
-        return "nothing outside the job can wake it";
-    }
+std::string outlook_of(const HangVerdict& verdict, RankList ranks, bool has_exited_rank) {
     std::ranges::stable_partition(ranks, [&verdict](const wire::RankStatus* rank) {
         return std::ranges::binary_search(verdict.ranks, rank->rank);
     });
-    for (const wire::RankStatus* rank : ranks) {
-        if (const std::string_view wait = outside_wait_text(rank->activity->wait); !wait.empty()) {
-            return "it may still go on, because a thread of rank " + std::to_string(rank->rank) + " " +
-                   std::string(wait);
-        }
-    }
-    return "it may still go on";
+    const std::string reason = reason_to_wait(ranks, has_exited_rank);
+    return reason.empty() ? "nothing outside the job can wake it" : "it may still go on, because " + reason;
 }
 
 // Describes where in the program the `named` ranks are, or all living ranks if none of them is named. Only the two
-// rarest locations are shown.
+// rarest locations are shown, and the error of the first of these ranks that has just printed one.
 std::string places_text(const std::vector<int>& named, const RankList& ranks) {
     constexpr std::size_t kPlacesShown = 2;
     const auto is_named = [&named](const wire::RankStatus& rank) {
@@ -242,9 +298,13 @@ std::string places_text(const std::vector<int>& named, const RankList& ranks) {
     };
     const bool shows_all = !any_rank(ranks, is_named);
     std::map<std::string, std::vector<int>> by_place;
+    std::string error;
     for (const wire::RankStatus* rank : ranks) {
         if (shows_all || is_named(*rank)) {
             by_place[place_of(*rank)].push_back(rank->rank);
+            if (error.empty() && rank->activity && !rank->activity->error.empty()) {
+                error = ranks_text({rank->rank}) + " has printed \"" + rank->activity->error + "\"";
+            }
         }
     }
     by_place.erase("");
@@ -259,6 +319,9 @@ std::string places_text(const std::vector<int>& named, const RankList& ranks) {
         texts.push_back(text);
     }
     texts.resize(std::min(texts.size(), kPlacesShown));
+    if (!error.empty()) {
+        texts.push_back(error);
+    }
     return join(texts, ", and ");
 }
 
@@ -325,7 +388,7 @@ HangVerdict judge_hang(const wire::JobStatus& status, Duration span) {
         verdict.have_exited = awaited.have_exited;
         if (verdict.is_idle()) {
             verdict.summary = summary_of(awaited, ranks);
-            verdict.outlook = outlook_of(verdict, ranks);
+            verdict.outlook = outlook_of(verdict, ranks, has_finished_rank(status));
         }
     }
     verdict.places = places_text(verdict.ranks, ranks);

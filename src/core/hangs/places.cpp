@@ -2,8 +2,11 @@
 
 #include <algorithm>
 #include <array>
+#include <map>
 
 #include "base/text.hpp"
+#include "core/stacks/threads.hpp"
+#include "core/stacks/traces.hpp"
 #include "core/stacks/waits.hpp"
 
 namespace ddl::core {
@@ -17,9 +20,13 @@ bool is_of_python_library(const wire::Frame& frame) {
     static constexpr auto kFiles = std::to_array<std::string_view>(
         {"threading.py", "queue.py", "queues.py", "connection.py", "selectors.py", "socket.py", "ssl.py", "client.py",
          "request.py", "subprocess.py", "_base.py", "synchronize.py", "popen_fork.py", "process.py", "pool.py",
-         "base_events.py", "runners.py", "contextlib.py"});
+         "base_events.py", "runners.py", "contextlib.py", "thread.py"});
     const bool is_installed = frame.module.find('.') != std::string::npos;
-    return frame.file.starts_with("<frozen") || (!is_installed && std::ranges::count(kFiles, frame.file) > 0);
+    const bool runs_finalizers =
+        frame.file == "util.py" && (frame.function == "Finalize.__call__" || frame.function == "_run_finalizers" ||
+                                    frame.function == "_exit_function");
+    return frame.file.starts_with("<frozen") || runs_finalizers ||
+           (!is_installed && std::ranges::count(kFiles, frame.file) > 0);
 }
 
 bool is_of_runtime(const wire::Frame& frame) {
@@ -57,19 +64,71 @@ bool has_function(const wire::Frames& frames, std::initializer_list<std::string_
     });
 }
 
-}  // namespace
-
-wire::Frames place_in_program(const wire::Frames& frames) {
+wire::Frames call_and_own_line(const wire::Frames& frames) {
     auto call = outermost_wait(frames);
     const bool waits = call != frames.end();
     if (!waits) {
         call = std::ranges::find_if_not(frames, is_of_runtime);
+    }
+    if (call == frames.end() && is_python_stack(frames)) {  // as in an exit handler of Python's own library
+        call = std::ranges::find_if(frames, [](const wire::Frame& frame) { return frame.file != "threading.py"; });
     }
     if (call == frames.end()) {
         return frames.empty() ? wire::Frames() : wire::Frames{frames.back()};
     }
     const auto own = std::find_if(waits ? call + 1 : call, frames.end(), is_of_users_program);
     return own == frames.end() || own == call ? wire::Frames{*call} : wire::Frames{*call, *own};
+}
+
+}  // namespace
+
+wire::Stack place_in_program(const wire::Stack& thread, const std::vector<wire::Stack>& threads) {
+    wire::Frames frames = thread.frames;
+    const wire::Frames& main = threads.empty() ? thread.frames : threads.front().frames;
+    if (!thread.thread.empty() && is_python_stack(main) && wait_in(main) == Wait::kNone) {
+        frames.insert(frames.end(), main.begin(), main.end());
+    }
+    return {call_and_own_line(frames), "", thread.thread};
+}
+
+// A rank with only one thread to choose from has sent only its place, which is enough to compare the others with.
+void choose_places(wire::JobStatus& status) {
+    std::map<int, wire::Activity*> undecided;
+    std::vector<wire::Trace> traces;
+    for (wire::NodeStatus& node : status.nodes) {
+        for (wire::RankStatus& rank : node.ranks) {
+            if (rank.activity && !rank.activity->threads.empty()) {
+                undecided[rank.rank] = &*rank.activity;
+                for (const wire::Stack& stack : rank.activity->threads) {
+                    merge(traces, {{rank.rank}, stack});
+                }
+            } else if (rank.activity && !rank.activity->place.frames.empty()) {
+                merge(traces, {{rank.rank}, rank.activity->place});
+            }
+        }
+    }
+    for (const wire::Trace& trace : one_thread_per_rank(std::move(traces))) {
+        for (const int rank : trace.ranks) {
+            if (const auto found = undecided.find(rank); found != undecided.end()) {
+                found->second->place = place_in_program(trace.stack, found->second->threads);
+            }
+        }
+    }
+}
+
+// A forked worker still has its parent's frames below its loop, and they are left out. If a thread prefetches the
+// batches, the main thread waits for that thread's queue, and so for the worker too.
+bool add_loader_worker(std::vector<wire::Stack>& threads, const wire::Frames& child) {
+    const auto loop = std::ranges::find(child, "_worker_loop", &wire::Frame::function);
+    const auto waiting = std::ranges::find_if(threads, polls_its_loader, &wire::Stack::frames);
+    if (loop == child.end() || polls_its_loader(child) || waiting == threads.end()) {
+        return false;
+    }
+    wire::Frames& main = threads.front().frames;
+    const bool awaits_batch = std::ranges::find(main, "queue.py", &wire::Frame::file) != main.end();
+    wire::Frames& frames = awaits_batch ? main : waiting->frames;
+    frames.insert(frames.begin(), child.begin(), loop + 1);
+    return true;
 }
 
 wire::Frames callers_of_wait(const wire::Frames& frames) {
@@ -82,8 +141,17 @@ wire::Frames callers_of_wait(const wire::Frames& frames) {
     return own == frames.end() ? wire::Frames() : wire::Frames{*own};
 }
 
+bool waits_in_call(const wire::Frames& frames, std::initializer_list<std::string_view> parts) {
+    const auto call = outermost_wait(frames);
+    return call != frames.end() && std::ranges::any_of(parts, [call](std::string_view part) {
+               return call->function.find(part) != std::string::npos;
+           });
+}
+
+// Programs call _new_process_group_helper themselves to form a group with processes outside the job.
 bool connects_to_ranks(const wire::Frames& frames) {
-    return has_function(frames, {"init_process_group", "ncclCommInit", "pncclCommInit", "MPI_Init", "PMPI_Init"});
+    return waits_in_call(frames, {"_new_process_group_helper"}) ||
+           has_function(frames, {"init_process_group", "ncclCommInit", "pncclCommInit", "MPI_Init", "PMPI_Init"});
 }
 
 bool polls_for_others(const wire::Frames& frames) {

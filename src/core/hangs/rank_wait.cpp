@@ -44,12 +44,24 @@ bool waits_for_others(const ThreadSnapshot& thread) {
            (in_python == Wait::kInBackward && thread.wait != WaitKind::kUnknown);
 }
 
-wire::Frames telling_python_stack(const ProcessSnapshot& process) {
+// Returns the stacks of the program's own threads, with the main thread first. A Python stack is topped by the native
+// call in which it waits, if there is one.
+std::vector<wire::Stack> own_stacks(const ProcessSnapshot& process) {
+    std::vector<wire::Stack> stacks;
+    if (!runs_python(process)) {
+        for (const ThreadSnapshot& thread : process.threads) {
+            if (!thread.native.frames.empty() && !is_helper(process, thread) &&
+                std::ranges::count(stacks, thread.native) == 0) {
+                stacks.push_back(thread.native);
+            }
+        }
+        return stacks;
+    }
     std::vector<wire::Frames> threads = process.python_threads;
     std::erase_if(threads, is_recorder_thread);
-    std::vector<wire::Stack> stacks = python_stacks(std::move(threads));
+    stacks = python_stacks(std::move(threads));
     ThreadChoice choice;
-    wire::Frames frames = working_thread(stacks, choice).frames;
+    wire::Frames& frames = working_thread(stacks, choice).frames;
     const bool is_left_to_threads = leaves_work_to_threads(process.python_threads.front());
     for (const ThreadSnapshot& thread : process.threads) {
         const bool may_be_it = is_left_to_threads || &thread == &process.threads.front();
@@ -58,20 +70,12 @@ wire::Frames telling_python_stack(const ProcessSnapshot& process) {
             frames.insert(frames.begin(), wait.begin(), wait.end());
         }
     }
-    return frames;
+    return stacks;
 }
 
-// Returns the stack of the thread that best shows what the process is doing.
+// Returns the stack by which the process's wait is classified. The place that users see is chosen by choose_places().
 wire::Frames telling_stack(const ProcessSnapshot& process) {
-    if (runs_python(process)) {
-        return telling_python_stack(process);
-    }
-    std::vector<wire::Stack> stacks;
-    for (const ThreadSnapshot& thread : process.threads) {
-        if (!thread.native.frames.empty() && !is_helper(process, thread)) {
-            stacks.push_back(thread.native);
-        }
-    }
+    std::vector<wire::Stack> stacks = own_stacks(process);
     ThreadChoice choice;
     return stacks.empty() ? wire::Frames() : working_thread(stacks, choice).frames;
 }
@@ -91,26 +95,69 @@ bool waits_inside_job(const ThreadSnapshot& thread) {
            (waits_for_others(thread) && thread.wait != WaitKind::kFile);
 }
 
-// Finds a thread of the rank that something outside the job could wake, and returns what it waits for. While Python's
-// main thread is in a collective, other threads such as loggers and monitors are ignored, except for the autograd
-// threads that run backward().
-std::optional<WaitKind> outside_wait(const RankSnapshot& rank, const wire::Frames& telling) {
-    if (const std::optional<WaitKind> outside = wait_on_outside(telling)) {
-        return outside;
+// Sets the rank's place, and the threads among which the coordinator chooses it again when it knows all ranks.
+void add_place(const RankSnapshot& rank, RankWait& wait) {
+    std::vector<wire::Stack> stacks = own_stacks(training_process(rank));
+    for (const ProcessSnapshot& child : rank) {
+        if (&child != &rank.front() && add_loader_worker(stacks, child.threads.front().python)) {
+            break;
+        }
     }
+    keep_likeliest_threads(stacks);
+    std::vector<wire::Trace> traces;
+    for (wire::Stack& stack : stacks) {
+        stack.source.clear();
+        traces.push_back({{0}, stack});
+    }
+    traces = without_common_threads(std::move(traces));
+    for (const wire::Trace& trace : traces.size() > 1 ? traces : std::vector<wire::Trace>()) {
+        wait.threads.push_back(trace.stack);
+    }
+    if (!traces.empty()) {
+        wait.place = place_in_program(one_thread_per_rank(std::move(traces)).front().stack, stacks);
+    }
+}
+
+wire::OpenWait open_wait_of(const RankSnapshot& rank, const ProcessSnapshot& process, const ThreadSnapshot& thread) {
+    const wire::Stack stack = thread.python.empty() ? thread.native : python_stacks({{}, thread.python}).back();
+    wire::OpenWait open{thread.wait, place_in_program(stack, {})};
+    if (&thread != &process.threads.front()) {
+        open.place.thread = "thread " + (stack.thread.empty() ? thread.name : stack.thread);
+    } else if (&process != &rank.front()) {
+        open.place.thread = "process " + thread.name;
+    } else {
+        open.place = {};  // the rank's own place says it all
+    }
+    return open;
+}
+
+// Finds a thread that something outside the job could wake. Of the background threads, one that waits for an answer is
+// preferred to one that only sleeps. With `only_collective`, just the main thread and the autograd threads count, which
+// run a Python program's collectives. Python runs no signal handler until its main thread has left the collective.
+std::optional<wire::OpenWait> find_open_wait(const RankSnapshot& rank, bool only_collective) {
     const ThreadSnapshot& main = rank.front().threads.front();
-    const bool is_in_collective =
-        runs_python(rank.front()) && waits_for_others(main) && wait_in(telling) != Wait::kNone;
+    std::optional<wire::OpenWait> found;
     for (const ProcessSnapshot& process : rank) {
         for (const ThreadSnapshot& thread : process.threads) {
-            const bool matters = is_in_collective ? &thread == &main || thread.name.starts_with("pt_autograd")
-                                                  : !is_helper(process, thread);
-            if (matters && !waits_inside_job(thread)) {
-                return thread.wait;
+            const bool matters = only_collective ? &thread == &main || thread.name.starts_with("pt_autograd")
+                                                 : !is_helper(process, thread);
+            if (thread.wait == WaitKind::kSuspended || (matters && !waits_inside_job(thread))) {
+                found = found && thread.wait == WaitKind::kTimer ? found : open_wait_of(rank, process, thread);
+                if (&thread == &main || thread.wait != WaitKind::kTimer) {
+                    return found;
+                }
             }
         }
     }
-    return std::nullopt;
+    const bool may_be_signalled = !only_collective && std::ranges::any_of(rank, &ProcessSnapshot::has_own_handler);
+    return found || !may_be_signalled ? found : wire::OpenWait{WaitKind::kHandler};
+}
+
+// Whether the program has started a Python thread, which could call a collective beside the main thread.
+bool has_own_python_thread(const ProcessSnapshot& process) {
+    return std::any_of(
+        process.python_threads.begin() + 1, process.python_threads.end(),
+        [](const wire::Frames& frames) { return !is_recorder_thread(frames) && !is_harmless_thread(frames); });
 }
 
 bool is_debugged(const ProcessSnapshot& process) {
@@ -252,26 +299,33 @@ RankSnapshot with_earlier_native_stacks(const std::vector<RankSnapshot>& snapsho
 
 RankWait find_rank_wait(const std::vector<RankSnapshot>& snapshots, RankDevices devices) {
     const auto is_unread = [](const RankSnapshot& rank) {
-        return rank.empty() || rank.front().threads.empty();
+        return rank.empty() || std::ranges::any_of(rank, [](const auto& process) { return process.threads.empty(); });
     };
     if (snapshots.empty() || std::ranges::any_of(snapshots, is_unread)) {
         return {};
     }
     const RankSnapshot rank = with_earlier_native_stacks(snapshots);
     const wire::Frames telling = telling_stack(training_process(rank));
-    RankWait wait{.place = place_in_program(telling)};
+    RankWait wait;
+    add_place(rank, wait);
     sort_threads(snapshots, wait);
     wait.has_moved = has_moved(stacks_of_telling_thread(snapshots, rank.front()));
-    const std::optional<WaitKind> outside = outside_wait(rank, telling);
+    const std::optional<WaitKind> hidden = wait_on_outside(telling);
+    const bool is_in_collective =
+        runs_python(rank.front()) && waits_for_others(rank.front().threads.front()) && wait_in(telling) != Wait::kNone;
+    wait.open_wait = hidden ? wire::OpenWait{*hidden} : find_open_wait(rank, is_in_collective);
     if (std::ranges::any_of(rank, is_debugged)) {
         wait.kind = WaitKind::kDebugger;
-    } else if (wait_in(telling) != Wait::kNone && !wait_on_outside(telling)) {
+    } else if (wait_in(telling) != Wait::kNone && !hidden) {
         wait.kind = kind_of_communication(telling, devices);
     } else {
-        wait.kind = outside.value_or(WaitKind::kLock);
+        wait.kind = wait.open_wait ? wait.open_wait->kind : WaitKind::kLock;
     }
     wait.only_ranks_can_end =
-        !outside && wait.kind != WaitKind::kDebugger && devices_allow_deadlock(wait.kind, devices);
+        !wait.open_wait && wait.kind != WaitKind::kDebugger && devices_allow_deadlock(wait.kind, devices);
+    if (wait.only_ranks_can_end && is_in_collective && has_own_python_thread(rank.front())) {
+        wait.open_wait = find_open_wait(rank, false);
+    }
     return wait;
 }
 

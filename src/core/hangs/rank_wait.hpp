@@ -5,6 +5,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
@@ -22,6 +23,8 @@ struct ThreadSnapshot {
     wire::Frames python{};
     // The thread's native stack, which is empty if it was not read.
     wire::Stack native{};
+    // Names the end of a pipe or the shared memory through which another process can wake the thread. Usually empty.
+    std::string shared_object{};
 };
 
 struct ProcessSnapshot {
@@ -29,6 +32,8 @@ struct ProcessSnapshot {
     std::vector<ThreadSnapshot> threads{};
     // The stacks of the Python threads, with the main thread first. The list is empty for a native program.
     std::vector<wire::Frames> python_threads{};
+    // Whether the program itself catches SIGUSR1, SIGUSR2 or SIGALRM.
+    bool has_own_handler = false;
 };
 
 // The processes of one rank at one moment, with the worker's main program first. Only the last snapshot in a series
@@ -47,7 +52,11 @@ struct RankWait {
     wire::WaitKind kind{};
     bool only_ranks_can_end = false;  // Whether only another rank could end the wait.
     bool has_moved = false;           // Whether the rank has completed a collective between two snapshots.
-    wire::Frames place{};
+    // These four are as in wire::Activity.
+    wire::Stack place{};
+    std::vector<wire::Stack> threads{};
+    std::optional<wire::OpenWait> open_wait{};
+    int peers_hash = 0;
     // The ids of the threads that were seen waiting, and of those seen computing. CPU time counts as work for a
     // computing thread, but not for a waiting one. Nothing is known about a thread that is in neither set.
     std::set<int> waiting_threads{};

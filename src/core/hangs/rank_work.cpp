@@ -239,9 +239,12 @@ wire::Activity RankWork::activity(Instant now) const {
             .wait = wait_.kind,
             .only_ranks_can_end = wait_.only_ranks_can_end,
             .spins = counters_ && cpu_used_at_ == read_at_,
-            .place = {wait_.place},
+            .place = wait_.place,
             .has_steps = has_made_steps(),
-            .same_output_for = now - output_changed_at_};
+            .same_output_for = now - output_changed_at_,
+            .threads = wait_.threads,
+            .open_wait = wait_.open_wait,
+            .peers_hash = wait_.peers_hash};
 }
 
 }  // namespace ddl::core

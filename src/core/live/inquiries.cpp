@@ -5,6 +5,7 @@
 
 #include "core/deadline.hpp"
 #include "core/hangs/hang_judge.hpp"
+#include "core/hangs/places.hpp"
 #include "core/stacks/diagnosis.hpp"
 
 namespace ddl::core {
@@ -139,6 +140,14 @@ Envelope Inquiries::conclude(Open open) {
             status.snapshot->disk_step = step;
         }
     }
+    choose_places(status);
+    for (wire::NodeStatus& node : status.nodes) {
+        for (wire::RankStatus& rank : node.ranks) {
+            if (rank.activity && rank.activity->open_wait && !open.stacks) {
+                rank.activity->open_wait->place = {};  // The text of the diagnosis would name it.
+            }
+        }
+    }
     if (open.window) {
         status.diagnosis = diagnose(status, *open.window);
         if (status.standstill) {
@@ -156,6 +165,8 @@ Envelope Inquiries::conclude(Open open) {
             }
             if (rank.activity && !open.stacks) {
                 rank.activity->place = {};
+                rank.activity->threads.clear();
+                rank.activity->error.clear();
             }
         }
     }

@@ -31,6 +31,18 @@ bool is_working_python_main(const wire::Stack& stack) {
     return stack.thread.empty() && is_python_stack(stack.frames) && !joins(stack.frames);
 }
 
+bool has_native_call(const wire::Stack& stack, std::initializer_list<std::string_view> parts) {
+    return std::ranges::any_of(stack.frames, [parts](const wire::Frame& frame) {
+        return !frame.is_python() && std::ranges::any_of(parts, [&frame](std::string_view part) {
+            return frame.function.find(part) != std::string::npos;
+        });
+    });
+}
+
+bool takes_lock(const wire::Stack& stack) {
+    return has_native_call(stack, {"pthread_mutex_lock", "pthread_rwlock_", "GOMP_critical", "omp_set_"});
+}
+
 // Whether the thread waits for other threads of its process, either for work or at a barrier. Waiting for a lock does
 // not count: a lock is normally held only for a moment, so such a wait may be a deadlock.
 bool waits_for_threads(const wire::Stack& stack) {
@@ -38,11 +50,7 @@ bool waits_for_threads(const wire::Stack& stack) {
     if (!frames.empty() && frames.front().is_python()) {
         return is_thread_machinery(frames.front());
     }
-    const auto takes_lock = [](const wire::Frame& frame) {
-        return frame.function.find("pthread_mutex_lock") != std::string::npos ||
-               starts_with_any(frame.function, {"pthread_rwlock_", "GOMP_critical", "omp_set_"});
-    };
-    return !frames.empty() && std::ranges::none_of(frames, takes_lock) &&
+    return !frames.empty() && !takes_lock(stack) &&
            (frames.front().function == kFutexFrame || starts_with_any(frames.front().module, {"libgomp", "libomp"}));
 }
 
@@ -51,6 +59,34 @@ bool is_at_barrier(const wire::Stack& stack) {
         return starts_with_any(frame.function, {"pthread_barrier_wait", "std::barrier<", "boost::barrier::"}) ||
                starts_with_any(frame.module, {"libgomp", "libomp"});
     });
+}
+
+// How well a thread shows what its rank is doing, from the worst to the best.
+enum ThreadPriority : std::uint8_t {
+    kIdleThread,      // a library's helper, or a thread that waits for work
+    kJoiningMain,     // the main thread, while it waits for another thread to end
+    kSleepingThread,  // a thread that sleeps for a time, as loggers and monitors do
+    kWaitingMain,     // the main thread, while it waits for a result
+    kUnknownThread,
+    kIdleTrainer,
+    kAwaitedThread,  // a thread that most likely holds up the main thread
+    kWaitingTrainer,
+    kStuckTrainer
+};
+
+// Returns the priority of a thread whose kind has not been seen to wait for other ranks.
+ThreadPriority priority_outside_training(const wire::Stack& stack, bool is_rare) {
+    if (stack.thread.empty() && waits_for_threads(stack)) {
+        const bool awaits_result = has_native_call(stack, {"pthread_cond_", "condition_variable", "__atomic_futex"});
+        return awaits_result ? kWaitingMain : kJoiningMain;
+    }
+    if (waits_for_threads(stack) || (!stack.thread.empty() && is_harmless_thread(stack.frames))) {
+        return kIdleThread;
+    }
+    if (!stack.thread.empty() && has_native_call(stack, {"sleep"})) {
+        return kSleepingThread;
+    }
+    return is_rare && takes_lock(stack) ? kAwaitedThread : kUnknownThread;
 }
 
 std::size_t count_ranks(const std::vector<wire::Trace>& traces) {
@@ -176,18 +212,19 @@ void ThreadChoice::observe(const wire::Stack& stack) {
 int ThreadChoice::priority(const wire::Stack& stack, bool is_rare) const {
     const auto kind = training_functions_.find(stack.thread);
     if (wait_in(stack.frames) != Wait::kNone) {
-        return 3;
+        return kWaitingTrainer;
     }
     if (is_working_python_main(stack)) {
-        return 4;
+        return kStuckTrainer;
     }
     if (kind == training_functions_.end()) {
-        return waits_for_threads(stack) ? 0 : 1;
+        return priority_outside_training(stack, is_rare);
     }
     const bool is_training = is_rare || std::ranges::any_of(stack.frames, [&kind](const wire::Frame& frame) {
                                  return kind->second.contains(frame.function);
                              });
-    return !waits_for_threads(stack) || (is_training && !stack.thread.empty() && !is_at_barrier(stack)) ? 4 : 2;
+    return !waits_for_threads(stack) || (is_training && !stack.thread.empty() && !is_at_barrier(stack)) ? kStuckTrainer
+                                                                                                        : kIdleTrainer;
 }
 
 void keep_likeliest_threads(std::vector<wire::Stack>& stacks, std::size_t count) {
@@ -217,17 +254,26 @@ std::vector<wire::Trace> without_common_threads(std::vector<wire::Trace> traces)
 }
 
 // A stack that all ranks have is still present here if it is the only stack of some rank. It then most likely shows
-// what the other ranks do, too, so it is preferred to a background thread such as a logger.
+// what the other ranks do, too, so it is preferred to a background thread such as a logger. If a Python rank has
+// only one further thread left, its main thread must be waiting for that thread.
 std::vector<wire::Trace> one_thread_per_rank(std::vector<wire::Trace> traces) {
     traces = without_common_threads(std::move(traces));
     ThreadChoice choice;
+    std::map<int, int> further_threads;
     for (const wire::Trace& trace : traces) {
         choice.observe(trace.stack);
+        for (const int rank : trace.ranks) {
+            further_threads[rank] += trace.stack.thread.empty() ? 0 : 1;
+        }
     }
     const std::size_t ranks = count_ranks(traces);
     std::ranges::stable_sort(traces, std::greater(), [&](const wire::Trace& trace) {
         const int priority = choice.priority(trace.stack, 2 * trace.ranks.size() <= ranks);
-        return std::pair(std::max(priority, is_common(trace, ranks) ? 2 : 0), priority);
+        const bool is_joined = !trace.stack.thread.empty() && is_python_stack(trace.stack.frames) &&
+                               !is_harmless_thread(trace.stack.frames) && !trace.ranks.empty() &&
+                               further_threads.at(trace.ranks.front()) == 1;
+        const ThreadPriority least = is_common(trace, ranks) ? kIdleTrainer : is_joined ? kAwaitedThread : kIdleThread;
+        return std::pair(std::max<int>(priority, least), priority);
     });
     std::set<int> placed;
     std::vector<wire::Trace> chosen;

@@ -51,7 +51,7 @@ private:
 // Returns the thread with the highest ThreadChoice::priority(). `stacks` must not be empty.
 [[nodiscard]] wire::Stack& working_thread(std::vector<wire::Stack>& stacks, ThreadChoice& choice);
 // Reduces one rank's threads to the `count` with the highest priority. The first thread is always kept.
-void keep_likeliest_threads(std::vector<wire::Stack>& stacks, std::size_t count);
+void keep_likeliest_threads(std::vector<wire::Stack>& stacks, std::size_t count = 6);
 // Removes the stacks that every rank has, such as a main thread in join(). Such a stack is kept if it is a wait for
 // other ranks, or if some rank has no other stack.
 [[nodiscard]] std::vector<wire::Trace> without_common_threads(std::vector<wire::Trace> traces);

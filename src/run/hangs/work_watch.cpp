@@ -1,6 +1,8 @@
 #include "run/hangs/work_watch.hpp"
 
 #include <algorithm>
+#include <csignal>
+#include <iterator>
 #include <utility>
 
 #include "os/clock.hpp"
@@ -126,10 +128,20 @@ void WorkWatch::inspect(std::function<void()> done) {
 
 void WorkWatch::start_inspection(Observation& observation, bool reads_native_stacks) {
     workers_.look_at_scripts();
+    std::vector<pid_t> pids;
+    std::ranges::transform(workers_.targets(), std::back_inserter(pids), &TraceTarget::pid);
     for (const TraceTarget& worker : workers_.targets()) {
         const int rank = worker.local_rank;
-        const WorkerInspection::Order order{worker.pid, observation.meter.work().busy_threads(rank),
-                                            observation.meter.gpu_state(rank), reads_native_stacks};
+        WorkerInspection::Order order{worker.pid,
+                                      observation.meter.work().busy_threads(rank),
+                                      observation.meter.gpu_state(rank),
+                                      reads_native_stacks,
+                                      pids,
+                                      round_.master_port};
+        if (const wire::ProgressPage* const page = sources_.channel.page(rank)) {
+            order.library_signals = {page->stack_signal, page->defers(SIGUSR1) ? SIGUSR1 : 0,
+                                     page->defers(SIGUSR2) ? SIGUSR2 : 0};
+        }
         observation.inspections[rank] = std::make_unique<WorkerInspection>(
             loop_, reader_, order,
             [this, &observation, rank](core::RankWait wait) { on_inspected(observation, rank, std::move(wait)); });

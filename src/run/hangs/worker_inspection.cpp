@@ -1,11 +1,14 @@
 #include "run/hangs/worker_inspection.hpp"
 
 #include <algorithm>
+#include <csignal>
 #include <utility>
 
 #include "os/bounded_read.hpp"
+#include "os/family.hpp"
+#include "os/process.hpp"
 #include "run/hangs/nccl_ras.hpp"
-#include "stacks/process_snapshot.hpp"
+#include "run/hangs/process_snapshot.hpp"
 
 namespace ddl::run {
 namespace {
@@ -18,6 +21,19 @@ constexpr Duration kNativeStacksLimit = std::chrono::seconds(5);
 // The event loop gets a turn after this many processes, so that a worker with many children does not delay the leases.
 constexpr std::size_t kProcessesPerTurn = 32;
 constexpr std::size_t kMaxNativeThreads = 32;
+
+// A shell's or timeout's handlers do not count, because they only pass a signal on or end the program.
+bool has_own_handler(pid_t pid, const std::set<int>& library_signals) {
+    const auto is_own = [pid, &library_signals](int signal) {
+        return !library_signals.contains(signal) && os::catches(pid, signal);
+    };
+    return (is_own(SIGUSR1) || is_own(SIGUSR2) || is_own(SIGALRM)) && !os::is_wrapper(pid);
+}
+
+std::set<std::string> read_held_objects(pid_t pid, const std::set<std::string>& objects) {
+    return os::bounded_read(pid, [objects](pid_t one) { return objects_held_by(one, objects); })
+        .value_or(std::set<std::string>());
+}
 
 }  // namespace
 
@@ -58,10 +74,14 @@ void WorkerInspection::read_processes(std::size_t first) {
             continue;
         }
         std::optional<core::ProcessSnapshot> process = os::bounded_read(
-            facts.pid, [worker = order_.worker](pid_t pid) { return stacks::take_process_snapshot(pid, worker); });
+            facts.pid, [worker = order_.worker](pid_t pid) { return take_process_snapshot(pid, worker); });
+        if (process && process->threads.empty() && !rank.empty()) {
+            continue;  // This child has just exited.
+        }
         // If the read timed out, the process's memory is locked. Only a driver or a file system holds that lock for
         // long, so the process is recorded as waiting for a file.
         rank.push_back(process ? std::move(*process) : core::ProcessSnapshot{{{facts.pid, "", wire::WaitKind::kFile}}});
+        rank.back().has_own_handler = has_own_handler(facts.pid, order_.library_signals);
         if (matters && snapshots_.size() == kSnapshots) {
             has_nccl_ = has_nccl_ || has_nccl_communicator(facts.pid);
         }
@@ -109,12 +129,50 @@ void WorkerInspection::read_next_stack() {
     }
     const bool is_last = snapshots_.size() == kSnapshots;
     pause_.start(is_last ? Duration::zero() : kBetweenSnapshots,
-                 [this, is_last] { is_last ? finish() : take_snapshot(); });
+                 [this, is_last] { is_last ? find_holders() : take_snapshot(); });
+}
+
+// A wait at a pipe or a semaphore is inside the job only if the worker's processes hold the other end, and no process
+// outside the job holds it too.
+void WorkerInspection::find_holders() {
+    std::set<std::string> awaited;
+    for (const core::ProcessSnapshot& process : snapshots_.back()) {
+        for (const core::ThreadSnapshot& thread : process.threads) {
+            if (!thread.shared_object.empty()) {
+                (thread.shared_object.starts_with("pipe:") ? awaited : inner_objects_).insert(thread.shared_object);
+            }
+        }
+    }
+    for (auto process = tree_.begin(); process != tree_.end() && !awaited.empty(); ++process) {
+        for (const std::string& object : objects_held_by(process->facts.pid, awaited)) {
+            inner_objects_.insert(awaited.extract(object));
+        }
+    }
+    outsiders_ = inner_objects_.empty() ? std::vector<pid_t>() : processes_outside(order_.all_workers);
+    read_outsiders();
+}
+
+void WorkerInspection::read_outsiders() {
+    for (std::size_t count = 0; count < kProcessesPerTurn && !outsiders_.empty(); ++count, outsiders_.pop_back()) {
+        for (const std::string& object : read_held_objects(outsiders_.back(), inner_objects_)) {
+            inner_objects_.erase(object);
+        }
+    }
+    pause_.start(std::chrono::milliseconds(1), [this] { outsiders_.empty() ? finish() : read_outsiders(); });
 }
 
 void WorkerInspection::finish() {
     limit_.cancel();
-    std::exchange(done_, nullptr)(core::find_rank_wait(snapshots_, {order_.gpu, has_nccl_}));
+    for (core::ProcessSnapshot& process : snapshots_.back()) {
+        for (core::ThreadSnapshot& thread : process.threads) {
+            if (!thread.shared_object.empty() && !inner_objects_.contains(thread.shared_object)) {
+                thread.wait = wire::WaitKind::kShared;
+            }
+        }
+    }
+    core::RankWait wait = core::find_rank_wait(snapshots_, {order_.gpu, has_nccl_});
+    wait.peers_hash = wait.only_ranks_can_end ? hash_of_peers(tree_, order_.store_port) : 0;
+    std::exchange(done_, nullptr)(std::move(wait));
 }
 
 }  // namespace ddl::run

@@ -25,10 +25,13 @@ public:
         std::set<int> busy_threads{};
         core::GpuState gpu{};
         bool reads_native_stacks = false;
+        std::vector<pid_t> all_workers{};  // The workers of this node.
+        std::uint16_t store_port = 0;
+        std::set<int> library_signals{};  // The signals that ddlaunch's library catches in this worker.
     };
     using Done = std::function<void(core::RankWait)>;
 
-    // Starts the inspection. The event loop calls `done` once, within 6 s. `done` may destroy this object.
+    // Starts the inspection. The event loop calls `done` once, usually within 6 s. `done` may destroy this object.
     WorkerInspection(net::Loop& loop, StackReader& reader, Order order, Done done);
 
 private:
@@ -42,6 +45,8 @@ private:
     void read_processes(std::size_t first);
     void choose_native_stacks(std::size_t index);
     void read_next_stack();
+    void find_holders();
+    void read_outsiders();
     void finish();
 
     StackReader& reader_;
@@ -54,6 +59,9 @@ private:
     std::deque<Unread> unread_;
     StackReader::Pending request_;
     bool has_nccl_ = false;
+    // The pipes and semaphores at which threads wait, as long as only the job's own processes are known to hold them.
+    std::set<std::string> inner_objects_;
+    std::vector<pid_t> outsiders_;  // The processes outside the job that are still to be read.
 };
 
 }  // namespace ddl::run

@@ -25,7 +25,7 @@ std::int64_t time_of_day_ms(Instant time) {
 LiveJob::LiveJob(LiveParts parts)
     : parts_(std::move(parts)),
       drains_(parts_.snapshots.notes()),
-      reports_(parts_.children, parts_.pump, parts_.channel, parts_.stacks, parts_.progress, parts_.work,
+      reports_(parts_.plan, parts_.children, parts_.pump, parts_.channel, parts_.stacks, parts_.progress, parts_.work,
                parts_.hardware),
       client_checks_(parts_.loop, parts_.node, parts_.neighbours,
                      [this](core::Party to, control::Message message) { send(to, std::move(message)); }),

@@ -38,7 +38,7 @@ struct LiveParts {
     Rendezvous& rendezvous;
     Journal& journal;
     EventLog& events;
-    const LogPump& pump;
+    LogPump& pump;
     WorkerChannel& channel;
     SnapshotService& snapshots;
     HardwareWatch& hardware;

@@ -6,10 +6,13 @@
 #include <algorithm>
 #include <utility>
 
+#include "core/agent/last_words.hpp"
 #include "core/stacks/threads.hpp"
 #include "os/by_argument.hpp"
 #include "os/clock.hpp"
 #include "os/wall_clock.hpp"
+#include "run/workers/last_output.hpp"
+#include "run/workers/secret_filter.hpp"
 #include "wire/progress.hpp"
 
 namespace ddl::run {
@@ -45,6 +48,9 @@ void RankReports::complete(Ranks ranks, const control::ReportRanks& order, std::
             rank.activity = work_.activity(rank.local_rank, window > Duration::zero());
             if (rank.activity && progress_.is_past_first_steps()) {
                 rank.activity->has_steps = true;
+            }
+            if (rank.activity && rank.activity->wait != wire::WaitKind::kUnknown) {
+                rank.activity->error = error_before_pause(rank, rank.activity->idle_for);
             }
             if (window) {
                 measure(rank);
@@ -99,6 +105,23 @@ void RankReports::look_at(wire::RankStatus& rank) const {
     if (const std::uint64_t stalled = page->snapshot.stalled; stalled != 0) {
         rank.snapshot_stall = std::chrono::microseconds(std::min<std::uint64_t>(stalled, INT64_MAX / 1000));
     }
+}
+
+// Returns the error that has ended the rank's main thread, or whose traceback it has printed at the end of its work.
+std::string RankReports::error_before_pause(const wire::RankStatus& rank, Duration idle_for) {
+    constexpr Duration kCleanUpTime = std::chrono::seconds(30);
+    constexpr std::size_t kMaxColumns = 200;
+    const std::optional<Instant> printed_at = pump_.last_traceback_at(rank.local_rank);
+    core::LastWords words;
+    if (const std::optional<UncaughtError> error = channel_.uncaught_error(os::program_behind_tools(rank.pid))) {
+        words = core::last_words(error->text, {});
+    } else if (printed_at && os::now() - *printed_at < idle_for + kCleanUpTime) {
+        const LastOutput last = last_output_of(pump_.look(rank.local_rank, ""), Fate::kIsStopped, os::now());
+        words = core::last_words("", last.stdout_tail);
+        words = words.kind == core::Words::kNoError ? core::last_words("", last.stderr_tail) : words;
+    }
+    return words.kind == core::Words::kNoError ? ""
+                                               : cut_to_columns(without_node_secrets(plan_, words.error), kMaxColumns);
 }
 
 void RankReports::measure(wire::RankStatus& rank) {

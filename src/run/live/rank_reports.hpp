@@ -22,9 +22,10 @@ class RankReports {
 public:
     using Ranks = std::vector<wire::RankStatus>;
 
-    RankReports(Children& children, const LogPump& pump, WorkerChannel& channel, StackReader& reader,
-                ProgressWatch& progress, WorkWatch& work, HardwareWatch& hardware)
-        : children_(children),
+    RankReports(const plan::LaunchPlan& plan, Children& children, LogPump& pump, WorkerChannel& channel,
+                StackReader& reader, ProgressWatch& progress, WorkWatch& work, HardwareWatch& hardware)
+        : plan_(plan),
+          children_(children),
           pump_(pump),
           channel_(channel),
           reader_(reader),
@@ -45,12 +46,14 @@ private:
     };
 
     void look_at(wire::RankStatus& rank) const;
+    [[nodiscard]] std::string error_before_pause(const wire::RankStatus& rank, Duration idle_for);
     void measure(wire::RankStatus& rank);
     void sample(Ranks& ranks, Duration window, std::size_t stack_bytes);
     void traced(const std::vector<wire::Trace>& traces);
 
+    const plan::LaunchPlan& plan_;
     Children& children_;
-    const LogPump& pump_;
+    LogPump& pump_;
     WorkerChannel& channel_;
     StackReader& reader_;
     ProgressWatch& progress_;

@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "base/text.hpp"
+#include "core/hangs/places.hpp"
 #include "core/stacks/threads.hpp"
 #include "core/stacks/traces.hpp"
 #include "core/stacks/waits.hpp"
@@ -30,8 +31,6 @@ constexpr auto kToolLimit = std::chrono::seconds(8);
 constexpr auto kTogether = std::chrono::milliseconds(800);
 constexpr auto kUsualPythonExit = std::chrono::seconds(5);
 
-constexpr std::size_t kMaxThreads = 6;
-
 // A tool that is installed in the environment that the program runs in, which may not be in PATH.
 std::string py_spy_beside(pid_t pid) {
     std::ifstream arguments("/proc/" + std::to_string(pid) + "/cmdline");
@@ -50,11 +49,23 @@ Look look_into(pid_t pid) {
     constexpr std::size_t kToThreadStart = 200;
     Look look{os::what_it_does(pid),
               core::python_stacks(python ? python->all_stacks(kToThreadStart) : std::vector<wire::Frames>())};
-    core::keep_likeliest_threads(look.python, kMaxThreads);
+    core::keep_likeliest_threads(look.python);
     for (wire::Stack& stack : look.python) {
         stack.frames.resize(std::min(stack.frames.size(), stacks::kMostFrames));
     }
     return look;
+}
+
+// If the program waits for its DataLoader, adds the frames of the first worker that has not finished its batch.
+void add_stuck_loader(pid_t program, std::vector<wire::Stack>& threads) {
+    if (std::ranges::any_of(threads, core::polls_its_loader, &wire::Stack::frames)) {
+        for (const os::ProcessFacts& child : os::descendants_of(program, {})) {
+            const auto stack = os::bounded_read(child.pid, stacks::python_stack);
+            if (stack && *stack && core::add_loader_worker(threads, **stack)) {
+                return;
+            }
+        }
+    }
 }
 
 }  // namespace
@@ -156,6 +167,7 @@ void Tracer::begin(Inquiry& inquiry) {
     inquiry.needs_tool = inquiry.is_unknown_python = is_python && look->python.empty();
     if (runs_python) {
         inquiry.stacks = std::move(look->python);
+        add_stuck_loader(inquiry.pid, inquiry.stacks);
     }
     if (runs_python && scope_ == Scope::kWorkersAndNccl && !inquiry.stopped) {
         read_native_wait(inquiry);
@@ -273,7 +285,7 @@ void Tracer::on_answer(Inquiry& inquiry, bool is_from_handler, const stacks::Sta
                                   is_from_handler ? "stack reported by the worker" : "native stack",
                                   is_named ? inquiry.thread_name : thread.stack.thread});
     }
-    core::keep_likeliest_threads(inquiry.stacks, kMaxThreads);
+    core::keep_likeliest_threads(inquiry.stacks);
     if (!is_from_handler) {
         ask_library(inquiry);
     }

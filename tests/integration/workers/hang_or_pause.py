@@ -1,11 +1,16 @@
 """hang_or_pause.py KIND: a program without steps, whose last rank hangs or pauses while the others wait for it."""
 import concurrent.futures
+import ctypes
+import multiprocessing
 import os
 import pdb
+import signal
 import socket
+import subprocess
 import sys
 import threading
 import time
+import traceback
 
 import ddlaunch
 
@@ -20,6 +25,51 @@ def deadlock_with_many_children():
     for _ in range(140):
         if os.fork() == 0:
             deadlock()
+    deadlock()
+
+
+def deadlock_between_processes():
+    """The parent waits for a child whose pipe is full, and two more children wait for locks of multiprocessing."""
+    for method in ("fork", "spawn"):
+        lock = multiprocessing.get_context(method).Lock()
+        lock.acquire()
+        if os.fork() == 0:
+            lock.acquire()
+    subprocess.Popen(["yes"], stdout=subprocess.PIPE).wait()
+
+
+def await_named_semaphore():
+    libc = ctypes.CDLL(None)
+    libc.sem_open.restype = ctypes.c_void_p
+    libc.sem_wait(ctypes.c_void_p(libc.sem_open(os.environ["SEMAPHORE"].encode(), os.O_CREAT, 0o600, 0)))
+
+
+def await_orphan_at_lock():
+    lock = multiprocessing.get_context("fork").Lock()
+    lock.acquire()
+    if os.fork() == 0:
+        if os.fork() == 0:
+            time.sleep(600)
+        os._exit(0)
+    lock.acquire()
+
+
+def await_signal():
+    event = threading.Event()
+    signal.signal(signal.SIGUSR2, lambda *_: event.set())
+    event.wait()
+
+
+def await_outside_peer():
+    with socket.create_connection(("127.0.0.1", int(os.environ["PEER_PORT"]))):
+        deadlock()
+
+
+def fail_and_deadlock():
+    try:
+        raise ValueError("shard 17 is damaged")
+    except ValueError:
+        traceback.print_exc()
     deadlock()
 
 
@@ -69,7 +119,10 @@ def keep_printing():
 KINDS = {"deadlock": deadlock, "tokenise": tokenise, "tokenise_then_deadlock": tokenise_then_deadlock,
          "await_server": await_server, "download": download, "debug": debug, "idle_gpu": lambda: use_gpu("0 0"),
          "busy_gpu": lambda: use_gpu("100 0"), "working_gpu": lambda: use_gpu("100 40"),
-         "many_children": deadlock_with_many_children}
+         "many_children": deadlock_with_many_children, "between_processes": deadlock_between_processes,
+         "named_semaphore": await_named_semaphore, "orphan_at_lock": await_orphan_at_lock, "signal": await_signal,
+         "orphan_at_pipe": lambda: subprocess.check_output("sleep 600 &", shell=True),
+         "outside_peer": await_outside_peer, "fail": fail_and_deadlock}
 
 if __name__ == "__main__":
     ddlaunch.barrier()

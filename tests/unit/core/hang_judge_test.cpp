@@ -3,6 +3,7 @@
 
 #include <gmock/gmock.h>
 
+#include "core/hangs/places.hpp"
 #include "support/stack_text.hpp"
 
 namespace ddl::core {
@@ -32,7 +33,9 @@ wire::RankStatus on_gpu(wire::Collectives collectives = wire::Collectives::kInOr
 }
 
 wire::RankStatus loading(wire::WaitKind wait) {
-    return idle_rank(wait, wait == kLock, "load (train.py:5)");
+    wire::RankStatus rank = idle_rank(wait, wait == kLock, "load (train.py:5)");
+    rank.activity->open_wait = wait == kLock ? std::nullopt : std::optional(wire::OpenWait{wait});
+    return rank;
 }
 
 // Each rank has a node of its own.
@@ -67,7 +70,7 @@ TEST(HangJudge, AJobIsDeadlockedIfOnlyItsOwnRanksCouldWakeIt) {
 }
 
 TEST(HangJudge, OneOpenWaitKeepsTheJobOpen) {
-    for (const wire::WaitKind wait : {kSocket, kTimer, kConsole, kFile, kSignal}) {
+    for (const wire::WaitKind wait : {kSocket, kTimer, kConsole, kFile, kSignal, kShared}) {
         const HangVerdict verdict = judged({in_collective(), loading(wait), in_collective()});
         EXPECT_EQ(verdict.state, JobWork::kWaitsOutside);
         EXPECT_THAT(verdict.ranks, ElementsAre(1));
@@ -80,8 +83,54 @@ TEST(HangJudge, ACollectiveMayWaitForAProcessOutsideTheJob) {
     EXPECT_EQ(judged({on_gpu(wire::Collectives::kShared), loading(kLock)}).state, JobWork::kWaitsOutside);
 }
 
+TEST(HangJudge, AConnectionThatNoOtherRankHasLeadsOutOfTheJob) {
+    wire::RankStatus connected = in_collective();
+    connected.activity->peers_hash = 4711;
+    EXPECT_EQ(judged({connected, connected}).state, JobWork::kDeadlocked);
+    EXPECT_THAT(judged({connected, in_collective()}).outlook, HasSubstr("is connected to a process outside"));
+}
+
+TEST(HangJudge, AThreadBesideACollectiveCountsIfItCouldFeedAWaitingRank) {
+    const auto beside = [](wire::WaitKind kind, const std::string& call) {
+        wire::RankStatus feeding = in_collective();
+        feeding.activity->open_wait = {kind, {wire::parse_stack("ask (train.py:3)").frames, "", "thread feed"}};
+        return judged({feeding, in_collective((call + " (torch/distributed/distributed_c10d.py:5)").c_str())});
+    };
+    EXPECT_THAT(beside(kSocket, "recv").outlook,
+                HasSubstr("because thread feed of rank 0 waits for a socket or a pipe in ask (train.py:3)"));
+    EXPECT_EQ(beside(kTimer, "recv").state, JobWork::kWaitsOutside);
+    EXPECT_EQ(beside(kSocket, "broadcast").state, JobWork::kWaitsOutside);
+    EXPECT_EQ(beside(kTimer, "broadcast").state, JobWork::kDeadlocked);
+    EXPECT_EQ(beside(kSocket, "all_reduce").state, JobWork::kDeadlocked);
+}
+
+TEST(HangJudge, SuspendedRanksMayBeResumed) {
+    wire::RankStatus stopped = in_collective();
+    stopped.state = wire::RankState::kStopped;
+    EXPECT_EQ(judged({in_collective(), stopped}).state, JobWork::kWaitsOutside);
+    EXPECT_EQ(judged({stopped, stopped}).summary, "every rank is suspended");
+}
+
+TEST(HangJudge, QuotesTheErrorOfTheStuckRank) {
+    wire::RankStatus failed = loading(kLock);
+    failed.activity->error = "ValueError: bad shard";
+    EXPECT_THAT(judged({in_collective(), failed}).places, HasSubstr("rank 1 has printed \"ValueError: bad shard\""));
+}
+
+TEST(HangJudge, PlacesAreChosenByComparingAllRanks) {
+    wire::Stack logger = wire::parse_stack("poll (libc.so.6) < write_logs (train.cpp:3)");
+    logger.thread = "write_logs";
+    wire::RankStatus waiting = in_collective();
+    waiting.activity->threads = {wire::parse_stack("MPI_Barrier (libmpi.so.40) < main (train.cpp:9)"), logger};
+    wire::RankStatus stuck = loading(kLock);
+    stuck.activity->threads = {wire::parse_stack("futex (kernel) < next_batch (train.cpp:5)"), logger};
+    wire::JobStatus job = job_with({waiting, stuck});
+    choose_places(job);
+    EXPECT_EQ(judge_hang(job, kRecentWork).places, "rank 1 is in next_batch at train.cpp:5");
+}
+
 TEST(HangJudge, RanksThatAllWaitForTheirGpusAreDeadlockedOnlyIfTheirCollectivesAreCrossed) {
-    EXPECT_EQ(judged({on_gpu(), on_gpu()}).state, JobWork::kWaitsOutside);
+    EXPECT_THAT(judged({on_gpu(), on_gpu()}).outlook, HasSubstr("because a long kernel"));
     EXPECT_EQ(judged({on_gpu(wire::Collectives::kCrossed), on_gpu()}).state, JobWork::kDeadlocked);
     EXPECT_EQ(judged({on_gpu(), loading(kLock)}).state, JobWork::kDeadlocked);
     EXPECT_EQ(judged({on_gpu(), in_collective(kAtAllReduce)}).state, JobWork::kDeadlocked) << "one has left the loop";
@@ -106,7 +155,7 @@ TEST(HangJudge, RanksThatSpinInOneCallMayBeTransferring) {
     EXPECT_EQ(beside("PMPI_Recv (libmpi.so.40)"), JobWork::kWaitsOutside);
     EXPECT_EQ(beside("PMPI_Allreduce (libmpi.so.40)"), JobWork::kDeadlocked);
     rank.activity->wait = kRendezvous;
-    EXPECT_EQ(judged({rank, rank}).state, JobWork::kDeadlocked);
+    EXPECT_EQ(judged({rank, rank}).state, JobWork::kWaitsOutside) << "they may wait for a further process";
     EXPECT_THAT(judged({rank, rank}).summary, HasSubstr("SLURM_PROCID"));
 }
 

@@ -80,6 +80,15 @@ TEST(ThreadChoice, IsNotTheLoggerOfOneRankWhereAllAreStuck) {
     EXPECT_EQ(chosen_for(0, {{{0}, logs()}, {{0, 1, 2}, joins()}}), joins());
 }
 
+TEST(ThreadChoice, IsTheOnlyThreadThatPythonsMainThreadCanBeJoining) {
+    const wire::Stack waits = thread("", "barrier (torch/distributed/distributed_c10d.py:5) < main (train.py:9)");
+    const wire::Stack main = thread("", "join (threading.py:3) < main (train.py:8)");
+    const wire::Stack saves = thread("save", "save (train.py:2) < run (threading.py:9)");
+    const wire::Stack monitors = thread("monitor", "monitor (train.py:4) < run (threading.py:9)");
+    EXPECT_EQ(chosen_for(1, {{{0}, waits}, {{1}, main}, {{1}, saves}}), saves);
+    EXPECT_EQ(chosen_for(1, {{{0}, waits}, {{1}, main}, {{1}, monitors}, {{1}, saves}}), main);
+}
+
 TEST(ThreadChoice, KeepsAllWhereNoRankDiffers) {
     EXPECT_EQ(without_common_threads({{{0, 1}, joins()}, {{0, 1}, loads()}, {{}, {}, "tables"}}).size(), 3U);
     EXPECT_EQ(chosen_for(0, {{{0}, joins()}, {{0}, loads()}}), loads());

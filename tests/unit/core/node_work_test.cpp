@@ -268,6 +268,29 @@ TEST(CollectiveCounts, AreNoEvidenceUntilTheyHaveShownSteps) {
     EXPECT_EQ(counts.state(), wire::Collectives::kInOrder);
 }
 
+TEST(CollectiveCounts, CommunicatorsThatRanksUseInOppositeOrderAreCrossed) {
+    // Each communicator has the counts of all-reduces by pid.
+    const auto state_after = [](const std::vector<std::map<int, int>>& communicators) {
+        std::vector<std::string> lines;
+        for (const std::map<int, int>& ranks : communicators) {
+            lines.push_back(R"("hash": )" + std::to_string(lines.size()));
+            for (const auto& [pid, count] : ranks) {
+                lines.insert(lines.end(),
+                             {R"("host": "h0",)", R"("pid": )" + std::to_string(pid), R"("collective_counts": {)",
+                              R"("AllReduce": )" + std::to_string(count), "}"});
+            }
+        }
+        CollectiveCounts counts;
+        counts.on_answer(lines, {1}, 3);
+        return counts.state();
+    };
+    using enum wire::Collectives;
+    EXPECT_EQ(state_after({{{1, 11}, {2, 10}}, {{1, 10}, {2, 11}}}), kCrossed);
+    EXPECT_EQ(state_after({{{1, 11}, {2, 10}}, {{1, 11}, {2, 10}}}), kInOrder);
+    EXPECT_EQ(state_after({{{1, 11}, {2, 10}}, {{2, 11}, {3, 10}}}), kInOrder) << "all wait for the third rank";
+    EXPECT_EQ(state_after({{{1, 11}, {2, 10}}, {{2, 11}, {3, 10}}, {{3, 11}, {1, 10}}}), kCrossed);
+}
+
 TEST(CollectiveCounts, TellARankThatIsBehindFromOneInAnotherCollective) {
     const auto state_after = [](const std::vector<std::pair<int, int>>& ranks) {
         CollectiveCounts counts;

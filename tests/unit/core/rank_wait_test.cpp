@@ -56,14 +56,14 @@ TEST(RankWait, ACollectiveDependsOnlyOnRanksWhateverRunsBesideIt) {
     const RankWait wait = wait_of({python_thread(kTimer, kInAllReduce), python_thread(kSocket, kInMonitor)});
     EXPECT_EQ(wait.kind, kRanks);
     EXPECT_TRUE(wait.only_ranks_can_end);
-    EXPECT_EQ(wire::call_chain(wait.place),
+    EXPECT_EQ(wire::call_chain(wait.place.frames),
               "all_reduce (" + kPackages + "torch/distributed/distributed_c10d.py:5) < main (train.py:9)");
 }
 
 TEST(RankWait, ALockIsADeadlockOnlyIfNoUnknownThreadCouldReleaseIt) {
     const ThreadSnapshot main = python_thread(kLock, kInEvent);
     EXPECT_TRUE(wait_of({main, python_thread(kLock, kInMonitor)}).only_ranks_can_end);
-    EXPECT_EQ(wire::call_chain(wait_of({main}).place), "load (train.py:5)");
+    EXPECT_EQ(wire::call_chain(wait_of({main}).place.frames), "load (train.py:5)");
     const ThreadSnapshot progress_bar =
         python_thread(kTimer, "run (" + kPackages + "tqdm/_monitor.py:6) < run (threading.py:9)");
     const ThreadSnapshot of_nccl = native_thread(kSocket, "poll (libc.so.6) < 0x12 (libnccl.so.2)", "0x12");
@@ -88,6 +88,67 @@ TEST(RankWait, ALoaderWaitsForWhatItsWorkersWaitFor) {
         EXPECT_EQ(found.kind, wait);
         EXPECT_EQ(found.only_ranks_can_end, wait == kLock);
     }
+}
+
+TEST(RankWait, TheWorkerThatALoaderWaitsForIsThePlace) {
+    const std::string folder = kPackages + "torch/utils/data/";
+    const std::string polls = "get (queues.py:1) < _try_get_data (" + folder + "dataloader.py:7)";
+    const std::string loop = "_worker_loop (" + folder + "_utils/worker.py:3) < main (train.py:8)";
+    const ProcessSnapshot idle = process_with({python_thread(kSocket, "get (queues.py:1) < " + loop)}, 10);
+    const ProcessSnapshot stuck = process_with({python_thread(kLock, "decode (data.py:4) < " + loop)}, 20);
+    const ProcessSnapshot direct = process_with({python_thread(kSocket, polls + " < main (train.py:9)")});
+    const ProcessSnapshot prefetching =
+        process_with({python_thread(kLock, "wait (threading.py:3) < get (queue.py:2) < main (train.py:9)"),
+                      python_thread(kSocket, polls + " < prefetch (train.py:3) < run (threading.py:9)")});
+    for (const ProcessSnapshot& program : {direct, prefetching}) {
+        EXPECT_EQ(wire::call_chain(find_rank_wait({{program, idle, stuck}}, {}).place.frames), "decode (data.py:4)");
+        EXPECT_EQ(find_rank_wait({{program, idle}}, {}).place.frames.back().line, 9);
+    }
+}
+
+TEST(RankWait, ThePlaceIsNoLoggerAndTheLoggerKeepsTheWaitOpen) {
+    const RankWait wait =
+        wait_of({native_thread(kLock, "futex (kernel) < pthread_cond_wait (libc.so.6) < next_batch (train.cpp:9)"),
+                 native_thread(kTimer, "sleep (libc.so.6) < write_logs (train.cpp:3)", "write_logs")});
+    EXPECT_EQ(wait.place.frames.back().function, "next_batch");
+    EXPECT_EQ(wait.open_wait.value_or(wire::OpenWait()).place.thread, "thread write_logs");
+}
+
+TEST(RankWait, APlaceInLibraryCodeIsStillOfUse) {
+    const std::string started = " < Thread.run (threading.py:1) < Thread._bootstrap (threading.py:2)";
+    const RankWait exiting =
+        wait_of({python_thread(kLock,
+                               "Thread.join (threading.py:5) < Queue._finalize_join (queues.py:7) < "
+                               "Finalize.__call__ (util.py:3) < _exit_function (util.py:9)"),
+                 python_thread(kLock, "_send (connection.py:4) < Queue._feed (queues.py:2)" + started)});
+    EXPECT_EQ(wire::call_chain(exiting.place.frames), "Queue._finalize_join (queues.py:7)");
+    const RankWait saving =
+        wait_of({python_thread(kLock, "wait (threading.py:3) < result (_base.py:4) < main (train.py:9)"),
+                 python_thread(kLock, "gather_object (" + kPackages + "torch/distributed/distributed_c10d.py:5) < " +
+                                          "run (thread.py:8) < _worker (thread.py:9)" + started)});
+    ASSERT_EQ(saving.place.frames.size(), 2U);
+    EXPECT_EQ(saving.place.frames.front().function, "gather_object");
+    EXPECT_EQ(saving.place.frames.back().function, "main");
+}
+
+TEST(RankWait, AHandlerCanEndAWaitForALockButNoCollective) {
+    for (const std::string& stack : {kInEvent, kInAllReduce}) {
+        ProcessSnapshot process = process_with({python_thread(kLock, stack)});
+        process.has_own_handler = true;
+        EXPECT_EQ(find_rank_wait({{process}}, {}).only_ranks_can_end, stack == kInAllReduce);
+    }
+}
+
+TEST(RankWait, ASuspendedProcessOrASharedSemaphoreLeavesTheWaitOpen) {
+    EXPECT_FALSE(wait_of({python_thread(kSuspended, kInAllReduce)}).only_ranks_can_end);
+    EXPECT_FALSE(wait_of({python_thread(kShared, kInEvent)}).only_ranks_can_end);
+}
+
+TEST(RankWait, AThreadBesideACollectiveIsReportedIfItCouldCallOne) {
+    const ThreadSnapshot main = python_thread(kLock, kInAllReduce);
+    const RankWait wait = wait_of({main, python_thread(kTimer, kInMonitor), python_thread(kSocket, kInMonitor)});
+    EXPECT_EQ(wait.open_wait.value_or(wire::OpenWait()).kind, kSocket);
+    EXPECT_FALSE(wait_of({main, {0, "tokio", kSocket}}).open_wait);
 }
 
 TEST(RankWait, ALockIsADeadlockOnlyBesideAnIdleGpu) {
@@ -151,7 +212,7 @@ TEST(RankWait, ALoopThatPollsIsAWaitAlsoBetweenItsCalls) {
         wait_over_time({query, "sched_yield (libc.so.6) < await (train.cpp:6)", "await (train.cpp:5)"});
     EXPECT_THAT(polls.computing_threads, IsEmpty());
     EXPECT_FALSE(polls.has_moved);
-    EXPECT_NE(wire::call_chain(polls.place).find("cudaStreamQuery"), std::string::npos);
+    EXPECT_NE(wire::call_chain(polls.place.frames).find("cudaStreamQuery"), std::string::npos);
     EXPECT_THAT(wait_over_time({query, "decode (train.cpp:3)"}).computing_threads, ElementsAre(1));
 }
 

@@ -29,7 +29,7 @@ TEST(MemoryMap, IsOfExecutableFiles) {
                                  "55d0c8a21000-55d0c8a41000 r-xp 00021000 fe:00 18 /usr/bin/a program\n"
                                  "7ffd1c5f2000-7ffd1c5f4000 r-xp 00000000 00:00 0  [vdso]\n"
                                  "x-y r-xp 0 0 0 /bad\nr-xp /bad\n1-2\n"),
-                ElementsAre(Mapping{0x55d0c8a21000, 0x55d0c8a41000, 0x21000, "/usr/bin/a program"}));
+                ElementsAre(Mapping{0x55d0c8a21000, 0x55d0c8a41000, 0x21000, "/usr/bin/a program", "fe:00", "18"}));
 }
 
 TEST(ZeroedData, HoldsOnlyVariablesWithoutAValue) {
