@@ -30,7 +30,9 @@ struct StackRequest {
         kWatched,
         // Look up the function names for return addresses that a worker has reported.
         kAddresses,
-        kCrash
+        kCrash,
+        // Exit without an answer, unless a thread still needs the reader to finish a transfer.
+        kExitIfIdle
     };
 
     Kind kind = Kind::kHung;

@@ -39,14 +39,15 @@ StackAnswer crash_stack(const UnwindTable& module, const StackRequest& request) 
 
 class StackService {
 public:
-    // Reads one request from `socket` and answers it. Returns false if the socket is closed.
+    // Reads one request from `socket` and answers it. Returns false if the reader must exit.
     bool answer(int socket) {
         StackRequest request;
-        if (::recv(socket, &request, sizeof request, 0) != sizeof request) {
+        if (::recv(socket, &request, sizeof request, 0) != sizeof request ||
+            (request.kind == StackRequest::Kind::kExitIfIdle && !traced_.finishes_a_transfer())) {
             return false;
         }
         const Duration before = os::thread_cpu_time();
-        StackAnswer answer = answer_to(request);
+        StackAnswer answer = request.kind == StackRequest::Kind::kExitIfIdle ? StackAnswer() : answer_to(request);
         answer.cpu_time = os::thread_cpu_time() - before;
         const std::string bytes = encode(answer);
         return ::send(socket, bytes.data(), bytes.size(), MSG_NOSIGNAL) > 0;

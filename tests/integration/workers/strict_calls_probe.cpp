@@ -1,9 +1,12 @@
-// A program that takes EINTR and a short count for errors: strict_calls_probe sleeps|computes.
+// A program that takes EINTR and a short count for errors: strict_calls_probe sleeps|computes|copies.
 //
 // Its threads stay in the system calls that a stop would cut short, and move too few bytes to count as work. The main
-// thread sleeps or computes meanwhile. The program exits with 3 at the first call that was disturbed.
+// thread sleeps or computes meanwhile, or copies large blocks as fast as it can. The program exits with 3 at the first
+// call that was disturbed.
+#include <fcntl.h>
 #include <sys/epoll.h>
 #include <sys/socket.h>
+#include <sys/uio.h>
 #include <unistd.h>
 
 #include <array>
@@ -71,6 +74,31 @@ std::array<int, 2> small_socket_pair() {
     }
 }
 
+// The threads are seldom asleep, so most stops hit one in the middle of a call. The bytes must arrive unchanged.
+[[noreturn, gnu::noinline]] void copy_in_a_loop() {
+    constexpr std::size_t kBytes = 1 << 20;
+    std::array<int, 2> ends{};
+    require(::socketpair(AF_UNIX, SOCK_STREAM, 0, ends.data()) == 0, "socketpair");
+    const int random = ::open("/dev/urandom", O_RDONLY);
+    std::string block(kBytes, '\0');
+    require(::read(random, block.data(), kBytes) == kBytes, "a whole read");
+    std::thread([&block, from = ends[1]] {
+        for (std::string received(kBytes, '\0');;) {
+            require(::recv(from, received.data(), kBytes, MSG_WAITALL) == kBytes && received == block, "a whole recv");
+        }
+    }).detach();
+    std::array<iovec, 2> parts{{{block.data(), kBytes / 2}, {block.data() + (kBytes / 2), kBytes / 2}}};
+    msghdr message{};
+    message.msg_iov = parts.data();
+    message.msg_iovlen = parts.size();
+    for (std::string noise(kBytes / 8, '\0');;) {
+        require(::read(random, noise.data(), noise.size()) == std::ssize(noise), "a whole read");
+        require(::write(ends[0], block.data(), kBytes) == kBytes, "a whole write");
+        require(::writev(ends[0], parts.data(), 2) == kBytes, "a whole writev");
+        require(::sendmsg(ends[0], &message, 0) == kBytes, "a whole sendmsg");
+    }
+}
+
 // It uses about a tenth of a core.
 [[noreturn, gnu::noinline]] void await_data(bool computes) {
     for (;;) {
@@ -92,5 +120,8 @@ int main(int argc, char** argv) {
     std::thread(time_out_in_epoll).detach();
     std::printf("pid %d\n", ::getpid());
     std::fflush(stdout);
+    if (argc > 1 && std::string(argv[1]) == "copies") {
+        copy_in_a_loop();
+    }
     await_data(argc > 1 && std::string(argv[1]) == "computes");
 }
