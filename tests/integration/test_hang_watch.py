@@ -34,6 +34,10 @@ def warning_of(job):
     return found[2]
 
 
+def seconds_left(job):
+    return int(re.search(r"round in (\d+) s", warning_of(job))[1])
+
+
 def assert_runs_on(job, warnings):
     assert job.running and "stopping round" not in job.err, job.describe()
     assert len(re.findall(WARNING, job.err)) >= 1 if warnings else "warning" not in job.err, job.describe()
@@ -72,8 +76,9 @@ def outsiders(mark):
 def start(run, ddlaunch, tmp_path, mark, slow_server, outsiders):
     (tmp_path / "gpus").write_text("GPU-0 0:1:0 A100\n")
 
-    def job(kind, *flags):
-        env = {"PYTHONPATH": python_package(), "SERVER_PORT": str(slow_server), **outsiders}
+    def job(kind, *flags, barriers=1):
+        env = {"PYTHONPATH": python_package(), "SERVER_PORT": str(slow_server), "BARRIERS": str(barriers),
+               **outsiders}
         if kind.endswith("_gpu"):
             env |= {"LD_LIBRARY_PATH": os.environ["STAND_IN_NVML_DIR"], "STAND_IN_NVML": str(tmp_path / "gpus"),
                     "STAND_IN_PROCESS_FILE": str(tmp_path / kind)}
@@ -86,7 +91,8 @@ def test_hangs_are_named_and_ended_and_pauses_are_spared(start, run, ddlaunch, m
     probe = program("STRICT_CALLS_PROBE_BIN", "build/tests/integration/strict_calls_probe")
     strict = {work: run(agent(ddlaunch, [probe, work], AUTO, workers_here=1)) for work in ("sleeps", "computes")}
     working = [start(kind, AUTO) for kind in ("tokenise", "download", "working_gpu", "debug")]
-    open_waits = [start(kind, AUTO) for kind in ("await_server", "busy_gpu")]
+    open_waits = [start(kind, AUTO) for kind in ("await_server", "busy_gpu", "blind_gpu")]
+    open_waits.append(start("monitored", AUTO, barriers=10))
     by_default, printing = start("deadlock", f"--rdzv-id={mark}"), start("deadlock", "--hang-timeout=1h")
     ended = [start("deadlock", f"{AUTO},1h"), start("idle_gpu", AUTO), start("many_children", AUTO),
              start("between_processes", AUTO), start("fail", AUTO)]
@@ -101,6 +107,8 @@ def test_hangs_are_named_and_ended_and_pauses_are_spared(start, run, ddlaunch, m
     assert SOURCE not in json.dumps([status["history"], status["nodes"]]), "only a request for stacks gets places"
     assert warning_of(printing).endswith("use --hang-timeout=auto,3600s")
     assert "rank 1 waits for a socket" in warning_of(open_waits[0])
+    assert 1700 < seconds_left(open_waits[0]) <= 1740, "One collective is no step."
+    assert 200 < seconds_left(open_waits[-1]) <= 240
     assert "await_data" in warning_of(strict["sleeps"])
     for kind, job in unproven.items():
         assert reasons[kind] in warning_of(job).partition("because")[2], job.describe()

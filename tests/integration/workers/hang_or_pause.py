@@ -103,10 +103,24 @@ def debug():
     pdb.Pdb(stdin=os.fdopen(os.openpty()[1]), stdout=sys.stdout).set_trace()
 
 
-def use_gpu(percents):
-    """Tells the stand-in for NVML how busy the GPU and its memory are."""
-    with open(os.environ["STAND_IN_PROCESS_FILE"], "w", encoding="ascii") as file:
-        file.write(f"0 {os.getpid()} 1000 {percents}")
+def use_gpu(*states):
+    """Tells the stand-in for NVML how busy the GPU and its memory are. Each state but the last lasts 15 s."""
+    for number, percents in enumerate(states):
+        time.sleep(15 if number else 0)
+        with open(os.environ["STAND_IN_PROCESS_FILE"], "w", encoding="ascii") as file:
+            file.write(f"0 {os.getpid()} 1000 {percents}")
+    deadlock()
+
+
+def monitor_memory():
+    while True:
+        with open("/proc/self/smaps", encoding="utf-8") as file:
+            file.read()
+        time.sleep(1)
+
+
+def deadlock_beside_monitor():
+    threading.Thread(target=monitor_memory, daemon=True).start()
     deadlock()
 
 
@@ -117,15 +131,18 @@ def keep_printing():
 
 
 KINDS = {"deadlock": deadlock, "tokenise": tokenise, "tokenise_then_deadlock": tokenise_then_deadlock,
-         "await_server": await_server, "download": download, "debug": debug, "idle_gpu": lambda: use_gpu("0 0"),
+         "await_server": await_server, "download": download, "debug": debug,
+         "idle_gpu": lambda: use_gpu("100 40", "0 0"),
          "busy_gpu": lambda: use_gpu("100 0"), "working_gpu": lambda: use_gpu("100 40"),
          "many_children": deadlock_with_many_children, "between_processes": deadlock_between_processes,
          "named_semaphore": await_named_semaphore, "orphan_at_lock": await_orphan_at_lock, "signal": await_signal,
          "orphan_at_pipe": lambda: subprocess.check_output("sleep 600 &", shell=True),
-         "outside_peer": await_outside_peer, "fail": fail_and_deadlock}
+         "outside_peer": await_outside_peer, "fail": fail_and_deadlock, "monitored": deadlock_beside_monitor,
+         "blind_gpu": lambda: use_gpu("0 0")}
 
 if __name__ == "__main__":
-    ddlaunch.barrier()
+    for _ in range(int(os.environ.get("BARRIERS", "1"))):
+        ddlaunch.barrier()
     print("begun", flush=True)
     if int(os.environ["RANK"]) == int(os.environ["WORLD_SIZE"]) - 1:
         KINDS[sys.argv[1]]()
