@@ -5,14 +5,18 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <climits>
 #include <cstring>
 #include <functional>
+#include <sstream>
+#include <thread>
 
 #include "base/concat.hpp"
 #include "base/text.hpp"
 #include "core/stacks/threads.hpp"
 #include "core/stacks/waits.hpp"
 #include "os/clock.hpp"
+#include "os/process_counters.hpp"
 #include "stacks/process_files.hpp"
 #include "stacks/system_call.hpp"
 
@@ -28,6 +32,13 @@ void mark_futex(wire::Frames& frames) {
     } else {
         frames.insert(frames.begin(), futex);
     }
+}
+
+// A stop cuts a large read from these devices short, but none from a file.
+bool has_endless_device_open(pid_t pid) {
+    return std::ranges::any_of(os::descriptor_targets(pid), [](const auto& descriptor) {
+        return starts_with_any(descriptor.second, {"/dev/zero", "/dev/urandom", "/dev/random"});
+    });
 }
 
 }  // namespace
@@ -61,23 +72,47 @@ std::vector<pid_t> NativeProcess::threads_by_interest() {
     return ids;
 }
 
-// Whether the thread may be stopped now without disturbing it. A stop can cut a long read or write short, and between
-// two sleeps of such a transfer /proc says only that the thread runs. So earlier observations count too.
+// /proc does not tell whether a running thread is inside a system call. So a thread counts as transferring for a while
+// after it has slept in a transfer, or has moved more bytes than the kernel moves in one piece.
+void NativeProcess::Thread::look_for_transfer(pid_t pid, pid_t id, const SystemCall& now) {
+    constexpr Duration kTransferLasts = std::chrono::seconds(2);
+    std::istringstream io(
+        os::read_whole(concat({"/proc/", std::to_string(pid), "/task/", std::to_string(id), "/io"})).value_or(""));
+    std::string name;
+    std::int64_t read = 0;
+    std::int64_t written = 0;
+    std::int64_t read_calls = 0;
+    io >> name >> read >> name >> written >> name >> read_calls;
+    const bool writes_much = os::now() - looked_at < kTransferLasts && written - written_bytes > PIPE_BUF;
+    if (now.transfers_all() || writes_much || (read > read_calls * PIPE_BUF && has_endless_device_open(pid))) {
+        transfer_until = os::now() + kTransferLasts;
+    }
+    looked_at = os::now();
+    written_bytes = written;
+}
+
+// Whether the thread may be stopped now without disturbing it. A stop can cut a long read or write short.
 bool NativeProcess::Thread::may_stop(StackRequest::Kind kind, const SystemCall& now, bool has_woken) {
-    transfer_until = now.transfers_all() ? os::now() + std::chrono::milliseconds(200) : transfer_until;
+    const bool may_transfer = !now.is_blocked() && os::now() < transfer_until;
     const Sighting before = std::exchange(sighting, !now.is_blocked()  ? Sighting::kRunning
                                                     : now.only_waits() ? Sighting::kWaiting
                                                                        : Sighting::kOther);
     if (kind == StackRequest::Kind::kWatched) {
         const bool is_harmless = sighting == Sighting::kWaiting || (sighting == Sighting::kRunning && !has_woken);
-        return before != Sighting::kOther && is_harmless;
+        return before != Sighting::kOther && is_harmless && !may_transfer;
     }
-    return kind == StackRequest::Kind::kHung ||
-           (now.is_blocked() ? now.resumes_unchanged() : os::now() >= transfer_until);
+    return kind == StackRequest::Kind::kHung || (now.is_blocked() ? now.resumes_unchanged() : !may_transfer);
 }
 
 int NativeProcess::update(pid_t id, Thread& thread, StackRequest::Kind kind) {
     const bool is_hung = kind == StackRequest::Kind::kHung;
+    // A running thread that has not been seen lately is first watched for 20 ms, to find out whether it transfers.
+    const bool is_new = !is_hung && os::now() - thread.looked_at > std::chrono::seconds(1) &&
+                        read_system_call(pid_, id).starts_with("running");
+    for (int looks = is_new ? 20 : 0; looks > 0; --looks) {
+        thread.look_for_transfer(pid_, id, SystemCall(read_system_call(pid_, id)));
+        std::this_thread::sleep_for(std::chrono::milliseconds(1));
+    }
     const os::ThreadActivity activity = os::read_activity(id).value_or(os::ThreadActivity());
     const std::string text = read_system_call(pid_, id);
     const SystemCall call(text);
@@ -88,6 +123,7 @@ int NativeProcess::update(pid_t id, Thread& thread, StackRequest::Kind kind) {
     if (!is_hung && !has_woken && call.is_blocked() && text == thread.call) {
         return 0;
     }
+    thread.look_for_transfer(pid_, id, call);
     std::vector<std::uint64_t> addresses;
     const auto unwind = [&](const Registers& registers) {
         addresses = unwinder_.unwind(registers);

@@ -36,9 +36,12 @@ private:
         std::uint64_t sleeps = 0;
         // Until this time, the thread may still be in a read or write that a ptrace stop would cut short.
         Instant transfer_until{};
+        Instant looked_at{};
+        std::int64_t written_bytes = 0;  // by this thread, at `looked_at`
         bool is_of_library = false;
         Sighting sighting{};  // what the thread was doing at the previous request
 
+        void look_for_transfer(pid_t pid, pid_t id, const SystemCall& now);
         [[nodiscard]] bool may_stop(StackRequest::Kind kind, const SystemCall& now, bool has_woken);
     };
 

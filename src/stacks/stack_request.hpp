@@ -30,9 +30,7 @@ struct StackRequest {
         kWatched,
         // Look up the function names for return addresses that a worker has reported.
         kAddresses,
-        kCrash,
-        // Exit without an answer, unless a thread still needs the reader to finish a transfer.
-        kExitIfIdle
+        kCrash
     };
 
     Kind kind = Kind::kHung;

@@ -39,15 +39,14 @@ StackAnswer crash_stack(const UnwindTable& module, const StackRequest& request) 
 
 class StackService {
 public:
-    // Reads one request from `socket` and answers it. Returns false if the reader must exit.
+    // Reads one request from `socket` and answers it. Returns false if the socket is closed.
     bool answer(int socket) {
         StackRequest request;
-        if (::recv(socket, &request, sizeof request, 0) != sizeof request ||
-            (request.kind == StackRequest::Kind::kExitIfIdle && !traced_.finishes_a_transfer())) {
+        if (::recv(socket, &request, sizeof request, 0) != sizeof request) {
             return false;
         }
         const Duration before = os::thread_cpu_time();
-        StackAnswer answer = request.kind == StackRequest::Kind::kExitIfIdle ? StackAnswer() : answer_to(request);
+        StackAnswer answer = answer_to(request);
         answer.cpu_time = os::thread_cpu_time() - before;
         const std::string bytes = encode(answer);
         return ::send(socket, bytes.data(), bytes.size(), MSG_NOSIGNAL) > 0;

@@ -58,7 +58,8 @@ bool SystemCall::polls() const {
 }
 
 bool SystemCall::transfers_all() const {
-    return is_any({SYS_write, SYS_writev, SYS_sendto, SYS_sendmsg}) || (is(SYS_recvfrom) && !resumes_unchanged());
+    return is_any({SYS_write, SYS_writev, SYS_sendto, SYS_sendmsg, SYS_sendfile, SYS_splice}) ||
+           (is(SYS_recvfrom) && !resumes_unchanged()) || (is(SYS_recvmsg) && (argument(2) & MSG_WAITALL) != 0);
 }
 
 bool SystemCall::only_waits() const {

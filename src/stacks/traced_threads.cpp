@@ -14,13 +14,11 @@
 #include "os/process.hpp"
 #include "os/procfs.hpp"
 #include "stacks/crash_record.hpp"
-#include "stacks/cut_transfer.hpp"
 
 namespace ddl::stacks {
 namespace {
 
 constexpr long kFollowAll = PTRACE_O_TRACECLONE | PTRACE_O_TRACEFORK | PTRACE_O_TRACEVFORK;
-constexpr int kSystemCallStop = SIGTRAP | 0x80;
 
 bool transfer_registers(__ptrace_request request, pid_t thread, user_regs_struct& registers) {
     iovec bytes{&registers, sizeof registers};
@@ -56,9 +54,6 @@ int TracedThreads::while_stopped(pid_t thread, Duration limit, const std::functi
     const auto interrupt = [thread] {
         return ::ptrace(PTRACE_INTERRUPT, thread, 0L, 0L) == 0;
     };
-    if (transfers_.contains(thread)) {
-        return ETIMEDOUT;
-    }
     if (!interrupt() && (::ptrace(PTRACE_SEIZE, thread, 0L, 0L) != 0 || !interrupt())) {
         return errno;
     }
@@ -105,53 +100,9 @@ bool TracedThreads::handle_events() {
     return !suspended_.empty();
 }
 
-// Lets the thread go on with a transfer that our stop has cut short. Returns false if there is none, or if it has just
-// ended, so that the thread must be resumed as usual. A signal ends the transfer only if it would have done so without
-// us. While the thread is in one of our calls, its registers are wrong for the program, so it must not outlive us.
-bool TracedThreads::continue_transfer([[maybe_unused]] pid_t thread, [[maybe_unused]] int status) {
-#if defined(__x86_64__)
-    constexpr long kRestartCall = -512;
-    const int signal = WSTOPSIG(status);
-    const bool is_our_stop = status >> 16 == PTRACE_EVENT_STOP && signal == SIGTRAP;
-    user_regs_struct now{};
-    if ((!is_our_stop && !transfers_.contains(thread)) || !transfer_registers(PTRACE_GETREGSET, thread, now)) {
-        return false;
-    }
-    const auto [entry, is_new] = transfers_.try_emplace(thread, Transfer{now});
-    Transfer& transfer = entry->second;
-    const long passed = status >> 16 == 0 && signal != kSystemCallStop ? signal : 0;
-    bool goes_on = is_our_stop || (passed != 0 && !os::catches(thread, signal));
-    if (signal == kSystemCallStop) {
-        transfer.is_in_call = !transfer.is_in_call;
-        if (transfer.is_in_call) {
-            return ::ptrace(PTRACE_SYSCALL, thread, 0L, 0L) == 0;
-        }
-        const auto moved = static_cast<long>(now.rax);
-        transfer.result.rax += static_cast<std::uint64_t>(std::max(moved, 0L));
-        goes_on = moved > 0 || moved == kRestartCall || moved == -EINTR;
-    }
-    const long options = records_.empty() ? 0 : kFollowAll;
-    if (std::optional<user_regs_struct> rest = goes_on ? rest_of_transfer(thread, transfer.result) : std::nullopt) {
-        ::ptrace(PTRACE_SETOPTIONS, thread, 0L, options | PTRACE_O_TRACESYSGOOD | PTRACE_O_EXITKILL);
-        transfer_registers(PTRACE_SETREGSET, thread, *rest);
-        return ::ptrace(PTRACE_SYSCALL, thread, 0L, passed) == 0;
-    }
-    if (!is_new) {
-        transfer_registers(PTRACE_SETREGSET, thread, transfer.result);
-        ::ptrace(PTRACE_SETOPTIONS, thread, 0L, options);
-    }
-    transfers_.erase(thread);
-#endif
-    return false;
-}
-
 void TracedThreads::resume(pid_t thread, int status) {
     if (!WIFSTOPPED(status)) {
         records_.erase(thread);
-        transfers_.erase(thread);
-        return;
-    }
-    if (continue_transfer(thread, status)) {
         return;
     }
     const int event = status >> 16;
@@ -163,8 +114,7 @@ void TracedThreads::resume(pid_t thread, int status) {
         record_crash(thread, signal);
     }
     const bool stays = !records_.empty() && !is_group_stop;
-    ::ptrace(stays ? PTRACE_CONT : PTRACE_DETACH, thread, 0L,
-             long{event == 0 && signal != kSystemCallStop ? signal : 0});
+    ::ptrace(stays ? PTRACE_CONT : PTRACE_DETACH, thread, 0L, long{event == 0 ? signal : 0});
     if (!records_.empty() && is_group_stop) {
         suspended_.insert(thread);
     }

@@ -2,8 +2,7 @@
 // stays attached to all their threads to record their crashes. No other code uses ptrace.
 //
 // The stack reader process owns this object. That process has one thread, no children, and SIGCHLD blocked. A thread
-// that is not followed is detached at once, so that debuggers can attach to it, unless it must first finish a read or
-// write that the stop has cut short.
+// that is not followed is detached at once, so that debuggers can attach to it.
 #pragma once
 
 #include <sys/types.h>
@@ -27,18 +26,8 @@ public:
     // Resumes the threads that have stopped meanwhile. Returns true if it must be called again soon, even without a
     // SIGCHLD.
     bool handle_events();
-    [[nodiscard]] bool finishes_a_transfer() const {
-        return !transfers_.empty();
-    }
 
 private:
-    // A read or write that a stop has cut short, and that the thread now finishes in further system calls.
-    struct Transfer {
-        user_regs_struct result{};  // The registers with which the program's call would return now.
-        bool is_in_call = false;
-    };
-
-    [[nodiscard]] bool continue_transfer(pid_t thread, int status);
     void resume(pid_t thread, int status);
     void record_crash(pid_t thread, int signal) const;
 
@@ -46,7 +35,6 @@ private:
     // The followed threads that a stop signal has suspended. They are detached meanwhile, so that /proc shows them as
     // stopped and not as traced.
     std::set<pid_t> suspended_;
-    std::map<pid_t, Transfer> transfers_;
 };
 
 }  // namespace ddl::stacks

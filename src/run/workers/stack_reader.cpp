@@ -41,19 +41,16 @@ bool StackReader::start() {
     return true;
 }
 
-// Sets the deadline after which the helper is killed. An idle helper is asked to exit, unless it traces workers,
-// because the debug information that libdw has loaded may take gigabytes.
+// Sets the deadline after which the helper is killed. An idle helper is killed too, unless it traces workers, because
+// the debug information that libdw has loaded may take gigabytes.
 void StackReader::limit() {
     constexpr auto kLimit = std::chrono::seconds(30);
     if (helper_.fd() < 0 || helper_.is_busy()) {
         return;  // Do not extend the deadline of a request that is still open.
     }
     helper_.set_deadline(kLimit, [this] {
-        if (helper_.is_busy()) {
+        if (helper_.is_busy() || !follows_workers_) {
             helper_.end();
-        } else if (!follows_workers_) {
-            static_cast<void>(
-                ask({stacks::StackRequest::Kind::kExitIfIdle}, [](const stacks::StackAnswer& /*answer*/) {}));
         }
     });
 }

@@ -74,7 +74,7 @@ std::array<int, 2> small_socket_pair() {
     }
 }
 
-// The threads are seldom asleep, so most stops hit one in the middle of a call. The bytes must arrive unchanged.
+// The threads are seldom asleep, so most stops would hit one in the middle of a call.
 [[noreturn, gnu::noinline]] void copy_in_a_loop() {
     constexpr std::size_t kBytes = 1 << 20;
     std::array<int, 2> ends{};
@@ -91,8 +91,12 @@ std::array<int, 2> small_socket_pair() {
     msghdr message{};
     message.msg_iov = parts.data();
     message.msg_iovlen = parts.size();
-    for (std::string noise(kBytes / 8, '\0');;) {
-        require(::read(random, noise.data(), noise.size()) == std::ssize(noise), "a whole read");
+    std::thread([random] {
+        for (std::string noise(kBytes, '\0');;) {
+            require(::read(random, noise.data(), kBytes) == kBytes, "a whole read");
+        }
+    }).detach();
+    for (;;) {
         require(::write(ends[0], block.data(), kBytes) == kBytes, "a whole write");
         require(::writev(ends[0], parts.data(), 2) == kBytes, "a whole writev");
         require(::sendmsg(ends[0], &message, 0) == kBytes, "a whole sendmsg");
