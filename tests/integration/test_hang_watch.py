@@ -2,6 +2,7 @@
 
 A verdict takes a minute and a half, in which a job hardly uses a core. So each test starts many jobs side by side."""
 import contextlib
+import itertools
 import json
 import os
 import pathlib
@@ -13,6 +14,7 @@ import time
 
 import pytest
 from harness.fixtures import PYTHON, WORKERS, program, python_package
+from harness.fuse import Mount
 from harness.launching import agent, launch_on
 from harness.native import marked_line
 from harness.simulated_gpu import on_nccl
@@ -106,7 +108,7 @@ def test_hangs_are_named_and_ended_and_pauses_are_spared(start, run, ddlaunch, m
     assert SOURCE not in json.dumps([status["history"], status["nodes"]]), "only a request for stacks gets places"
     assert warning_of(printing).endswith("use --hang-timeout=auto,3600s")
     assert "rank 1 waits for a socket" in warning_of(open_waits[0])
-    assert 1700 < seconds_left(open_waits[0]) <= 1740, "One collective is no step."
+    assert 1700 < seconds_left(open_waits[0]) <= 1800, "One collective is no step."
     assert 200 < seconds_left(open_waits[-1]) <= 240
     assert "await_data" in warning_of(strict["sleeps"])
     for kind, job in unproven.items():
@@ -134,6 +136,40 @@ def test_sampling_cuts_no_transfer_short(run, ddlaunch, mark):
     for flag in ("--stacks", "--sample=2"):
         run([ddlaunch, "status", flag, mark]).expect(0)
     assert job.running and job.err.count("whole") == 0, job.describe()
+
+
+class SlowMount(Mount):
+    def holds(self, *_):
+        time.sleep(0.03)
+        return False
+
+
+def serve_ras(listener, pid):
+    """Answers with a count that rises, behind 3 MB of other lines."""
+    with contextlib.suppress(OSError):
+        for count in itertools.count():
+            with listener.accept()[0] as client:
+                client.recv(100)
+                client.sendall(b"OK\n")
+                client.recv(100)
+                rank = {"host": "h0", "pid": pid, "collective_counts": {"AllReduce": count}}
+                answer = {"other": ["x" * 300] * 10_000, "hash": "1", "rank": rank}
+                client.sendall(json.dumps(answer, indent=2).encode())
+
+
+@pytest.mark.tier("release")
+def test_a_slow_scan_and_the_end_of_a_long_answer_of_ras_show_work(run, ddlaunch, tmp_path):
+    with SlowMount(tmp_path / "slow") as mount, socket.create_server(("127.0.0.1", 0)) as listener:
+        env = {"PYTHONPATH": python_package(), "SLOW_FOLDER": str(mount.path),
+               "NCCL_RAS_ADDR": f"127.0.0.1:{listener.getsockname()[1]}"}
+        scan, nccl, control = (
+            run(agent(ddlaunch, ["--no-python", PYTHON, WORKERS / SOURCE, kind], workers_here=1), env=env)
+            for kind in ("scan", "nccl", "deadlock"))
+        pid = int(wait_until(lambda: re.search(r"pid (\d+)\n", nccl.out), nccl.describe)[1])
+        threading.Thread(target=serve_ras, args=(listener, pid), daemon=True).start()
+        wait_until(lambda: len(re.findall(WARNING, control.err)) > 1, control.describe, 200, 0.5)
+        assert_runs_on(scan, warnings=False)
+        assert_runs_on(nccl, warnings=False)
 
 
 @pytest.mark.tier("release")

@@ -77,7 +77,7 @@ std::string object_name(const stacks::Mapping& mapping) {
 bool can_be_opened(pid_t pid, const stacks::Mapping& mapping) {
     std::string name = mapping.path.ends_with(" (deleted)") && !mapping.path.starts_with("/SYSV") ? "" : mapping.path;
     std::error_code error;
-    std::filesystem::directory_iterator file("/proc/" + std::to_string(pid) + "/root/dev/shm", error);
+    std::filesystem::directory_iterator file("/proc/" + std::to_string(pid) + "/root" + "/dev/shm", error);
     for (; name.empty() && mapping.path.starts_with("/dev/shm/") && file != end(file); file.increment(error)) {
         struct stat facts {};
         if (::lstat(file->path().c_str(), &facts) == 0 && std::to_string(facts.st_ino) == mapping.inode) {

@@ -1,6 +1,7 @@
 """hang_or_pause.py KIND: a program without steps, whose last rank hangs or pauses while the others wait for it."""
 import concurrent.futures
 import ctypes
+import itertools
 import multiprocessing
 import os
 import pdb
@@ -124,6 +125,19 @@ def deadlock_beside_monitor():
     deadlock()
 
 
+def scan():
+    for number in itertools.count():
+        os.path.exists(f"{os.environ['SLOW_FOLDER']}/{number}")
+
+
+def pose_as_nccl():
+    """Looks like a process with a communicator. The test plays its RAS service."""
+    with socket.socket(socket.AF_UNIX) as proxy:
+        proxy.bind(f"\0nccl-socket-{os.getpid()}")
+        print("pid", os.getpid(), flush=True)
+        deadlock()
+
+
 def keep_printing():
     while True:
         print("temperature 71 C " * 100, flush=True)
@@ -138,7 +152,7 @@ KINDS = {"deadlock": deadlock, "tokenise": tokenise, "tokenise_then_deadlock": t
          "named_semaphore": await_named_semaphore, "orphan_at_lock": await_orphan_at_lock, "signal": await_signal,
          "orphan_at_pipe": lambda: subprocess.check_output("sleep 600 &", shell=True),
          "outside_peer": await_outside_peer, "fail": fail_and_deadlock, "monitored": deadlock_beside_monitor,
-         "blind_gpu": lambda: use_gpu("0 0")}
+         "blind_gpu": lambda: use_gpu("0 0"), "scan": scan, "nccl": pose_as_nccl}
 
 if __name__ == "__main__":
     for _ in range(int(os.environ.get("BARRIERS", "1"))):
