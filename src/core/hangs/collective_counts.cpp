@@ -108,9 +108,11 @@ bool CollectiveCounts::on_answer(const std::vector<std::string>& lines, const st
     }
     const bool is_first_answer = state_ == wire::Collectives::kUnknown;
     bool has_advanced = false;
+    is_rank_behind_ = false;
     state_ = wait_in_a_circle(answer.communicators) ? wire::Collectives::kCrossed : wire::Collectives::kInOrder;
     for (const auto& [communicator, ranks] : answer.communicators) {
         const std::int64_t launches = std::ranges::max(ranks, {}, &RasRank::total).total();
+        is_rank_behind_ = is_rank_behind_ || std::ranges::min(ranks, {}, &RasRank::total).total() < launches;
         std::int64_t& before = launches_[communicator];
         has_advanced = has_advanced || launches > before;
         before = std::max(before, launches);

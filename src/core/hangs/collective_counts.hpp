@@ -27,14 +27,16 @@ public:
     bool on_answer(const std::vector<std::string>& lines, const std::set<int>& own_pids, int world_size);
 
     [[nodiscard]] bool has_steps() const;
-    // Counts that are merely in order tell nothing until they have shown that the job's steps raise them.
+    // Equal counts tell nothing until they have shown that the job's steps raise them.
     [[nodiscard]] wire::Collectives state() const {
-        return state_ == wire::Collectives::kInOrder && !has_steps() ? wire::Collectives::kUnknown : state_;
+        return state_ == wire::Collectives::kInOrder && !has_steps() && !is_rank_behind_ ? wire::Collectives::kUnknown
+                                                                                         : state_;
     }
 
 private:
     // For each communicator, the highest number of collectives that any of its ranks has launched.
     std::map<std::string, std::int64_t> launches_;
+    bool is_rank_behind_ = false;
     wire::Collectives state_{};
 };
 

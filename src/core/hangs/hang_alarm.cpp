@@ -28,7 +28,7 @@ std::string HangAlarm::what_to_do(const Job& job, std::optional<Instant> end_at,
     }
     if (end_at) {
         return "--hang-timeout=auto ends the round in " + whole_seconds(*end_at - job.now) +
-               (verdict_.has_steps || pause_ || deadlock_ ? "" : ", unless its output changes");
+               (verdict_.has_steps || pause_ || deadlock_ ? "" : ", unless a worker prints something new");
     }
     const wire::JobConfig& terms = job.settings.terms;
     const std::string by_hand = "see `ddlaunch status --stacks`, and restart the workers with `ddlaunch restart`";
@@ -90,6 +90,8 @@ void HangAlarm::note_end_of_idleness(Instant end) {
 
 void HangAlarm::note_verdict(Job& job, const JobExamined& examined) {
     const Instant worked_at = job.now - examined.verdict.idle_for;
+    // A node that has not answered may have worked. If no rank has reported at all, `idle_for` is a year.
+    const bool is_complete = !examined.verdict.lacks_answers && examined.verdict.idle_for < std::chrono::days(365);
     if (idle_since_ && worked_at > *idle_since_ + kRecentWork) {
         note_end_of_idleness(std::min(worked_at, *idle_since_ + verdict_.idle_for + kCheckInterval));
     }
@@ -101,7 +103,7 @@ void HangAlarm::note_verdict(Job& job, const JobExamined& examined) {
         has_told_of_debugger_ = false;
     }
     if (verdict_.idle_for >= kHungAfter) {
-        idle_since_ = std::max(worked_at, limits_from_);
+        idle_since_ = is_complete ? std::max(worked_at, limits_from_) : idle_since_;
     } else {
         if (const std::optional<Instant> since = std::exchange(hung_since_, std::nullopt)) {
             job.news.push_back(
@@ -144,10 +146,11 @@ std::optional<HangAlarm::End> HangAlarm::end_by_limit(const wire::DoubledLimits&
         return std::nullopt;
     }
     const Instant worked_at = now - verdict_.idle_for;
-    const bool has_worked = pause_ && (verdict_.lacks_answers || worked_at > pause_->since + kTellOfPauseAfter);
-    const Duration longest_pause = std::max(longest_idle_, has_worked ? pause_->longest_before : Duration::zero());
+    const bool may_have_worked = pause_ && (verdict_.lacks_answers || verdict_.state == JobWork::kUnknown ||
+                                            worked_at > pause_->since + kTellOfPauseAfter);
+    const Duration longest_pause = std::max(longest_idle_, may_have_worked ? pause_->longest_before : Duration::zero());
     Duration limit = std::max({kIdleLimit, kTimesTheLongestPause * longest_pause, doubled.idle, doubled.deadlock});
-    const bool is_in_doubt = has_worked || !verdict_.has_steps;
+    const bool is_in_doubt = may_have_worked || !verdict_.has_steps;
     if (is_in_doubt) {
         limit = std::max({limit, kLimitInDoubt, doubled.doubt});
     }

@@ -20,6 +20,9 @@ constexpr Duration kCpuClockError = std::chrono::milliseconds(30);  // The kerne
 constexpr std::size_t kMaxIntervals = 24;
 // The kernel does not count reads from /proc separately, but such a read returns a page at most, and mostly far less.
 constexpr std::int64_t kPageBytes = 4096;
+constexpr std::uint32_t kSegmentsPerCollective = 3;  // Gloo's smallest collective takes so many in each direction.
+// This is less than kHungAfter, so that the last reading before a hang's first warning has seen the silence.
+constexpr Duration kSilentInAHang = std::chrono::seconds(40);
 
 bool exceeds(std::int64_t bytes, double bytes_per_second, Duration length) {
     return static_cast<double>(bytes) > bytes_per_second * seconds(length);
@@ -37,7 +40,8 @@ bool has_carried_collective(const ConnectionCounter& before, const ConnectionCou
     const std::int64_t sent = std::int64_t{after.sent_segments} - before.sent_segments;
     const std::int64_t received = std::int64_t{after.received_segments} - before.received_segments;
     const std::int64_t periods = length / std::max(before.silent_for, Duration(std::chrono::milliseconds(1)));
-    return !after.has_outside_peer && sent > 0 && received > 0 && sent + received > 2 + 4 * periods;
+    return !after.has_outside_peer && std::min(sent, received) > 0 &&
+           std::max(sent, received) >= kSegmentsPerCollective && sent + received > 2 + 4 * periods;
 }
 
 }  // namespace
@@ -90,13 +94,13 @@ void RankWork::note_output(const std::string& mark, Instant now) {
 }
 
 // Whether the rank has completed more collectives than a program's start needs. The totals of its connections tell
-// that afterwards, so a job that works need not be watched for it. A small collective of Gloo takes three segments each
-// way. Heartbeats go on during a hang, so only a connection that has fallen silent counts.
+// that afterwards, so a job that works need not be watched for it. Heartbeats go on during a hang, so only a
+// connection that has fallen silent counts.
 bool RankWork::has_made_steps() const {
     const auto has_carried_steps = [](const auto& socket) {
         const ConnectionCounter& one = socket.second;
-        return one.is_to_a_rank && !one.has_outside_peer && one.silent_for >= std::chrono::seconds(40) &&
-               std::min(one.sent_segments, one.received_segments) >= 3 * kFirstCollectives;
+        return one.is_to_a_rank && !one.has_outside_peer && one.silent_for >= kSilentInAHang &&
+               std::min(one.sent_segments, one.received_segments) >= kSegmentsPerCollective * kFirstCollectives;
     };
     return has_ever_moved_ ||
            (counters_ && counters_->connections && std::ranges::any_of(*counters_->connections, has_carried_steps));
@@ -147,11 +151,11 @@ bool RankWork::has_moved_connections(const RankCounters& counters, Duration leng
 
 // Splits the CPU time since the last reading into certain work and each thread's doubtful time. Python's main thread is
 // judged at once: it has computed if its stack has changed, and has only waited if both stacks show a known wait. The
-// time that a monitor may have spent on its short reads raises the threshold, by a seventh of a core at most.
+// time that a monitor may have spent on its short reads raises the threshold, by 7 % of a core at most.
 RankWork::Interval RankWork::cpu_interval(const RankCounters& counters, Instant now) {
     const Duration length = now - read_at_;
     const Duration monitoring =
-        std::min<Duration>(short_reads(*counters_, counters) * std::chrono::microseconds(200), length / 7);
+        std::min<Duration>(short_reads(*counters_, counters) * std::chrono::microseconds(200), length * 7 / 100);
     Interval interval{now, std::max(length * kWorkingCpuPercent / 100, kCpuClockError) + monitoring,
                       counters.cpu_time - counters_->cpu_time};
     for (const auto& [thread, time] : counters.thread_times) {

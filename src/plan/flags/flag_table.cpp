@@ -133,7 +133,7 @@ constexpr FlagInfo kRows[] = {
     {Flag::kCrashStacks, "crash-stacks", '\0', "auto|trace|off", kEnd, kUsed, kOurs,
      "Report where native code crashed; trace: in any process, by ptrace [auto]"},
     {Flag::kByName, "hang-timeout", '\0', "DURATION|auto", kEnd, kUsed, kOurs,
-     "Fail if none prints this long; auto: none works for 5 min; or auto,1h [0: off]"},
+     "Fail if no worker prints this long; auto: idle for 5 min; auto,1h [0: off]"},
     {Flag::kExitCode, "exit-code", '\0', "exact|class|pod", kEnd, kUsed, kOurs,
      "Exact exit codes, or groups by whether to retry [pod on Kubernetes, else exact]"},
     {Flag::kLogDir, "log-dir", '\0', "DIR", kOutput, kUsed, kTorchrun,

@@ -14,13 +14,14 @@
 namespace ddl::run {
 namespace {
 
-// Whether the thread sleeps in a page fault, in a lookup of a path, or in a read from a file that is no device.
+// Whether the thread sleeps in a page fault, in a lookup of a path, or in a read from a file that is no device or FIFO.
 bool waits_for_file_system(pid_t pid, pid_t thread) {
     const std::string text = stacks::read_system_call(pid, thread);
     const stacks::SystemCall call(text);
     if (call.is_any({SYS_read, SYS_readv, SYS_pread64, SYS_preadv})) {
         const std::string target = os::descriptor_target(pid, static_cast<int>(call.argument(0)));
-        return target.starts_with('/') && !starts_with_any(target, {"/dev/", "/proc/", "/sys/"});
+        return target.starts_with('/') && !starts_with_any(target, {"/dev/", "/proc/", "/sys/"}) &&
+               os::read_wait_channel(thread).find("pipe") == std::string::npos;
     }
 #if defined(__x86_64__)
     if (call.is_any({SYS_stat, SYS_lstat, SYS_access, SYS_open, SYS_readlink})) {
@@ -150,8 +151,8 @@ std::string WorkMeter::output_mark(const TraceTarget& worker, std::int64_t write
 }
 
 // Removes from `own` the connections that have both ends inside one worker's process tree, since their traffic is not
-// work. For example, an experiment tracker may run as a child and receive a copy of all that the worker prints. In a
-// job on one node, a peer is no rank unless another worker holds the other end.
+// work. For example, an experiment tracker may run as a child and receive a copy of all that the worker prints. The
+// store is no rank. In a job on one node, neither is any other peer, unless another worker holds the other end.
 void WorkMeter::check_peers(Rank& rank, std::map<std::string, core::ConnectionCounter>& own) const {
     const auto holds_peer = [this](const Rank& holder, const std::string& socket) {
         return holder.ports.contains({connections_->at(socket).remote_port, connections_->at(socket).local_port});
@@ -165,7 +166,8 @@ void WorkMeter::check_peers(Rank& rank, std::map<std::string, core::ConnectionCo
         const auto is_peer = [&](const auto& other) {
             return holds_peer(other.second, connection.first);
         };
-        connection.second.has_outside_peer = job_.is_on_one_node && std::ranges::none_of(ranks_, is_peer);
+        connection.second.has_outside_peer = connections_->at(connection.first).remote_port == job_.store_port ||
+                                             (job_.is_on_one_node && std::ranges::none_of(ranks_, is_peer));
     }
 }
 

@@ -30,6 +30,7 @@ struct WorkSources {
 // What the meters of all rounds know about the job. Some drivers always report 0 % for a GPU or for its memory, so each
 // of these figures is evidence of rest only after it has shown work.
 struct MeteredJob {
+    std::uint16_t store_port = 0;
     bool is_on_one_node = false;
     bool has_gpu_been_busy = false;
     bool has_gpu_used_memory = false;

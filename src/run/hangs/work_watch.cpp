@@ -38,6 +38,7 @@ WorkWatch::WorkWatch(net::Loop& loop, WorkSources sources, StackReader& reader, 
 void WorkWatch::begin_round(const wire::Assignment& round) {
     end_round();
     round_ = round;
+    job_.store_port = round.master_port;
     job_.is_on_one_node = round.group_world_size == 1;
     own_work_at_ = os::now();
     watched_.emplace(Observation{WorkMeter(sources_, job_, own_work_at_), own_work_at_, own_work_at_});

@@ -147,7 +147,7 @@ def keep_printing():
 KINDS = {"deadlock": deadlock, "tokenise": tokenise, "tokenise_then_deadlock": tokenise_then_deadlock,
          "await_server": await_server, "download": download, "debug": debug,
          "idle_gpu": lambda: use_gpu("100 40", "0 0"),
-         "busy_gpu": lambda: use_gpu("100 0"), "working_gpu": lambda: use_gpu("100 40"),
+         "busy_gpu": lambda: use_gpu("100 40", "100 0"), "working_gpu": lambda: use_gpu("100 40"),
          "many_children": deadlock_with_many_children, "between_processes": deadlock_between_processes,
          "named_semaphore": await_named_semaphore, "orphan_at_lock": await_orphan_at_lock, "signal": await_signal,
          "orphan_at_pipe": lambda: subprocess.check_output("sleep 600 &", shell=True),

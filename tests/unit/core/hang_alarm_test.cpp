@@ -278,7 +278,7 @@ TEST_F(HangAlarmTest, RealHangsEndWithinSixMinutesAndRealPausesAreSpared) {
         EXPECT_EQ(run_until(row.lasts), row.ended_after) << row.job;
         EXPECT_TRUE(row.ended_after < 0 || said_at_.at(0) == 60) << row.job;
     }
-    EXPECT_THAT(last_.message.line(), HasSubstr("unless its output changes"));
+    EXPECT_THAT(last_.message.line(), HasSubstr("unless a worker prints something new"));
 }
 
 TEST_F(HangAlarmTest, EachLimitDoublesWhenItHasEndedARound) {
@@ -310,6 +310,16 @@ TEST_F(HangAlarmTest, TheLimitIsFiveTimesTheLongestPauseWithoutWork) {
     EXPECT_EQ(limit_without_reports(JobWork::kWaitsOutside, true), 300) << "A debugger's time is no pause.";
 }
 
+TEST_F(HangAlarmTest, AVerdictWithoutAllReportsIsNoPause) {
+    for (const HangVerdict& verdict :
+         {HangVerdict{.idle_for = std::chrono::days(365)}, HangVerdict{.idle_for = 1h, .lacks_answers = true}}) {
+        start(true);
+        job_.advance(2h);
+        job_.step(JobExamined{round_, true, verdict});
+        EXPECT_EQ(limit_without_reports(JobWork::kWaitsOutside, true), 300);
+    }
+}
+
 TEST_F(HangAlarmTest, AJobWhoseStepsAreCollectivesIsNotEndedWhileItWorks) {
     start(true);
     has_steps_ = true;
@@ -322,7 +332,7 @@ TEST_F(HangAlarmTest, AJobWhoseStepsAreCollectivesIsNotEndedWhileItWorks) {
 TEST_F(HangAlarmTest, APauseOfReportedStepsGetsTheSameLimitUnlessTheProgramHasSetOne) {
     start(true);
     train();
-    EXPECT_EQ(limit_with_steps({.longest_pause = 200s}, JobWork::kUnknown), 300) << "That pause had work.";
+    EXPECT_EQ(limit_with_steps({.longest_pause = 200s}), 300) << "That pause had work.";
     EXPECT_EQ(limit_with_steps({.allowed = 3000s}), 3000);
     EXPECT_EQ(limit_with_steps({}), 1200) << "The program's limit is not doubled.";
     has_steps_ = false;
@@ -352,6 +362,10 @@ TEST_F(HangAlarmTest, ANodeThatDoesNotAnswerMayBeWorking) {
     train();
     lacks_answers_ = true;
     EXPECT_EQ(limit_with_steps({}, JobWork::kUnknown), 1800);
+    start(true);
+    train();
+    lacks_answers_ = false;
+    EXPECT_EQ(limit_with_steps({}, JobWork::kUnknown), 1800) << "So may a GPU without readings.";
 }
 
 TEST_F(HangAlarmTest, ADebuggerSuspendsTheLimits) {

@@ -137,7 +137,9 @@ TEST_F(NodeWorkTest, ASingleCollectiveIsWorkAndAHeartbeatIsNot) {
     pass(10s, ranks_exchange(0, 17s));
     pass(10s, ranks_exchange(1, 9s));
     pass(10s, ranks_exchange(0, 19s));
-    EXPECT_EQ(activity().idle_for, 150s);
+    pass(10s, ranks_exchange(2, 9s));
+    pass(10s, ranks_exchange(0, 19s));
+    EXPECT_EQ(activity().idle_for, 170s);
     pass(10s, ranks_exchange(3, 1s));
     EXPECT_EQ(activity().idle_for, 0s);
 }
@@ -263,6 +265,8 @@ TEST(CollectiveCounts, AreNoEvidenceUntilTheyHaveShownSteps) {
     counts.on_answer(ras_json({{2, 1}, {2, 1}}), {100}, 2);
     EXPECT_FALSE(counts.has_steps());
     EXPECT_EQ(counts.state(), wire::Collectives::kUnknown);
+    counts.on_answer(ras_json({{2, 2}, {2, 1}}), {100}, 2);
+    EXPECT_EQ(counts.state(), wire::Collectives::kInOrder) << "A rank is behind.";
     EXPECT_TRUE(counts.on_answer(ras_json({{2, 6}, {2, 6}}), {100}, 2));
     EXPECT_TRUE(counts.has_steps());
     EXPECT_EQ(counts.state(), wire::Collectives::kInOrder);
