@@ -9,7 +9,7 @@ import os
 import random
 import sys
 import types
-from collections.abc import Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
 import torch
@@ -21,7 +21,7 @@ _MAX_OBJECTS = 4096
 # A container is assumed to hold samples, and is not searched, if it has more items than this.
 _MAX_OBJECT_ITEMS = 256
 _MAX_DATA_ITEMS = 16  # This is the limit if its first item is plain data, and not an object such as a transform.
-_LEAVES = (type(None), int, float, str, bytes, types.ModuleType, torch.Tensor)
+LEAVES = (type(None), int, float, str, bytes, types.ModuleType, torch.Tensor)
 _SLOT = types.MemberDescriptorType
 _QUEUES = (list, collections.deque)
 # The objects of these packages lead to the rest of the process, and hold no state of the data.
@@ -30,34 +30,36 @@ _SKIPPED_ATTRIBUTES = ("trainer", "_trainer", "_iterator")
 
 
 def objects_below(roots: dict[str, Any]) -> dict[str, Any]:
-    """Returns `roots` and the objects below them, each under its shortest path, such as "dataset.transforms[2].rng".
+    """Returns `roots` and the objects below them, each under its shortest path, such as "dataset.transforms[2].rng"."""
+    return search(roots.items(), members_of, _MAX_OBJECTS)
 
-    The search follows attributes, short containers and closures. In the program's own code, it also follows class
-    attributes and the global variables that a function names. It calls no property.
-    """
+
+def search(roots: Iterable[tuple[str, Any]], members: Callable[[Any], Iterable[tuple[str, Any]]],
+           max_objects: int) -> dict[str, Any]:
+    """Returns the objects that `members` leads to from `roots`, by their paths. The nearest objects come first."""
     found: dict[int, tuple[str, Any]] = {}
-    waiting = collections.deque((path, root, 0) for path, root in roots.items())
-    while waiting and len(found) < _MAX_OBJECTS:
+    waiting = collections.deque((path, root, 0) for path, root in roots)
+    while waiting and len(found) < max_objects:
         path, value, depth = waiting.popleft()
         if id(value) in found:
             continue
         found[id(value)] = path, value
         with contextlib.suppress(Exception):  # Inspecting the program's objects may raise any exception.
-            for suffix, member in _members(value) if depth < _MAX_DEPTH else ():
+            for suffix, member in members(value) if depth < _MAX_DEPTH else ():
                 is_empty = type(member) in (dict, collections.OrderedDict, set) and not member
-                if not is_empty and not issubclass(type(member), _LEAVES):
+                if not is_empty and not issubclass(type(member), LEAVES):
                     waiting.append((path + suffix, member, depth + 1))
     return dict(found.values())
 
 
-def generators_among(objects: dict[str, Any]) -> dict[str, Any]:
-    """Returns the random generators on the CPU among `objects`, except the global ones."""
+def generators_among(objects: dict[str, Any], on_gpus_too: bool = False) -> dict[str, Any]:
+    """Returns the random generators on the CPU among `objects`, except the global ones, which each snapshot saves."""
     functions = (random.random, getattr(sys.modules.get("numpy.random"), "random", None))
     global_ones = [torch.default_generator, *(getattr(one, "__self__", None) for one in functions)]
     found = {}
     for path, value in objects.items():
         is_own = random_state.is_generator(value) and not any(value is one for one in global_ones)
-        if is_own and (not isinstance(value, torch.Generator) or value.device.type == "cpu"):
+        if is_own and (on_gpus_too or not isinstance(value, torch.Generator) or value.device.type == "cpu"):
             found[path] = value
     return found
 
@@ -77,7 +79,12 @@ def numbers_of(objects: dict[str, Any]) -> dict[str, float]:
     return {path: one for path, one in numbers.items() if one == one}  # noqa: PLR0124 (NaN would look changed)
 
 
-def _members(value: Any) -> Iterator[tuple[str, Any]]:
+def members_of(value: Any) -> Iterator[tuple[str, Any]]:
+    """Yields an object's attributes, the items of a short container, or a function's closure, with their suffixes.
+
+    In the program's own code, it also yields class attributes and the global variables that a function names. It calls
+    no property.
+    """
     kind = type(value)
     if kind.__module__.partition(".")[0] in _SKIPPED_PACKAGES or random_state.is_generator(value):
         return
@@ -104,7 +111,7 @@ def _members(value: Any) -> Iterator[tuple[str, Any]]:
 def _items(container: Any) -> Iterator[tuple[str, Any]]:
     if 0 < len(container) <= _MAX_OBJECT_ITEMS:
         items = list(dict.items(container) if isinstance(container, dict) else enumerate(container))
-        if len(items) <= _MAX_DATA_ITEMS or not issubclass(type(items[0][1]), (*_LEAVES, dict, list, tuple)):
+        if len(items) <= _MAX_DATA_ITEMS or not issubclass(type(items[0][1]), (*LEAVES, dict, list, tuple)):
             yield from ((f"[{key!r}]", item) for key, item in items if type(key) in (int, str))
 
 

@@ -7,10 +7,8 @@ from __future__ import annotations
 
 import collections
 import contextlib
-import functools
 import inspect
 import itertools
-import random
 import sys
 import traceback
 import types
@@ -21,17 +19,14 @@ import torch
 
 from ... import _program_files
 from ..attributes.changes import has_no_state
-from ..attributes.owners import slots_of
 from ..attributes.values import is_our_iterator
-from ..data import random_state
+from ..data import random_state, reachable
 from ..data.loader import is_a
-from ..state.classes import is_in_standard_library, is_installed
 
 _SEARCH_STEPS = (1, 4, 16, 256, 4096)  # The search runs after these steps, since objects may create generators late.
 _EARLY_STEPS = 17  # Generators are compared after each of this many first steps, and later only at snapshots.
 _MAX_MEMBERS = 16  # At most this many members of a list or a set are searched, and of a dict 16 times as many.
-_MAX_VALUES = 50_000  # One search looks at about this many values.
-_LEAVES = (type(None), bool, int, float, str, bytes, torch.Tensor, types.ModuleType)
+_MAX_OBJECTS = 20_000  # One search looks at no more objects than this.
 
 
 class GeneratorWatch:
@@ -69,8 +64,9 @@ class GeneratorWatch:
         return [path for path, generator in changed.items() if id(generator) not in held]
 
     def _search(self) -> None:
-        self._seen.update({id(one): one for one in _global_generators()})
-        for path, generator in _reachable_generators():
+        self._seen.update({id(one): one for one in random_state.global_generators().values()})
+        objects = reachable.search(_variables(), _members_of, _MAX_OBJECTS)
+        for path, generator in reachable.generators_among(objects, on_gpus_too=True).items():
             if id(generator) not in self._seen:
                 self._seen[id(generator)] = generator
                 self._watched[path] = generator, _mark_of(generator)
@@ -82,31 +78,6 @@ def _mark_of(generator: Any) -> tuple[int | None, str]:
     with contextlib.suppress(RuntimeError):  # The state of a GPU's generator cannot be read during a graph's capture.
         return seed, random_state.checksum({"": random_state.get_state(generator)})
     return seed, ""
-
-
-def _global_generators() -> list[Any]:
-    """Returns the objects behind the generators that each snapshot saves."""
-    methods = [random.random, getattr(sys.modules.get("numpy.random"), "rand", None)]
-    return [*(getattr(one, "__self__", None) for one in methods), *random_state.global_generators().values()]
-
-
-def _reachable_generators() -> Iterator[tuple[str, Any]]:
-    """Yields each generator that the program's variables lead to, with the shortest path to it."""
-    waiting = collections.deque(_variables())
-    seen: dict[int, Any] = {}
-    budget = _MAX_VALUES
-    while waiting:
-        path, value = waiting.popleft()
-        if id(value) in seen:
-            continue
-        seen[id(value)] = value
-        with contextlib.suppress(Exception):  # Any object of the program may raise when it is inspected.
-            if random_state.is_generator(value):
-                yield path, value
-                continue
-            members = list(_members_of(value)) if budget > 0 else []
-            budget -= len(members)
-            waiting += [(f"{path}.{key}", one) for key, one in members if not issubclass(type(one), _LEAVES)]
 
 
 def variables_of_frames() -> Iterator[dict[str, Any]]:
@@ -131,31 +102,22 @@ def _variables() -> Iterator[tuple[str, Any]]:
         yield from ((f"{module}.{name}", one) for name, one in vars(sys.modules[module]).copy().items())
 
 
-def _members_of(value: Any) -> Iterable[tuple[Any, Any]]:
+def _members_of(value: Any) -> Iterable[tuple[str, Any]]:
+    """Returns the members that the search of a data set follows, and those that only a loop's variables have."""
     kind = type(value)
     # A loader's iterator holds the generator of its present order, which a resume draws again.
-    if issubclass(kind, _LEAVES) or is_a(value, "torch.utils.data.dataloader", "_BaseDataLoaderIter"):
+    if issubclass(kind, reachable.LEAVES) or is_a(value, "torch.utils.data.dataloader", "_BaseDataLoaderIter"):
         return ()
     if issubclass(kind, dict):
-        return itertools.islice(dict.items(value), 16 * _MAX_MEMBERS)
+        return [(f"[{key!r}]", one) for key, one in itertools.islice(dict.items(value), 16 * _MAX_MEMBERS)]
     if issubclass(kind, (list, tuple, set, collections.deque)):
-        return enumerate(itertools.islice(value, _MAX_MEMBERS))
-    if issubclass(kind, type):
-        return () if is_installed(value) else vars(value).items()
-    if kind is functools.partial:
-        return [("func", value.func), *enumerate(value.args), *value.keywords.items()]
-    if kind is types.FunctionType:
-        cells = [one.cell_contents for one in value.__closure__ or ()]
-        return [*zip(value.__code__.co_freevars, cells), *enumerate(value.__defaults__ or ())]  # noqa: B905
+        return [(f"[{index}]", one) for index, one in enumerate(itertools.islice(value, _MAX_MEMBERS))]
     if kind is types.GeneratorType:
-        return () if is_our_iterator(value) else inspect.getgeneratorlocals(value).items()
-    if inspect.isroutine(value):
-        return [("__self__", getattr(value, "__self__", None))]
-    is_library = is_in_standard_library(kind) and kind is not types.SimpleNamespace and kind.__module__ != "__main__"
-    if is_library or has_no_state(value):
-        return ()
-    members = {**getattr(value, "__dict__", {}), **{name: getattr(value, name, None) for name in slots_of(kind)}}
-    if isinstance(value, torch.nn.Module):
-        # The layers are listed as members, and the empty tables of hooks are left out, which saves most of the time.
-        members = {**{name: one for name, one in members.items() if not isinstance(one, dict) or one}, **value._modules}
-    return members.items()
+        return () if is_our_iterator(value) else _as_attributes(inspect.getgeneratorlocals(value))
+    if issubclass(kind, torch.nn.Module):
+        return _as_attributes({**vars(value), **value._modules})
+    return () if has_no_state(value) and not callable(value) else reachable.members_of(value)
+
+
+def _as_attributes(values: dict[str, Any]) -> list[tuple[str, Any]]:
+    return [(f".{name}", one) for name, one in values.items()]

@@ -64,7 +64,7 @@ class Timing:
         # The number of step_done() calls per optimizer update, as the ranks have agreed. It is 0 if that is irregular.
         self.stride = 0
         self._origin = 0  # The step of the last snapshot, from which strides are counted.
-        self._steps_to_check = self._steps_to_verdict = 0
+        self._steps_to_check = 0
         # The numbers of step_done() calls between this rank's most recent optimizer updates.
         self._gaps = collections.deque([0], _REGULAR_GAPS)
         self.idle_calls = 0  # The number of step_done() calls since this rank's last optimizer update.
@@ -78,7 +78,6 @@ class Timing:
         """
         self.stride = stride
         self.on_snapshot(step)
-        self._steps_to_verdict = self._steps_to_check
 
     def on_snapshot(self, step: int) -> None:
         self._origin, self._due_since, self._waited = step, None, 0
@@ -94,7 +93,6 @@ class Timing:
             if not (is_on_stride if self.stride else self._vote(self._activity(ends_step)).ends_step):
                 return False
             self._steps_to_check -= 1
-            self._steps_to_verdict = max(self._steps_to_verdict - 1, 0)
             self._session.end_step()
         elif ends_step:
             self._session.end_step()
@@ -138,7 +136,7 @@ class Timing:
             self._waited += outcome.ends_step
             self._next_vote = step + _calls(outcome.negated_calls_to_update)
             return False
-        if not self._steps_to_verdict:
+        if not self._session.check.awaits_verdict:
             self.stride = _calls(outcome.negated_stride)
         return True
 
