@@ -167,6 +167,13 @@ def test_a_restart_with_other_data_continues_only_a_call_that_cannot_be_repeated
     assert project.launch("--max-restarts=1") == [0, step] and "its data" in project.job.err
 
 
+@pytest.mark.parametrize("wrapper, step", [(["timeout", "60"], 10), (["sh", "-c", '"$@"; exit', "sh"], 0)])
+def test_a_restart_with_other_data_continues_only_under_a_wrapper_of_one_command(run, ddlaunch, wrapper, step):
+    program = f"import os{UNSEEDED}train(os.getpid())\nsys.exit(os.environ['TORCHELASTIC_RESTART_COUNT'] == '0')"
+    command = [ddlaunch, "--standalone", "--max-restarts=1", "--no-python", *wrapper, PYTHON, "-c", program]
+    assert run(command, env={"PYTHONPATH": python_package()}).expect(0, 60).out == f"0\n{step}\n"
+
+
 def test_a_finished_training_is_remembered_and_ends_a_chain(project):
     assert project.launch("--resume=latest") + project.launch("--resume=latest", THEN="snapshots.finish()") == [0, 10]
     assert project.launch("--resume=latest") == [] and not parts_on_disk(project.directory)

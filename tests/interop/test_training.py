@@ -185,6 +185,34 @@ def test_only_ranks_that_the_program_spawns_are_refused(run, ddlaunch, env, tmp_
     assert ("has spawned its 2 ranks itself" in job.err) == is_refused, job.err
 
 
+SPAWNS_ONE = """
+import os, sys, ddlaunch, torch
+
+def train(_rank):
+    restarts = int(os.environ["TORCHELASTIC_RESTART_COUNT"])
+    data = ddlaunch.Batches(torch.utils.data.DataLoader(torch.utils.data.TensorDataset(torch.arange(4) + restarts)))
+    training = ddlaunch.Training("snapshots", data=data)
+    print(training.step, flush=True)
+    for _epoch in range(data.epoch, 1):
+        for _batch in data:
+            training.step_done()
+    training.finish()
+    sys.exit(restarts == 0)
+
+if __name__ == "__main__":
+    {}
+"""
+
+
+@RELEASE
+@pytest.mark.parametrize("call, step", [("torch.multiprocessing.spawn(train)", 4),
+                                        ("for _ in range(1): torch.multiprocessing.spawn(train)", 0)])
+def test_a_spawned_child_with_other_data_continues_only_if_it_is_started_once(run, ddlaunch, env, tmp_path, call, step):
+    (tmp_path / "train.py").write_text(SPAWNS_ONE.format(call))
+    job = run(agent(ddlaunch, ["train.py"], "--max-restarts=1", workers_here=1), env=env).expect(0, 120)
+    assert job.out.split() == ["0", str(step)] and "its data" in job.err, job.describe()
+
+
 def test_traits_tell_folds_and_trials_apart_and_survive_a_restart(run, env, trainer_python):
     outcomes = json.loads(run([trainer_python, SCRIPTS / "trait_cases.py"], env=env).expect(0, 120).out)
     assert outcomes and not any(outcomes.values()), "\n".join(filter(None, outcomes.values()))

@@ -24,7 +24,7 @@ UNCHECKED = {
     "only compared with the program's names": "_dataloader _inner_training_loop _push_from_checkpoint",
     "only for a warning, or to tell trainings apart":
         "_BaseDataLoaderIter _sampler_iter _get_sequence_nr "
-        "_scale _schedulers _indices _name_or_path _rand _bit_generator _seed_seq _add_backup_optimizer_state",
+        "_config _scale _schedulers _indices _name_or_path _rand _bit_generator _seed_seq _add_backup_optimizer_state",
     "used where a failure is caught": "_internal_call _C _cuda_hasPrimaryContext _StridedShard",
     "without it, nothing is left to do": "_distributed_excepthook _iter_arrow _last_loaded_step _lazy_seed_tracker",
 }

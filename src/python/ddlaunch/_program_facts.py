@@ -4,16 +4,23 @@ The library decides from these facts which stored training a call continues (doc
 """
 from __future__ import annotations
 
+import contextlib
 import dis
 import enum
 import functools
 import os
 import sys
 import threading
+import traceback
 from collections.abc import Callable
 from types import CodeType, FrameType
 
 from . import _program_files, _program_variables
+from ._after_import import after_import
+
+_TORCH_SPAWN = "torch.multiprocessing.spawn"
+_SITE_OF_SPAWN = "ddlaunch_site"
+_RUN_ONE_COMMAND = (b"time", b"timeout", b"uv")  # Unlike a shell, these programs start their child only once.
 
 
 class Fact(enum.IntEnum):
@@ -69,7 +76,7 @@ def call_site() -> str:
         # The package `fire` calls a script's main function from the loop in which it parses the arguments. The loops
         # that fork the ranks repeat no training either.
         module = str(frame.f_globals.get("__name__"))
-        forks_ranks = module in ("torch.multiprocessing.spawn", "multiprocessing.forkserver")
+        forks_ranks = module in (_TORCH_SPAWN, "multiprocessing.forkserver")
         if module.partition(".")[0] not in (__package__, "fire") and not forks_ranks:
             places.append(f"{frame.f_code.co_name}:{frame.f_lasti}")
             is_in_loop = is_in_loop or any(first <= frame.f_lasti <= last for first, last in _loops_of(frame.f_code))
@@ -77,9 +84,7 @@ def call_site() -> str:
         if frame.f_code.co_name == "<module>" and frame.f_globals.get("__name__") == "__main__":
             break
         frame = frame.f_back
-    is_child = "multiprocessing" in sys.modules and sys.modules["multiprocessing"].parent_process()
-    kind = "loop" if is_in_loop or not frame else "unknown" if is_child or _has_wrapper() else "once"
-    return " ".join([kind, *places])
+    return " ".join(["loop" if is_in_loop or not frame else _site_of_process(), *places])
 
 
 @functools.lru_cache
@@ -98,10 +103,47 @@ def _loops_of(code: CodeType) -> list[tuple[int, int]]:
     return loops
 
 
+def _site_of_process() -> str:
+    """Returns how often a round can start this process, in the form of call_site()."""
+    multiprocessing = sys.modules.get("multiprocessing")
+    if not multiprocessing or not (parent := multiprocessing.parent_process()):
+        return "unknown" if _has_wrapper() else "once"
+    # A grandchild inherits the entry too, so only that of the parent counts.
+    sites = getattr(multiprocessing.current_process(), "_config", {}).get(_SITE_OF_SPAWN)
+    return str(sites.get(parent.pid, "unknown")) if isinstance(sites, dict) else "unknown"
+
+
+class _SiteOfSpawn:
+    """Tells the only child of a blocking torch.multiprocessing.spawn() where its parent has made that call.
+
+    multiprocessing pickles this object with the parent's configuration, while the parent starts a child.
+    """
+
+    def __reduce__(self) -> tuple[type, tuple[dict[int, str]]]:
+        frames = [one for one, _ in traceback.walk_stack(None) if one.f_globals.get("__name__") == _TORCH_SPAWN]
+        is_only_child = any(one.f_locals.get("nprocs") == 1 and one.f_locals.get("join") for one in frames)
+        return dict, ({os.getpid(): call_site()} if is_only_child else {},)
+
+
+def _pass_site_to_children(_module: str) -> None:
+    getattr(sys.modules["multiprocessing"].current_process(), "_config", {})[_SITE_OF_SPAWN] = _SiteOfSpawn()
+
+
 def _has_wrapper() -> bool:
-    """Whether this process was started by a worker, such as a shell script, rather than by the agent."""
-    try:
-        with open(f"/proc/{os.getppid()}/environ", "rb") as file:
-            return b"DDLAUNCH_GENERATION=" in file.read()
-    except OSError:
-        return False
+    """Whether a worker that may repeat a command, such as a shell script, stands between the agent and this process."""
+    pid = os.getppid()
+    with contextlib.suppress(OSError):
+        while b"DDLAUNCH_GENERATION=" in _read(f"/proc/{pid}/environ"):
+            name, _, status = _read(f"/proc/{pid}/stat").partition(b"(")[2].rpartition(b")")
+            if name not in _RUN_ONE_COMMAND:
+                return True
+            pid = int(status.split()[1])
+    return False
+
+
+def _read(path: str) -> bytes:
+    with open(path, "rb") as file:
+        return file.read()
+
+
+after_import([_TORCH_SPAWN], _pass_site_to_children)
