@@ -74,7 +74,8 @@ def test_each_kind_of_state_at_other_world_sizes(launch):
     three = launch(3, ranks=3).expect(FAILED, 60)
     two = launch(10**6, ranks=2, variant="overlap")
     steps = stopped(two, after=5)  # only an interrupted training goes on with other settings
-    four = launch(steps + 3, ranks=4, variant="other-batch", code=0).expect(0, 60)
+    assert "its settings" in launch(steps + 3, ranks=4, variant="other-batch").expect(NOT_RETRIED, 60).err
+    four = launch(steps + 3, "--resume=latest", ranks=4, variant="other-batch", code=0).expect(0, 60)
     alone = launch(steps, ranks=0, code=0).expect(0, 60)  # all ranks are seeded alike, and draw once in each step
     for saved, after, step in [(states(three, "end"), two, 3), (states(alone, "end") * 2, four, steps)]:
         loaded = states(after, "begin")

@@ -47,8 +47,8 @@ def test_each_setting_gets_its_own_result_and_the_old_files_stay(launch, tmp_pat
     job = launch(SEED="7").expect(0)
     assert "SEED" in job.err and told(job, "result") == told(launch(ranks=0, SEED="7").expect(0), "result")
 
-    for name in ("RATE", "LOG"):
-        job = launch("--max-restarts=2", **{name: "12345"}).expect(REFUSED)
+    for name, ranks in (("RATE", 2), ("LOG", 2), ("RATE", 3)):
+        job = launch("--max-restarts=2", ranks=ranks, **{name: "12345"}).expect(REFUSED)
         assert name in job.err and "12345" not in job.err and not job.out
     assert before.items() <= files_in(tmp_path).items()
 

@@ -12,7 +12,7 @@ OpenCall::OpenCall(TrainingJob& job, state::ChoiceRequest choice) : job_(job), p
     for (const std::size_t host : job.hosts) {
         storages_.emplace_back(job, host);
     }
-    lead_.emplace(lifecycle_, storages_.front(), state::TrainingLead::Call{std::move(choice), job.generation});
+    lead_.emplace(storages_.front(), state::TrainingLead::Call{std::move(choice), job.generation});
 }
 
 // A node that shares rank 0's directory offers nothing.
@@ -53,11 +53,6 @@ void OpenCall::own() {
     for (std::size_t rank = 0; rank < std::min<std::size_t>(job_.hosts.size(), 2); ++rank) {
         job_.agents.at(job_.hosts[rank]).ask(place_, request::Own{"owner"});
     }
-}
-
-void OpenCall::apply_effects() {
-    job_.tell(lifecycle_.take_lines());
-    lead_->save();
 }
 
 void OpenCall::ask_agents(const core::SeriesRequest::Action& action) {
@@ -141,7 +136,8 @@ SnapshotId OpenCall::resume(std::uint64_t checkpoint_step) {
     }
     load(task);
     job_.pass("during the resume");
-    lead_->on_resumed(task);
+    lead_->tracker().on_resumed(task);
+    lead_->save();
     const state::TrainingTracker& tracker = lead_->tracker();
     for (std::size_t rank = 1; rank < storages_.size(); ++rank) {
         record_copies_.emplace_back(storages_[rank], place_.first, tracker.record(), are_disks_known_to_differ_);
@@ -152,8 +148,8 @@ SnapshotId OpenCall::resume(std::uint64_t checkpoint_step) {
 }
 
 void OpenCall::begin_snapshot() {
-    lifecycle_.on_snapshot_begun();
-    apply_effects();
+    lead_->tracker().on_snapshot();
+    lead_->save();
     job_.pass("during a snapshot");
 }
 
@@ -188,13 +184,16 @@ void OpenCall::commit_snapshot(const SnapshotContent& content) {
 void OpenCall::finish() {
     ask_agents(request::Finish{next_});
     lifecycle_.on_finish();
-    apply_effects();
+    lead_->tracker().on_finish();
+    lead_->save();
     std::ranges::for_each(record_copies_, &state::RecordCopy::on_finish);
 }
 
 void OpenCall::leave() {
-    lifecycle_.on_leave();
-    apply_effects();
+    if (!lifecycle_.is_finished()) {
+        lead_->tracker().on_leave();
+        lead_->save();
+    }
 }
 
 void OpenCall::close() {

@@ -9,6 +9,7 @@
 
 #include "sim/lifecycle_storage.hpp"
 #include "state/training/lead.hpp"
+#include "state/training/lifecycle.hpp"
 #include "state/training/record_copy.hpp"
 
 namespace ddl::sim {
@@ -26,7 +27,6 @@ public:
     void leave();
     void close();
     void exit_after_leave();  // The process ends by itself, and is not killed.
-    void apply_effects();
 
     [[nodiscard]] state::Lifecycle& lifecycle() {
         return lifecycle_;

@@ -9,7 +9,7 @@
 
 #include "sim/lifecycle_agent.hpp"
 #include "sim/lifecycle_program.hpp"
-#include "state/training/lifecycle.hpp"
+#include "state/training/tracker.hpp"
 
 namespace ddl::sim {
 

@@ -52,7 +52,7 @@ MUTATIONS = [
     Mutation("a late snapshot is taken up", TRACKER, "rules.is_key_unique =", "rules.is_key_unique = false &&"),
     Mutation("a launch finds records on other nodes", TRACKER, "stored.push_back(copy);", ""),
     Mutation("a job that has lost its state says so", PLAN, "tasks.front().warnings = warnings_;", ""),
-    Mutation("no record is written before a snapshot", TRACKER, "&& (has_progress_ || note_.is_recorded)", ""),
+    Mutation("no record is written before a snapshot", TRACKER, "has_resumed_ && has_progress_;", "has_resumed_;"),
     Mutation("no other record changes before a snapshot", TRACKER, "may_amend = has_progress_", "may_amend = true"),
     Mutation("an argument may hold the time", ARGUMENTS, "is_digit_at(text, at) ? '?' : text[at]", "text[at]"),
     Mutation("an argument may hold the job's id", ARGUMENTS, 'text.replace(at, job.size(), "?");', ""),

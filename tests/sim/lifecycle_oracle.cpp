@@ -116,7 +116,7 @@ void LifecycleOracle::check_disks() {
 
 void LifecycleOracle::on_stopped(const Stopped& stop) {
     ++counts_.planned_stops;
-    const Parts parts = job_.present.empty() ? parts_on_all_disks(stop.place) : parts_on_present_nodes(stop.place);
+    const Parts parts = job_.present.empty() ? parts_on_all_disks(stop.place) : parts_on(job_.present, stop.place);
     require(furthest_whole_step(parts) >= stop.step, "a planned stop loses its last step");
 }
 
@@ -181,6 +181,7 @@ void LifecycleOracle::on_start(const Start& start) {
     }
     Training& training = trainings_[start.place];
     training.is_given_up |= training.launch.id != 0 && training.task != start.task;
+    training.start_step = start.step;
     training.task = start.task;
     training.launch = job_.launch;
     training.arguments = start.request.description.arguments;
@@ -252,14 +253,21 @@ std::optional<Excuse> LifecycleOracle::excuse_for(const Start& start, const Task
     if (!program_.calls[owner.index].finishes() && owner.index != start.task.index) {
         return Excuse::kLeftWithoutFinish;
     }
-    if (training.has_begun_to_finish && is_equal && !training.siblings.contains(start.task)) {
-        return Excuse::kEqualInEverything;
+    const bool may_be_sole = training.siblings.empty();
+    if (may_be_sole && training.has_begun_to_finish && is_equal) {
+        return Excuse::kSoleAfterFinish;
     }
-    const bool has_changed = job_.launch.mode.is_explicit() || training.launch.edit != job_.launch.edit ||
-                             training.hosts.size() != job_.hosts.size();
-    if (program_.shape == Program::Shape::kSearch && !training.has_finished && training.siblings.empty() &&
-        has_changed && !program_.shows_call_site()) {
-        return Excuse::kExplainedChange;
+    if (may_be_sole && !program_.shows_call_site() && !training.has_finished && owner.index == start.task.index) {
+        const bool is_of_this_job = training.launch.job == job_.launch.job;
+        if (job_.launch.mode.is_explicit() && start.loaded->launch != job_.launch.id) {
+            return Excuse::kResumeFlag;
+        }
+        if (is_of_this_job && start.loaded->edit != job_.launch.edit) {
+            return Excuse::kRequeueAfterEdit;
+        }
+        if (is_of_this_job && training.sizes != std::set{job_.hosts.size()}) {
+            return Excuse::kSoleAtOtherSize;
+        }
     }
     return has_missed_record_ ? std::optional(Excuse::kAbsentRecord) : std::nullopt;
 }
@@ -288,9 +296,9 @@ Parts LifecycleOracle::parts_on_all_disks(const Place& place) const {
     return parts;
 }
 
-Parts LifecycleOracle::parts_on_present_nodes(const Place& place) const {
+Parts LifecycleOracle::parts_on(const Hosts& hosts, const Place& place) const {
     Parts parts;
-    for (const std::size_t host : job_.present) {
+    for (const std::size_t host : hosts) {
         parts.merge(Parts(job_.disk_of(host)[place].parts));
         parts.merge(Parts(job_.agents.at(host).held[place]));
     }
@@ -311,7 +319,7 @@ std::uint64_t LifecycleOracle::furthest_whole_step(const Parts& parts) const {
 }
 
 LifecycleOracle::Reach LifecycleOracle::reach_of(const Place& place) const {
-    Reach reach{furthest_whole_step(parts_on_present_nodes(place))};
+    Reach reach{furthest_whole_step(parts_on(job_.present, place))};
     const Parts written = parts_on_all_disks(place);
     for (const std::size_t host : job_.hosts) {
         for (const auto& [id, index] : job_.disk_of(host)[place].parts) {
@@ -364,6 +372,17 @@ bool LifecycleOracle::was_repeated(const Training& training) const {
         return &other != &training && other.task == training.task && other.launch.id == training.launch.id &&
                other.has_finished;
     });
+}
+
+// A restart asks no spare if its launch has had no state of the training. In the product, TrainingStart then hears of
+// the spare's records at the next snapshot.
+bool LifecycleOracle::is_on_late_spare(const Place& place, const Training& training) const {
+    const auto is_of_this_launch = [this, &place](const auto& snapshot) {
+        return snapshot.first.key == place.second && snapshot.second.launch == job_.launch.id;
+    };
+    return training.launch.id == job_.launch.id && training.start_step == 0 &&
+           std::ranges::none_of(job_.contents, is_of_this_launch) &&
+           furthest_whole_step(parts_on(job_.hosts, place)) == 0;
 }
 
 // Whether the manual promises that the call continues this training.
@@ -430,8 +449,9 @@ void LifecycleOracle::check_nothing_is_passed_over(const Start& start) {
                                              (has_launch_changed_ || program_.calls.size() > 1);
         // A finished training that had to be repeated without a node's parts goes on from its newest snapshot.
         const bool is_repeated = training.has_begun_to_finish && job_.has_disk_per_node && start.step > 0;
-        require(start.step >= reach.whole || is_repeated || continues_another_start,
-                "a reachable snapshot is passed over");
+        require(
+            start.step >= reach.whole || is_repeated || continues_another_start || is_on_late_spare(place, training),
+            "a reachable snapshot is passed over");
         require(start.step > 0 || reach.partial == 0 || job_.generation > 1,
                 "a launch starts anew although late nodes have its snapshot");
         require(start.step > 0 || reach.partial == 0 || !job_.warnings.empty(), "state is lost without a warning");

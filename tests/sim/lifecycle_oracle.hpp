@@ -1,7 +1,7 @@
 // Judges a history by what really happened in it. It knows which training each call is, and reads no record.
 //
 // Each training must have the result that it has without snapshots, and a warning excuses nothing. A call may get
-// another training's state only where ddlaunch cannot know better (Excuse).
+// another training's state only where ddlaunch cannot know better, or where the rule orders it (Excuse).
 #pragma once
 
 #include <array>
@@ -16,17 +16,19 @@ struct BrokenPromise : std::runtime_error {
 };
 
 enum class Excuse : std::uint8_t {
+    // In the first two cases, ddlaunch cannot know better.
     kLeftWithoutFinish,  // The program has gone on from a training without finish(), so that one looks interrupted.
     kAbsentRecord,       // The record that would tell is only on the disks of absent nodes.
-    // In the last two cases, a program with only one training looks exactly the same, and must continue.
-    // The program has skipped a finished training, and the next equals it in all that the program reports.
-    kEqualInEverything,
-    // A search has drawn other settings for the only trial that it has shown, just when --resume, an edit before a
-    // requeue or another world size explains other settings. Its stack shows no loop, since it is native or is run by
-    // another process.
-    kExplainedChange,
+    // In the others, the rule orders the call to continue. The program has shown a single training so far, and a
+    // program with one training could have made exactly the same calls.
+    kResumeFlag,        // The user has passed --resume, which accepts the other settings of a newly drawn trial.
+    kRequeueAfterEdit,  // A requeued job goes on after an edit, which may have changed the settings.
+    // A program with one training always continues within its job. It may adapt its settings to another world size, as
+    // a newly drawn trial seems to. It may also fail after finish(), and then equals a skipped training's successor.
+    kSoleAtOtherSize,
+    kSoleAfterFinish,
 };
-inline constexpr std::size_t kExcuses = 4;
+inline constexpr std::size_t kExcuses = 6;
 
 struct LifecycleCounts {
     std::uint64_t launches = 0;
@@ -86,6 +88,7 @@ private:
         std::set<Edit> edits{};
         std::set<std::size_t> sizes{};
         std::set<Task> siblings{};
+        std::uint64_t start_step = 0;  // The step at which its last call has begun.
         bool has_begun_to_finish = false;
         bool has_finished = false;
         bool is_of_first_run = false;  // the user has abandoned it, and then run the program again
@@ -110,7 +113,7 @@ private:
     [[nodiscard]] bool is_any_training_unseen() const;
     [[nodiscard]] bool has_record_without_snapshot() const;
     [[nodiscard]] Parts parts_on_all_disks(const Place& place) const;
-    [[nodiscard]] Parts parts_on_present_nodes(const Place& place) const;
+    [[nodiscard]] Parts parts_on(const Hosts& hosts, const Place& place) const;
     [[nodiscard]] bool is_whole(const wire::SnapshotId& id, const Parts& parts) const;
     [[nodiscard]] std::uint64_t furthest_whole_step(const Parts& parts) const;
     [[nodiscard]] Reach reach_of(const Place& place) const;
@@ -119,6 +122,7 @@ private:
     [[nodiscard]] bool may_have_other_input(const Start& start, const Training& training) const;
     [[nodiscard]] bool is_folder_ambiguous(const Place& place) const;
     [[nodiscard]] bool was_repeated(const Training& training) const;
+    [[nodiscard]] bool is_on_late_spare(const Place& place, const Training& training) const;
     [[nodiscard]] bool is_owed(const Start& start, const Place& place, const Training& training) const;
     [[nodiscard]] std::optional<Excuse> excuse_for(const Start& start, const Task& owner) const;
     void check_finished_is_not_loaded(const Start& start);

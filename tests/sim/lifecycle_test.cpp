@@ -18,8 +18,10 @@ struct UsualExcuse {
 // In the order of Excuse.
 constexpr std::array<UsualExcuse, kExcuses> kUsualExcuses{{{"left without finish()", 0.002},
                                                            {"absent record", 0.001},
-                                                           {"equal in everything", 0.002},
-                                                           {"explained change", 0.025}}};
+                                                           {"--resume", 0.018},
+                                                           {"requeue after an edit", 0.001},
+                                                           {"sole training at another size", 0.005},
+                                                           {"sole training after finish()", 0.001}}};
 
 // Shows the first history that fails, and then the seeds of each kind of failure. A few dozen failures are enough.
 void play_histories(const Seeds& seeds, bool has_faults, LifecycleCounts& counts) {

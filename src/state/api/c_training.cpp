@@ -15,7 +15,7 @@ using ddl::state::TrainingTracker;
 
 void add_fact(ddl::state::OpenTraining& training, ddl_training_fact fact, const std::string& value) {
     ProgramFacts& program = training.program();
-    TrainingLead* const lead = training.chosen() != nullptr ? training.chosen()->lead() : nullptr;
+    TrainingLead* const lead = training.lead();
     switch (fact) {
         case DDL_FACT_ARGUMENT:
             program.arguments.push_back(value);
@@ -39,7 +39,7 @@ void add_fact(ddl::state::OpenTraining& training, ddl_training_fact fact, const 
         case DDL_FACT_OUTPUT:
             program.outputs.insert(value);
             if (lead != nullptr) {
-                lead->on_output(value);
+                lead->tracker().on_output(ddl::state::path_in_record(value));
             }
             break;
         case DDL_FACT_CHECKPOINT:
@@ -70,10 +70,13 @@ void add_fact(ddl::state::OpenTraining& training, ddl_training_fact fact, const 
             }
             break;
     }
+    if (lead != nullptr) {
+        lead->save();
+    }
 }
 
 ddl_training_choice choice_for_c(TrainingStart* start) {
-    const TrainingLead* const lead = start != nullptr ? start->lead() : nullptr;
+    TrainingLead* const lead = start != nullptr ? start->lead() : nullptr;
     const int is_finished = start != nullptr && start->is_finished() ? 1 : 0;
     if (lead == nullptr) {
         return {is_finished, 1, 0, 0, 0, ""};
@@ -123,8 +126,8 @@ void ddl_lifecycle_leave(ddl_snapshots* snapshots) {
 }
 
 int ddl_lifecycle_repeats_stop(ddl_snapshots* snapshots) {
-    const TrainingTracker* const tracker = snapshots != nullptr ? snapshots->training->lifecycle().tracker() : nullptr;
-    return tracker != nullptr && tracker->record().profile.was_left ? 1 : 0;
+    TrainingLead* const lead = snapshots != nullptr ? snapshots->training->lead() : nullptr;
+    return lead != nullptr && lead->tracker().record().profile.was_left ? 1 : 0;
 }
 
 ddl_status ddl_snapshots_expect_sums(ddl_snapshots* snapshots, ddl_snapshot_part part, const ddl_expected_sum* sums,

@@ -74,7 +74,7 @@ public:
             return earlier.identity.empty() ? "it had no identity"
                                             : concat({"its identity was \"", earlier.identity.substr(0, 200), "\""});
         }
-        if (one.record.profile.traits.empty() && earlier.call != request_.call_number_of_0_4) {
+        if (one.record.profile.traits.empty() && earlier.call != request_.calls_in_same_place) {
             return "it is another of this program's trainings";
         }
         if (compares_arguments && now_.identity.empty() && !has_same_arguments(one)) {
@@ -117,7 +117,7 @@ public:
     // The record of a finished training means that the whole program has finished, so its traits count only if the
     // program has no other training, and builds the same one at each start. Releases up to 0.6.0 did not keep a
     // script's seed, so their trainings cannot be asked for equal data.
-    [[nodiscard]] std::string doubt(const StoredTraining& one, Occasion occasion = Occasion::kNewLaunch) const {
+    [[nodiscard]] std::string doubt(const StoredTraining& one, bool accepts_change = false) const {
         const Profile profile = profile_of(one);
         const bool is_old = is_before_0_7(profile);
         if (one.is_finished) {
@@ -125,8 +125,9 @@ public:
                                    profile.world_size == request_.call.profile.world_size;
             return is_steady ? difference_text(differing_inputs(one) & ~trait_set(Trait::kSeed)) : "";
         }
+        const Occasion unchanged = is_requeued(one) ? Occasion::kRequeue : Occasion::kNewLaunch;
         return doubt_about(profile, one.record.history.has_ended, request_.call,
-                           is_old ? Occasion::kAcceptedChange : occasion);
+                           accepts_change || is_old ? Occasion::kAcceptedChange : unchanged);
     }
 
     [[nodiscard]] std::string difference(const StoredTraining& one) const {
@@ -180,11 +181,6 @@ public:
         };
         take_from_call(Trait::kDirectory, true);
         take_from_call(Trait::kArguments, has_same_arguments(one));
-        // A requeue may bring another seed, as a restart may.
-        take_from_call(Trait::kSeed, is_requeued(one) && profile.distinctions.empty() && !one.record.history.has_ended);
-        // A requeue may bring another world size, and a program may divide its data among the ranks.
-        take_from_call(Trait::kData, is_requeued(one) && profile.world_size != request_.call.profile.world_size &&
-                                         profile.distinctions.empty() && !one.record.history.has_ended);
         // A training that the program has left unfinished is over only if the program went on to another training.
         profile.was_left = profile.was_left && one.record.history.has_successor;
         return profile;
@@ -313,8 +309,7 @@ private:
             !compare_.has_same_arguments(one) || compare_.is_edited(one) || !compare_.changed_variables_of(one).empty();
         const bool accepts =
             (has_changed || (is_asked && compare_.is_own_task(one))) && !compare_.may_be_other_trial(one);
-        return !one.is_running && (has_state(one) || has_same_name(one)) &&
-               compare_.doubt(one, accepts ? Occasion::kAcceptedChange : Occasion::kNewLaunch).empty();
+        return !one.is_running && (has_state(one) || has_same_name(one)) && compare_.doubt(one, accepts).empty();
     }
 
     // Returns the training that this call stands for, which may have finished, or null if there is none.

@@ -75,8 +75,9 @@ struct ChoiceRequest {
     // Whether this round has opened another training of the same command. If so, --resume=latest does not end the job
     // when it finds a training that an earlier launch has finished.
     bool has_program_begun = false;
-    // The number of similar trainings that this round has opened, for comparison with Description::call.
-    std::uint64_t call_number_of_0_4 = 0;
+    // How many trainings with this identity, model, arguments and directory the round has opened. Release 0.4.0 stored
+    // this number in Description::call.
+    std::uint64_t calls_in_same_place = 0;
 };
 
 struct UserLine {

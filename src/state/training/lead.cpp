@@ -22,15 +22,14 @@ namespace {
 // gets this call's description.
 StoredTraining without_record(const ChoiceRequest& request, wire::TrainingKey key) {
     StoredTraining training{{recorded_description(request.description), {.key = key}}};
-    training.record.description.call = request.call_number_of_0_4;
+    training.record.description.call = request.calls_in_same_place;
     return training;
 }
 
 }  // namespace
 
-TrainingLead::TrainingLead(Lifecycle& lifecycle, TrainingStorage& storage, Call call)
-    : lifecycle_(lifecycle),
-      storage_(storage),
+TrainingLead::TrainingLead(TrainingStorage& storage, Call call)
+    : storage_(storage),
       generation_(call.generation),
       named_directory_(call.request.directory),
       legacy_identities_(std::move(call.legacy_identities)),
@@ -40,8 +39,9 @@ TrainingLead::TrainingLead(Lifecycle& lifecycle, TrainingStorage& storage, Call 
 TrainingDecision TrainingLead::decide(const std::optional<std::vector<StoredTraining>>& of_other_nodes) {
     const LaunchNotes notes = storage_.lock_notes();
     request_.launch = storage_.launch_id();
-    const bool is_restart = lifecycle_.open(request_, generation_, notes.all).is_restart();
-    const TrainingNote& note = tracker().note();
+    tracker_ = TrainingTracker(request_, generation_, notes.all);
+    const bool is_restart = tracker_.is_restart();
+    const TrainingNote& note = tracker_.note();
     if (is_restart && !of_other_nodes && !note.is_inherited) {
         // A node may have joined since the choice, and review() needs its records.
         return {.first_directory = note.directory != named_directory_ ? note.directory : "", .needs_records = true};
@@ -58,7 +58,7 @@ TrainingDecision TrainingLead::decide(const std::optional<std::vector<StoredTrai
             return {.error =
                         stored.error().message + "; restore or remove that file, or start anew with --resume=never"};
         }
-        tracker().add_records_of_other_nodes(*stored, *of_other_nodes);
+        tracker_.add_records_of_other_nodes(*stored, *of_other_nodes);
         TrainingDecision end = choose_and_claim(std::move(*stored));
         if (end.is_finished || end.needed_seed != 0 || !end.error.empty()) {
             return end;
@@ -74,7 +74,7 @@ TrainingDecision TrainingLead::decide(const std::optional<std::vector<StoredTrai
 // Continues the training that this launch had opened before the restart. Its record may be missing, either because the
 // launch has taken no snapshot yet or because rank 0 now runs on a node with another local disk.
 void TrainingLead::restart() {
-    const TrainingNote& note = tracker().note();
+    const TrainingNote& note = tracker_.note();
     const Result<TrainingRecord> record = storage_.read_record(record_path(note.directory, note.history.key));
     if (!record && !record.error().is_missing) {
         warn_once_per_process("snapshots: " + record.error().message);
@@ -83,8 +83,8 @@ void TrainingLead::restart() {
     if (earlier.history.launch != request_.launch) {
         earlier.remarks = storage_.remarks(note.series).value_or(earlier.remarks);
     }
-    tracker().continue_restarted(earlier, read_stored(note.directory).value_or(std::vector<StoredTraining>()),
-                                 note.profile.was_left && storage_.has_exited(note.series));
+    tracker_.continue_restarted(earlier, read_stored(note.directory).value_or(std::vector<StoredTraining>()),
+                                note.profile.was_left && storage_.has_exited(note.series));
 }
 
 // A batch script may put the time into the name of its output folder, so the folder changes when the job is requeued.
@@ -127,10 +127,10 @@ Result<std::vector<StoredTraining>> TrainingLead::read_stored(const std::string&
     }
     std::vector<StoredTraining> stored;
     for (const auto& [key, files] : trainings) {
-        if (tracker().is_of_this_launch(key, {})) {
+        if (tracker_.is_of_this_launch(key, {})) {
             continue;
         }
-        StoredTraining training = without_record(tracker().request(), key);
+        StoredTraining training = without_record(tracker_.request(), key);
         training.is_finished = files.is_finished;
         if (!files.record.empty()) {
             Result<TrainingRecord> record = read_listed_record(concat({directory, "/", files.record}));
@@ -147,7 +147,7 @@ Result<std::vector<StoredTraining>> TrainingLead::read_stored(const std::string&
         }
         training.steps = files.steps();
         training.was_aborted = files.was_aborted;
-        if (!tracker().is_of_this_launch(key, training.record.history.launch)) {
+        if (!tracker_.is_of_this_launch(key, training.record.history.launch)) {
             stored.push_back(std::move(training));
         }
     }
@@ -170,8 +170,8 @@ Result<TrainingRecord> TrainingLead::read_listed_record(const std::string& path)
 // whose sake the launch would be refused, that training is marked as running, and the choice is made again.
 TrainingDecision TrainingLead::choose_and_claim(std::vector<StoredTraining> stored) {
     for (;;) {
-        const TrainingChoice choice = choose_training(stored, tracker().request());
-        const wire::TrainingKey key = tracker().key_for(choice, stored, storage_.random_key());
+        const TrainingChoice choice = choose_training(stored, tracker_.request());
+        const wire::TrainingKey key = tracker_.key_for(choice, stored, storage_.random_key());
         if (choice.kind == TrainingChoice::Kind::kNeedsSeed) {
             return {.needed_seed = choice.subject->record.origin.seed};
         }
@@ -188,21 +188,21 @@ TrainingDecision TrainingLead::choose_and_claim(std::vector<StoredTraining> stor
             }
         } else if (auto claim = storage_.claim(request_.directory, key, request_.launch)) {
             claim_ = std::move(*claim);
-            tracker().accept(choice, stored, key);
+            tracker_.accept(choice, stored, key);
             return {};
         }
         // If the other job has not taken its first snapshot yet, its training has no record and is missing from
         // `stored`.
         const auto owned = std::ranges::find(stored, key, [](const auto& one) { return one.record.history.key; });
         StoredTraining& running =
-            owned != stored.end() ? *owned : stored.emplace_back(without_record(tracker().request(), key));
+            owned != stored.end() ? *owned : stored.emplace_back(without_record(tracker_.request(), key));
         running.is_running = true;
         running.is_finished = false;
     }
 }
 
 TrainingChoice TrainingLead::review(std::vector<StoredTraining> late, std::uint64_t step) {
-    const TrainingNote& own = tracker().note();
+    const TrainingNote& own = tracker_.note();
     std::vector<StoredTraining> stored = read_stored(own.directory).value_or(std::vector<StoredTraining>());
     std::erase_if(stored, [&own](const StoredTraining& one) { return one.record.history.key == own.history.key; });
     // The choice has already seen the trainings on this disk. One that it has continued outranks all other keys.
@@ -215,7 +215,7 @@ TrainingChoice TrainingLead::review(std::vector<StoredTraining> late, std::uint6
         return {};
     }
     const auto first_late = stored.insert(stored.end(), late.begin(), late.end());
-    ChoiceRequest request = tracker().request();
+    ChoiceRequest request = tracker_.request();
     request.may_refuse = true;
     request.latest_use = 0;
     const TrainingChoice choice = choose_training(stored, request);
@@ -232,44 +232,32 @@ TrainingChoice TrainingLead::review(std::vector<StoredTraining> late, std::uint6
 
 void TrainingLead::set_withdrawn(bool is_withdrawn) {
     const LaunchNotes notes = storage_.lock_notes();
-    TrainingNote note = tracker().note();
+    TrainingNote note = tracker_.note();
     note.is_withdrawn = is_withdrawn;
     storage_.put_note(note);
-}
-
-void TrainingLead::on_resumed(const ResumeTask& task) {
-    tracker().on_resumed(task);
-    save();
-}
-
-void TrainingLead::on_output(const std::string& path) {
-    tracker().on_output(path_in_record(path));
-    save();
 }
 
 // Adds a newly imported module to the record. A file that is newer than this process is left out, because the program
 // may have generated it for this run.
 void TrainingLead::on_module(SourceFile module) {
-    const std::vector<SourceFile>& files = tracker().record().description.files;
+    const std::vector<SourceFile>& files = tracker_.record().description.files;
     module.path = path_in_record(module.path);
     if (std::ranges::count(files, module.path, &SourceFile::path) > 0 || is_newer_than_process(module.path)) {
         return;
     }
     module.digest = digest_of_file(module.path);
     if (!module.digest.empty()) {
-        tracker().on_module(std::move(module));
-        save();
+        tracker_.on_module(std::move(module));
     }
 }
 
 void TrainingLead::set_remarks(std::string remarks) {
-    storage_.put_remarks(tracker().note().series, remarks);
-    tracker().set_remarks(std::move(remarks));
-    save();
+    storage_.put_remarks(tracker_.note().series, remarks);
+    tracker_.set_remarks(std::move(remarks));
 }
 
 void TrainingLead::save() {
-    if (tracker().has_effects()) {
+    if (tracker_.has_effects()) {
         apply_effects(storage_.lock_notes());
     }
 }
@@ -277,20 +265,20 @@ void TrainingLead::save() {
 // Prints the tracker's messages, and writes its records and notes. The notes are written last, because they state that
 // the records have been written.
 void TrainingLead::apply_effects(const LaunchNotes& notes) {
-    const TrainingTracker::Effects effects = tracker().take_effects(notes.all);
+    const TrainingTracker::Effects effects = tracker_.take_effects(notes.all);
     for (const UserLine& line : effects.lines) {
         storage_.tell(line);
     }
     for (const TrainingNote& other : effects.to_amend) {
         if (const auto record = storage_.read_record(record_path(other.directory, other.history.key))) {
-            storage_.write_record(other.directory, tracker().amended(*record, other));
+            storage_.write_record(other.directory, tracker_.amended(*record, other));
         } else if (!record.error().is_missing) {
             warn_once_per_process("snapshots: " + record.error().message);
         }
     }
-    const std::string& directory = tracker().note().directory;
+    const std::string& directory = tracker_.note().directory;
     if (effects.writes_record) {
-        is_record_unwritten_ = !storage_.write_record(directory, tracker().record());
+        is_record_unwritten_ = !storage_.write_record(directory, tracker_.record());
     }
     for (const wire::TrainingKey key : effects.superseded) {
         storage_.remove_finished_record(directory, key);
@@ -306,7 +294,7 @@ void TrainingLead::apply_effects(const LaunchNotes& notes) {
 void TrainingLead::retry_record() {
     if (is_record_unwritten_ && (next_retry_.passed() || worker::is_stop_near())) {
         const worker::Deadline slow(std::chrono::seconds(1));
-        is_record_unwritten_ = !storage_.write_record(tracker().note().directory, tracker().record());
+        is_record_unwritten_ = !storage_.write_record(tracker_.note().directory, tracker_.record());
         next_retry_ = worker::Deadline(std::chrono::minutes(slow.passed() ? 5 : 0));
     }
 }

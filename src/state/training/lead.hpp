@@ -1,5 +1,5 @@
-// Does the I/O for the Lifecycle of rank 0: it reads notes and records, claims the training for this launch, and writes
-// the notes and records back.
+// Does the I/O for rank 0's TrainingTracker: it reads notes and records, claims the training for this launch, and
+// writes the notes and records back.
 //
 // Owned by TrainingStart on rank 0, and called from the training thread. It reaches the disk and the agent through a
 // TrainingStorage, on which its calls block. The simulation of trainings runs this class too.
@@ -9,7 +9,6 @@
 #include <string>
 #include <vector>
 
-#include "state/training/lifecycle.hpp"
 #include "state/training/storage.hpp"
 #include "worker/deadline.hpp"
 
@@ -47,7 +46,7 @@ public:
         std::vector<std::string> legacy_identities{};
     };
 
-    TrainingLead(Lifecycle& lifecycle, TrainingStorage& storage, Call call);
+    TrainingLead(TrainingStorage& storage, Call call);
 
     // Chooses and claims the training, and tells the user about it. `of_other_nodes` holds the records from the other
     // ranks' nodes and from the spare nodes. The caller first passes nullopt, and calls again with the records if the
@@ -57,13 +56,12 @@ public:
     [[nodiscard]] OwnerClaim take_claim() {
         return std::move(claim_);
     }
-    [[nodiscard]] TrainingTracker& tracker() const {
-        return *lifecycle_.tracker();
+    // Call save() after reporting a fact to the tracker.
+    [[nodiscard]] TrainingTracker& tracker() {
+        return tracker_;
     }
 
-    // Each of the next four functions reports a fact to the tracker, and then saves the resulting changes.
-    void on_resumed(const ResumeTask& task);
-    void on_output(const std::string& path);
+    // These two functions report a fact to the tracker, and do the I/O that it needs.
     void on_module(SourceFile module);
     void set_remarks(std::string remarks);
 
@@ -86,12 +84,12 @@ private:
     [[nodiscard]] TrainingDecision choose_and_claim(std::vector<StoredTraining> stored);
     void apply_effects(const LaunchNotes& notes);
 
-    Lifecycle& lifecycle_;
     TrainingStorage& storage_;
     const std::uint64_t generation_;
     const std::string named_directory_;
     const std::vector<std::string> legacy_identities_;
     ChoiceRequest request_;
+    TrainingTracker tracker_{request_, generation_, {}};  // decide() replaces it when it has the launch's notes.
     OwnerClaim claim_;
     bool is_record_unwritten_ = false;
     worker::Deadline next_retry_{std::chrono::milliseconds(0)};

@@ -1,17 +1,12 @@
-// Decides what happens when a program opens a training: which stored training it continues, which state it starts from,
-// and how it stops and finishes.
+// Decides which state an opened training starts from, and how it stops and finishes.
 //
 // This class does no I/O. Each rank's OpenTraining owns one Lifecycle. The interfaces for C++, C, Python's loops and
 // the trainers only report facts to it and follow its answers. docs/reference/trainings.md states the rules for users.
-// Only rank 0 chooses the training, so only its Lifecycle has a TrainingTracker.
 #pragma once
 
 #include <cstdint>
 #include <optional>
 #include <utility>
-#include <vector>
-
-#include "state/training/tracker.hpp"
 
 namespace ddl::state {
 
@@ -43,13 +38,8 @@ public:
         bool takes_snapshot = false;
         // Whether the program may have named state that the snapshot lacks. Such state keeps its initial value.
         bool allows_new_state = false;
+        bool prefers_checkpoint = false;  // Whether the program's own checkpoint has won over a snapshot.
     };
-
-    // Creates the tracker, which only rank 0 does. Calling it again discards the earlier tracker and its choice.
-    TrainingTracker& open(ChoiceRequest request, std::uint64_t generation, std::vector<TrainingNote> launch);
-    [[nodiscard]] TrainingTracker* tracker() {
-        return tracker_ ? &*tracker_ : nullptr;
-    }
 
     // Reports the outcome of the resume. It is never called in a process that runs without a ddlaunch agent.
     void on_resumed(const Resume& resume);
@@ -57,7 +47,7 @@ public:
         is_resumed_ = has_snapshot;
     }
     // Sets the snapshot aside if the program's own checkpoint is more than its interval ahead, and returns whether it
-    // did. A checkpoint that is less far ahead loses, because it holds less state and its resume cannot be checked.
+    // is aside. A checkpoint that is less far ahead loses, because it holds less state and cannot be checked.
     bool prefer_checkpoint(std::int64_t lead);
     [[nodiscard]] Start start(const SnapshotFacts& snapshot);
     // Returns true for the first step of a training that had finished before the resume.
@@ -70,7 +60,6 @@ public:
     void delay_stop() {
         delays_stop_ = true;
     }
-    void on_snapshot_begun();
     [[nodiscard]] bool stops_after_snapshot(bool is_before_stop);
     [[nodiscard]] bool stops_after_delay() {
         return std::exchange(is_stop_pending_, false);
@@ -81,9 +70,9 @@ public:
     [[nodiscard]] bool wants_last_snapshot() const {
         return resume_ && !is_finished_;
     }
-    void on_finish();
-    // Reports that the program has left the training unfinished and runs on, without an error or a planned stop.
-    void on_leave();
+    void on_finish() {
+        is_finished_ = true;
+    }
 
     [[nodiscard]] bool is_resumed() const {
         return is_resumed_;
@@ -91,14 +80,10 @@ public:
     [[nodiscard]] bool is_finished() const {
         return is_finished_;
     }
-    [[nodiscard]] std::vector<UserLine> take_lines() {
-        return std::exchange(lines_, {});
-    }
 
 private:
-    std::optional<TrainingTracker> tracker_;
     std::optional<Resume> resume_;
-    std::vector<UserLine> lines_;
+    bool prefers_checkpoint_ = false;
     bool is_resumed_ = false;
     bool is_finished_ = false;
     bool delays_stop_ = false;

@@ -60,13 +60,17 @@ TrainingStart* OpenTraining::choose(ddlaunch::Store::Timeout timeout) {
     if (engine_.enabled() && !start_) {
         const WaitLimit limit = engine_.limit_of(timeout);
         resume_store_ = engine_.store_for_resume(limit);
-        start_.emplace(lifecycle_, engine_.session(), program_, resume_store_, limit);
+        start_.emplace(engine_.session(), program_, resume_store_, limit);
     }
     return chosen();
 }
 
 TrainingStart* OpenTraining::chosen() {
     return start_ && !engine_.is_in_forked_child() ? &*start_ : nullptr;
+}
+
+TrainingLead* OpenTraining::lead() {
+    return chosen() != nullptr ? start_->lead() : nullptr;
 }
 
 std::unique_ptr<LoadedSnapshot> OpenTraining::resume(std::uint64_t at_least, ddlaunch::Store::Timeout timeout) {
@@ -89,8 +93,8 @@ std::unique_ptr<LoadedSnapshot> OpenTraining::resume(std::uint64_t at_least, ddl
     ResumeRules rules{engine_.session().agent.directory(), at_least};
     rules.checkpoint_step = checkpoint_step_;
     rules.has_own_checkpoint = program_.has_loaded_checkpoint;
-    if (const TrainingTracker* const tracker = lifecycle_.tracker()) {
-        tracker->restrict(rules);
+    if (lead() != nullptr) {
+        lead()->tracker().restrict(rules);
     }
     const WaitLimit limit = engine_.limit_of(timeout);
     Resumed resumed = engine_.fetch(start_->series(), std::move(rules), resume_store_, limit);
@@ -109,8 +113,8 @@ std::unique_ptr<LoadedSnapshot> OpenTraining::resume(std::uint64_t at_least, ddl
 }
 
 void OpenTraining::prepare_check(const wire::SnapshotId& found, const wire::SnapshotId& next) {
-    if (const TrainingTracker* const tracker = lifecycle_.tracker()) {
-        describe_program(tracker->request(), program_, check_.notes());
+    if (lead() != nullptr) {
+        describe_program(lead()->tracker().request(), program_, check_.notes());
     }
     check_.notes().share_setup();
     if (found) {
@@ -125,19 +129,19 @@ void OpenTraining::prepare_check(const wire::SnapshotId& found, const wire::Snap
 // The ranks pool their notes, since some may have lost theirs.
 bool OpenTraining::settle_resume(const wire::SnapshotId& found) {
     Lifecycle::Resume resume{static_cast<bool>(found), start_->is_resume_explicit(), is_in_process_};
-    std::uint64_t lead = 0;
+    std::uint64_t checkpoint_lead = 0;
     if (found && engine_.session().uses_pieces) {
         const StepsNote& steps = check_.notes().found_steps();
         const bool is_ahead = engine_.session().world.rank == 0 && checkpoint_step_ > found.step;
         const std::array<std::uint64_t, 3> own{is_ahead ? checkpoint_step_ - found.step : 0, steps.interval,
                                                steps.has_own_position ? 0U : steps.steps_made};
         const auto [ahead, interval, steps_with_our_position] = ddlaunch::all_reduce(own, ddlaunch::Reduction::kMax);
-        lead = std::min<std::uint64_t>(ahead, INT64_MAX);
+        checkpoint_lead = std::min<std::uint64_t>(ahead, INT64_MAX);
         // A loop that takes its position from its own checkpoint would skip steps after an older snapshot.
         resume.interval = steps_with_our_position > 0 ? interval : 0;
     }
     lifecycle_.on_resumed(resume);
-    return !lifecycle_.prefer_checkpoint(static_cast<std::int64_t>(lead));
+    return !lifecycle_.prefer_checkpoint(static_cast<std::int64_t>(checkpoint_lead));
 }
 
 Lifecycle::Start OpenTraining::start(const Lifecycle::SnapshotFacts& snapshot) {
@@ -145,7 +149,10 @@ Lifecycle::Start OpenTraining::start(const Lifecycle::SnapshotFacts& snapshot) {
     if (order.loads && start_) {
         check_.notes().on_loaded();
     }
-    apply_effects();
+    if (order.prefers_checkpoint && lead() != nullptr) {
+        tell_of_snapshots(LogLevel::kInfo,
+                          "continuing from the program's own checkpoint, which is newer than the snapshot");
+    }
     return order;
 }
 
@@ -183,8 +190,8 @@ void OpenTraining::abandon_check() try {
 }
 
 void OpenTraining::report(const Verdict& verdict) {
-    if (TrainingStart* const start = chosen(); start != nullptr && start->lead() != nullptr) {
-        start->report_check(verdict.kind, verdict.level, verdict.message);
+    if (lead() != nullptr) {
+        start_->report_check(verdict.kind, verdict.level, verdict.message);
     }
 }
 
@@ -195,8 +202,6 @@ void OpenTraining::begin(std::uint64_t step) {
         }
         check_.on_snapshot_begun(step);
         guard_.on_snapshot_begun(step);
-        lifecycle_.on_snapshot_begun();
-        apply_effects();
     });
 }
 
@@ -220,7 +225,6 @@ void OpenTraining::allow_stop() {
 void OpenTraining::finish() {
     engine_.finish();
     lifecycle_.on_finish();
-    apply_effects();
     if (TrainingStart* const start = chosen()) {
         start->on_finish();
     }
@@ -231,17 +235,10 @@ void OpenTraining::leave() {
         engine_.wait();
         engine_.session().size_notes.on_finished();
         note_exit_later(engine_.session().world.generation, start_->series());
-        lifecycle_.on_leave();
-        apply_effects();
-    }
-}
-
-void OpenTraining::apply_effects() {
-    if (TrainingLead* const lead = chosen() != nullptr ? chosen()->lead() : nullptr) {
-        for (const UserLine& line : lifecycle_.take_lines()) {
-            tell_of_snapshots(line.level, line.message);
+        if (lead() != nullptr && !lifecycle_.is_finished()) {
+            lead()->tracker().on_leave();
+            lead()->save();
         }
-        lead->save();
     }
 }
 

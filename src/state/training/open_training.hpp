@@ -12,6 +12,7 @@
 
 #include "state/check/resume_guard.hpp"
 #include "state/engine/engine.hpp"
+#include "state/training/lifecycle.hpp"
 #include "state/training/start.hpp"
 
 namespace ddl::state {
@@ -50,8 +51,8 @@ public:
     // Lets all ranks agree on which training they run, unless they have done so already. Returns null if there is no
     // agent that holds snapshots.
     TrainingStart* choose(ddlaunch::Store::Timeout timeout);
-    // Returns the result of choose(), or null if choose() has not been called or this process is a forked child.
-    [[nodiscard]] TrainingStart* chosen();
+    // Returns null before choose(), in a forked child, and on every rank but rank 0.
+    [[nodiscard]] TrainingLead* lead();
     // Reports, before resume(), the step of a checkpoint that the program has loaded. Only rank 0's step counts. Unlike
     // `at_least`, it does not rule out a snapshot that is a little older.
     void set_checkpoint_step(std::uint64_t step) {
@@ -74,7 +75,7 @@ private:
     OpenTraining(const ddlaunch::World& world, const std::optional<ddlaunch::Round>& round,
                  const std::string& directory, const ddlaunch::SnapshotOptions& options);
 
-    void apply_effects();
+    [[nodiscard]] TrainingStart* chosen();
     void prepare_check(const wire::SnapshotId& found, const wire::SnapshotId& next);
     [[nodiscard]] bool settle_resume(const wire::SnapshotId& found);
     void abandon_check();

@@ -20,6 +20,7 @@ constexpr TraitSet kFreshState = trait_set(Trait::kTensors, Trait::kValues, Trai
 TraitSet excused_traits(const Profile& training, bool has_ended, const OpeningCall& call, Occasion occasion) {
     const bool is_over = has_ended || training.was_left;
     const bool is_restart = occasion == Occasion::kRestart;
+    const bool is_accepted = occasion == Occasion::kAcceptedChange;
     const bool is_sole = training.distinctions.empty() && call.siblings.empty();
     const TraitSet differing = differing_traits(training, call.profile);
     const bool is_same_site = (differing & trait_set(Trait::kSite)) == 0;
@@ -28,24 +29,27 @@ TraitSet excused_traits(const Profile& training, bool has_ended, const OpeningCa
     const bool has_moved = is_sole && (differing & trait_set(Trait::kData)) == 0;
     const bool is_same_call =
         call.site == CallSite::kOnce && (is_over ? is_same_site && !call.follows_steps : is_same_site || has_moved);
+    const bool is_known_call = is_same_call || call.has_identity;
     const bool is_resized = training.world_size != call.profile.world_size;
     const bool may_be_only_training = is_sole && call.site != CallSite::kInLoop;
-    // A world size explains other settings, but a new launch must be told to accept other data.
-    const TraitSet changeable = occasion == Occasion::kNewLaunch ? ~trait_set(Trait::kData) : ~TraitSet{0};
+    // A script may adapt its settings and data to the world size. A new launch must be told to accept other data, and
+    // other settings too if the call may be a further trial.
+    const TraitSet fixed = trait_set(Trait::kData) | (is_known_call ? 0 : trait_set(Trait::kSettings));
+    const TraitSet changeable = occasion == Occasion::kNewLaunch ? ~fixed : ~TraitSet{0};
 
-    if ((is_same_call || (call.has_identity && !is_over)) && (occasion != Occasion::kNewLaunch || is_resized)) {
+    if ((is_same_call || (call.has_identity && !is_over)) && (is_restart || is_accepted || is_resized)) {
         return changeable;
     }
-    if (!is_over && (occasion == Occasion::kAcceptedChange || (is_resized && call.site != CallSite::kInLoop))) {
+    if (!is_over && (is_accepted || (is_resized && call.site != CallSite::kInLoop))) {
         // An input in which the program's trainings differ may as well be that of a further one.
         const TraitSet distinct =
             std::accumulate(training.distinctions.begin(), training.distinctions.end(), TraitSet{0}, std::bit_or());
         return changeable & ~(distinct & kInputTraits);
     }
     TraitSet excused = is_over ? 0 : trait_set(Trait::kTensors, Trait::kSite);
-    if (call.has_identity || is_same_call) {
+    if (is_known_call) {
         excused |= trait_set(Trait::kTensors, Trait::kValues, Trait::kSite, Trait::kArguments);
-        excused |= is_resized || occasion == Occasion::kAcceptedChange ? kInputTraits & changeable : 0;
+        excused |= is_resized || is_accepted ? kInputTraits & changeable : 0;
     }
     if (call.has_loaded_checkpoint || call.has_outlived_round) {
         excused |= kFreshState | trait_set(Trait::kArguments);
@@ -60,14 +64,14 @@ TraitSet excused_traits(const Profile& training, bool has_ended, const OpeningCa
         excused |= is_restart ? kPlaceTraits : trait_set(Trait::kValues);
     }
     // A program may derive its seed from the time or from the number of its restarts.
-    if (is_sole && !is_over && is_restart) {
+    if (is_sole && !is_over && occasion != Occasion::kNewLaunch) {
         excused |= trait_set(Trait::kSeed);
     }
     // The program was still busy with this training when it failed, for example with saving the model.
     if (may_be_only_training && has_ended && call.site == CallSite::kUnknown && !training.was_closed) {
         excused |= kWeights;
     }
-    return excused | (occasion == Occasion::kAcceptedChange ? trait_set(Trait::kSite) : 0);
+    return excused | (is_accepted ? trait_set(Trait::kSite) : 0);
 }
 
 }  // namespace

@@ -22,8 +22,8 @@ inline constexpr TraitSet kInputTraits = trait_set(Trait::kData, Trait::kSetting
 
 // Whether the program can make a call more than once. Only Python's stack shows that.
 enum class CallSite : std::uint8_t { kUnknown, kOnce, kInLoop };
-// kAcceptedChange is a new launch whose changes are accepted, by --resume or because the job was requeued.
-enum class Occasion : std::uint8_t { kNewLaunch, kRestart, kAcceptedChange };
+// kAcceptedChange is a launch whose changes are accepted, by --resume or because the job was requeued after an edit.
+enum class Occasion : std::uint8_t { kNewLaunch, kRequeue, kRestart, kAcceptedChange };
 
 // Describes the program's call that is opening a training, for comparison with the trainings seen earlier.
 struct OpeningCall {

@@ -16,10 +16,12 @@ struct RecordRequest {
 };
 DDL_FIELDS(RecordRequest, directory, listing)
 
-struct RecordAnswer {
-    std::vector<OfferedRecord> records{};
+struct OfferedRecord {
+    std::string text{};
+    bool is_finished = false;
+    std::vector<std::uint64_t> steps{};
 };
-DDL_FIELDS(RecordAnswer, records)
+DDL_FIELDS(OfferedRecord, text, is_finished, steps)
 
 std::uint64_t listing_of(const std::string& directory) {
     Checksum names;
@@ -33,21 +35,22 @@ std::uint64_t listing_of(const std::string& directory) {
     return names.value();
 }
 
-std::vector<OfferedRecord> records_to_offer(const std::string& directory, std::uint64_t listing_of_lead) {
-    std::vector<OfferedRecord> records;
+std::string records_to_offer(const std::string& directory, std::uint64_t listing_of_lead) {
     if (listing_of(directory) == listing_of_lead) {
-        return records;
+        return "";
     }
+    std::vector<OfferedRecord> records;
     // Only the disk is read here, so the storage needs no agent socket.
     NodeStorage disk("", 0);
     for (const StoredTraining& one : trainings_to_offer(disk, directory)) {
         records.push_back({encode_training_record(one.record), one.is_finished, {one.steps.begin(), one.steps.end()}});
     }
-    return records;
+    return wire::encode_fields(records);
 }
 
-void add_offered_records(std::vector<StoredTraining>& trainings, const std::vector<OfferedRecord>& records) {
-    for (const auto& [text, is_finished, steps] : records) {
+void add_offered_records(std::vector<StoredTraining>& trainings, std::string_view offer) {
+    const auto records = wire::decode_fields<std::vector<OfferedRecord>>(offer);
+    for (const auto& [text, is_finished, steps] : records.value_or(std::vector<OfferedRecord>())) {
         if (const auto record = decode_training_record(text)) {
             trainings.push_back({*record, is_finished, {steps.begin(), steps.end()}});
         }
@@ -60,11 +63,7 @@ std::string request_for_records(const std::string& directory) {
 
 std::string answer_for_records(const std::string& request) {
     const auto asked = wire::decode_fields<RecordRequest>(request);
-    return asked ? wire::encode_fields(RecordAnswer{records_to_offer(asked->directory, asked->listing)}) : "";
-}
-
-std::vector<OfferedRecord> records_in_answer(const std::string& answer) {
-    return wire::decode_fields<RecordAnswer>(answer).value_or(RecordAnswer()).records;
+    return asked ? records_to_offer(asked->directory, asked->listing) : "";
 }
 
 }  // namespace ddl::state

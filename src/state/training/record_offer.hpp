@@ -7,29 +7,22 @@
 
 #include <cstdint>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "state/training/choice.hpp"
 
 namespace ddl::state {
 
-struct OfferedRecord {
-    std::string text{};
-    bool is_finished = false;
-    std::vector<std::uint64_t> steps{};
-};
-DDL_FIELDS(OfferedRecord, text, is_finished, steps)
-
 // Returns a digest of the names and modification times of the record files. Nodes that share a directory get the same
 // digest.
 [[nodiscard]] std::uint64_t listing_of(const std::string& directory);
-[[nodiscard]] std::vector<OfferedRecord> records_to_offer(const std::string& directory, std::uint64_t listing_of_lead);
-void add_offered_records(std::vector<StoredTraining>& trainings, const std::vector<OfferedRecord>& records);
+// Another node encodes its records with the first function, and rank 0 decodes them with the second.
+[[nodiscard]] std::string records_to_offer(const std::string& directory, std::uint64_t listing_of_lead);
+void add_offered_records(std::vector<StoredTraining>& trainings, std::string_view offer);
 
-// These three functions fetch the records of a spare node. Rank 0 calls request_for_records(), the spare replies with
-// answer_for_records(), and rank 0 decodes the reply with records_in_answer().
+// Rank 0 sends a spare node this request, and the spare's answer is its offer.
 [[nodiscard]] std::string request_for_records(const std::string& directory);
 [[nodiscard]] std::string answer_for_records(const std::string& request);
-[[nodiscard]] std::vector<OfferedRecord> records_in_answer(const std::string& answer);
 
 }  // namespace ddl::state

@@ -26,12 +26,6 @@ namespace ddl::state {
 DDL_FIELDS(TrainingDecision, key, launch, series, first_directory, is_finished, needed_seed, needs_records, listing,
            resume_flag, error, owner_file)
 
-struct TrainingOffer {
-    std::uint64_t nonce = 0;
-    std::vector<OfferedRecord> records{};
-};
-DDL_FIELDS(TrainingOffer, nonce, records)
-
 namespace {
 
 // This many nodes keep an owner file, so that the training still has an owner while one node is being replaced.
@@ -40,18 +34,6 @@ constexpr int kOwnerNodes = 2;
 constexpr int kOfferingNodes = 32;
 constexpr char kRecordInStore[] = "ddlaunch/training-record";
 constexpr std::size_t kMaxCheckLineBytes = 800;
-
-std::vector<StoredTraining> trainings_in_offers(const std::vector<std::string>& offers) {
-    std::vector<StoredTraining> trainings;
-    for (std::size_t rank = 0; rank < offers.size(); ++rank) {
-        const auto offer = wire::decode_fields<TrainingOffer>(offers[rank]);
-        if (!offer) {
-            throw_damaged_offer(rank);
-        }
-        add_offered_records(trainings, offer->records);
-    }
-    return trainings;
-}
 
 const std::string& directory_of(const TrainingDecision& decision, const SnapshotSession& session) {
     return decision.first_directory.empty() ? session.agent.directory() : decision.first_directory;
@@ -66,7 +48,7 @@ void add_records_of_spares(std::vector<StoredTraining>& trainings, const Snapsho
                            const std::string& directory, const WaitLimit& limit) {
     const auto answers = ask_spares_for_records(session, std::bind_front(request_for_records, directory), limit);
     for (const std::string& answer : answers) {
-        add_offered_records(trainings, records_in_answer(answer));
+        add_offered_records(trainings, answer);
     }
 }
 
@@ -87,12 +69,12 @@ AgentParts::Answer open_series(SnapshotSession& session, const TrainingDecision&
 
 }  // namespace
 
-TrainingStart::TrainingStart(Lifecycle& lifecycle, SnapshotSession& session, const ProgramFacts& program,
+TrainingStart::TrainingStart(SnapshotSession& session, const ProgramFacts& program,
                              const std::optional<ddlaunch::Store>& store, const WaitLimit& limit)
     : session_(session), storage_(session.agent.socket(), session.world.generation), seed_(program.seed) {
     do {
         if (session.world.rank == 0) {
-            lead_.emplace(lifecycle, storage_, call_of(session, program, limit));
+            lead_.emplace(storage_, call_of(session, program, limit));
         }
         agree(store, limit);
         if (decision_.needs_records) {
@@ -130,14 +112,20 @@ TrainingStart::~TrainingStart() {
 // rank 0 echoes, so that stale answers in the store are ignored.
 void TrainingStart::agree(const std::optional<ddlaunch::Store>& store, const WaitLimit& limit) {
     const bool has_records = decision_.needs_records;
-    TrainingOffer offer{random_word()};
+    const std::string nonce = wire::encode_words({random_word()});
+    std::string offer = nonce;
     if (has_records && !lead_ && is_first_on_node(session_.world) && session_.world.node < kOfferingNodes) {
-        offer.records = records_to_offer(directory_of(decision_, session_), decision_.listing);
+        offer += records_to_offer(directory_of(decision_, session_), decision_.listing);
     }
-    const std::string nonce = wire::encode_words({offer.nonce});
     const auto decide = [this, has_records, &limit](std::vector<std::string> offers) {
         const bool has_other_nodes = session_.world.local_world_size < session_.world.world_size;
-        std::vector<StoredTraining> offered = trainings_in_offers(offers);
+        std::vector<StoredTraining> offered;
+        for (std::size_t rank = 0; rank < offers.size(); ++rank) {
+            if (offers[rank].size() < wire::kWordBytes) {
+                throw_damaged_offer(rank);
+            }
+            add_offered_records(offered, std::string_view(offers[rank]).substr(wire::kWordBytes));
+        }
         if (has_records) {
             add_records_of_spares(offered, session_, directory_of(decision_, session_), limit);
             late_records_ = lead_->tracker().is_restart() ? offered : std::vector<StoredTraining>();
@@ -169,8 +157,7 @@ void TrainingStart::agree(const std::optional<ddlaunch::Store>& store, const Wai
     const auto is_answer = [&nonce](const std::string& answer) {
         return answer.starts_with(nonce);
     };
-    const std::string answer =
-        LoadAgreement(session_.world, store, limit, "resume").agree(wire::encode_fields(offer), decide, is_answer);
+    const std::string answer = LoadAgreement(session_.world, store, limit, "resume").agree(offer, decide, is_answer);
     decision_ = wire::decode_fields<TrainingDecision>(std::string_view(answer).substr(nonce.size()))
                     .value_or(TrainingDecision{.error = "rank 0's decision in the store is damaged"});
 }
@@ -207,7 +194,8 @@ void TrainingStart::commit(const ResumeTask& task, std::optional<ddlaunch::Store
     std::string text;
     if (lead_) {
         resumed_at_ = worker::Deadline::Clock::now();
-        lead_->on_resumed(task);
+        lead_->tracker().on_resumed(task);
+        lead_->save();
         text = encode_training_record(lead_->tracker().record());
     }
     if (lead_ && task.chosen) {
@@ -246,12 +234,14 @@ void TrainingStart::on_snapshot_begun(std::uint64_t step) {
     // A program may open a file such as its log only after the resume.
     if (!std::exchange(has_begun_snapshot_, true)) {
         for (const std::string& path : outputs_named_by_arguments()) {
-            lead_->on_output(path);
+            lead_->tracker().on_output(path_in_record(path));
         }
     }
     const auto minutes = (worker::Deadline::Clock::now() - resumed_at_) / std::chrono::minutes(1);
     lead_->tracker().on_minutes(static_cast<std::uint64_t>(minutes));
     lead_->retry_record();
+    lead_->tracker().on_snapshot();
+    lead_->save();
 }
 
 // A spare that joins after the choice finds this round's call for spares among the job's notes, and answers it.
@@ -283,6 +273,10 @@ void TrainingStart::review_late_nodes(std::uint64_t step) {
 }
 
 void TrainingStart::on_finish() {
+    if (lead_) {
+        lead_->tracker().on_finish();
+        lead_->save();
+    }
     if (record_copy_) {
         record_copy_->on_finish();
     }

@@ -22,8 +22,8 @@ class TrainingStart {
 public:
     // Agrees with the other ranks on the training, and sets the session's directory and key to those of that training.
     // `store` may be nullopt if the world has only one rank.
-    TrainingStart(Lifecycle& lifecycle, SnapshotSession& session, const ProgramFacts& program,
-                  const std::optional<ddlaunch::Store>& store, const WaitLimit& limit);
+    TrainingStart(SnapshotSession& session, const ProgramFacts& program, const std::optional<ddlaunch::Store>& store,
+                  const WaitLimit& limit);
     ~TrainingStart();
 
     // Whether --resume=latest has found the training finished, so that the job must end at once without a resume.
@@ -46,8 +46,8 @@ public:
     void commit(const ResumeTask& task, std::optional<ddlaunch::Store> store);
     // Reports the verdict of the resume check to the user and to the job's final report. Any rank may call it.
     void report_check(wire::ResumeCheck check, LogLevel level, const UserMessage& verdict);
-    // Call it when a snapshot begins, before the Lifecycle hears of that. It may end the round or the job, if a node
-    // has joined late with the records of a training that this launch should not have passed over.
+    // Call it when a snapshot begins. It may end the round or the job, if a node has joined late with the records of a
+    // training that this launch should not have passed over.
     void on_snapshot_begun(std::uint64_t step);
     void on_finish();
 

@@ -74,7 +74,7 @@ TrainingTracker::TrainingTracker(ChoiceRequest request, std::uint64_t generation
             call.siblings.push_back(other.profile);
             call.follows_steps = call.follows_steps || !other.was_over;
             const bool is_in_same_place = (differing_traits(other.profile, call.profile) & kPlaceTraits) == 0;
-            request_.call_number_of_0_4 += is_in_same_place && other.model == note_.model ? 1 : 0;
+            request_.calls_in_same_place += is_in_same_place && other.model == note_.model ? 1 : 0;
         }
     }
     note_.generation = generation;
@@ -132,7 +132,6 @@ bool TrainingTracker::is_of_this_launch(wire::TrainingKey key, wire::LaunchId wr
            (written_by == request_.launch && withdrawn_keys_.contains(key) && !keys_in_directory_.contains(key));
 }
 
-// The record is written again only if it has changed, because the disk may still be busy with the last snapshot.
 void TrainingTracker::continue_restarted(const TrainingRecord& earlier, const std::vector<StoredTraining>& stored,
                                          bool has_exited) {
     // A program may leave its training at a limit of time or memory, and exit in order to be restarted.
@@ -140,10 +139,7 @@ void TrainingTracker::continue_restarted(const TrainingRecord& earlier, const st
     record_.history = note_.history;
     continue_record(earlier, note_.profile);
     look_at_other_users(stored);
-    is_record_due_ = !note_.is_recorded || note_.is_record_stale || record_.description != earlier.description ||
-                     record_.history.has_ended != earlier.history.has_ended ||
-                     (differing_traits(record_.profile, earlier.profile) & kInputTraits) != 0;
-    has_effects_ = true;
+    on_disk_ = earlier;
 }
 
 void TrainingTracker::add_records_of_other_nodes(std::vector<StoredTraining>& stored,
@@ -214,8 +210,6 @@ void TrainingTracker::accept(const TrainingChoice& choice, const std::vector<Sto
     }
     note_.series = wire::SeriesId{checksum_of(concat({note_.directory, "\n", std::to_string(key)}))};
     note_.is_record_stale = note_.is_inherited = choice.subject != nullptr;
-    // Up to release 0.6.0, all trainings of the class Snapshots without an identity had the same key.
-    note_.is_key_unique = key != checksum_of("");
     if (choice.subject != nullptr) {
         const TrainingRecord& earlier = choice.subject->record;
         record_.history = earlier.history;
@@ -232,7 +226,6 @@ void TrainingTracker::accept(const TrainingChoice& choice, const std::vector<Sto
     look_at_other_users(stored);
     record_.history.launch = request_.launch;
     record_.history.given_up_before = choice.given_up_before;
-    has_effects_ = true;
 }
 
 // Carries over to this call's record what only the earlier record knows.
@@ -299,11 +292,13 @@ void TrainingTracker::look_at_other_users(const std::vector<StoredTraining>& sto
 }
 
 // Says why a training starts from its beginning although one from before the restart has saved state. Once the round
-// trains, only a training with this call's inputs is worth a warning.
+// trains, only a training in this call's place is worth a warning, and for a further call there only one with its
+// inputs.
 void TrainingTracker::warn_of_passed_sibling() {
     const OpeningCall& call = request_.call;
-    const auto is_similar = [&call](const TrainingNote& other) {
-        return (differing_traits(other.profile, call.profile) & (kInputTraits | kPlaceTraits)) == 0;
+    const TraitSet compared = kPlaceTraits | (request_.calls_in_same_place > 0 ? kInputTraits : 0);
+    const auto is_similar = [&call, compared](const TrainingNote& other) {
+        return (differing_traits(other.profile, call.profile) & compared) == 0;
     };
     const TrainingNote* passed = nullptr;
     for (const TrainingNote& other : launch_) {
@@ -330,7 +325,8 @@ void TrainingTracker::restrict(ResumeRules& rules) const {
     rules.went_back_run = history.went_back_run;
     rules.went_back_to = history.went_back_to;
     rules.has_ended = history.has_ended;
-    rules.is_key_unique = note_.is_key_unique && record_.profile.distinctions.empty();
+    // Up to release 0.6.0, all trainings of the class Snapshots without an identity had the same key.
+    rules.is_key_unique = history.key != checksum_of("") && record_.profile.distinctions.empty();
     rules.must_resume = note_.is_inherited && request_.may_refuse;
     rules.must_have_snapshots = history.must_have_snapshots();
     rules.has_late_nodes = !withdrawn_keys_.empty();
@@ -351,7 +347,7 @@ void TrainingTracker::on_resumed(const ResumeTask& task) {
         history.used_at = next_use_;
     }
     note_.has_started = true;
-    has_resumed_ = has_effects_ = true;
+    has_resumed_ = is_note_due_ = true;
     // A training of release 0.3.0 gets its record at once, without waiting for a snapshot, because the caller is about
     // to remove the description file that 0.3.0 used instead.
     has_progress_ = is_of_release_0_3_;
@@ -360,27 +356,11 @@ void TrainingTracker::on_resumed(const ResumeTask& task) {
 void TrainingTracker::on_output(const std::string& path) {
     constexpr std::size_t kMaxOutputs = 200;
     Description& description = record_.description;
-    const std::size_t removed = std::erase_if(
-        description.files, [&path](const SourceFile& file) { return file.path == path && file.module.empty(); });
+    std::erase_if(description.files,
+                  [&path](const SourceFile& file) { return file.path == path && file.module.empty(); });
     const std::string pattern = output_pattern(path);
-    const bool is_new =
-        description.outputs.size() < kMaxOutputs && std::ranges::count(description.outputs, pattern) == 0;
-    if (is_new) {
+    if (description.outputs.size() < kMaxOutputs && std::ranges::count(description.outputs, pattern) == 0) {
         description.outputs.push_back(pattern);
-    }
-    if (is_new || removed > 0) {
-        on_record_changed();
-    }
-}
-
-void TrainingTracker::on_module(SourceFile module) {
-    record_.description.files.push_back(std::move(module));
-    on_record_changed();
-}
-
-void TrainingTracker::set_remarks(std::string remarks) {
-    if (std::exchange(record_.remarks, std::move(remarks)) != record_.remarks) {
-        on_record_changed();
     }
 }
 
@@ -392,45 +372,47 @@ void TrainingTracker::on_variable(const std::string& name) {
 }
 
 void TrainingTracker::on_minutes(std::uint64_t minutes_since_resume) {
-    const std::uint64_t minutes = std::min(minutes_at_resume_ + minutes_since_resume, kFirstMinutes);
-    if (std::exchange(record_.history.minutes, minutes) != minutes) {
-        on_record_changed();
-    }
+    record_.history.minutes = std::min(minutes_at_resume_ + minutes_since_resume, kFirstMinutes);
 }
 
 void TrainingTracker::on_snapshot() {
     if (!std::exchange(has_progress_, true)) {
-        has_effects_ = true;
-        if (!request_.is_byte_interface && std::exchange(record_.history.has_ended, false)) {
-            on_record_changed();
-        }
+        is_note_due_ = true;
+        record_.history.has_ended = record_.history.has_ended && request_.is_byte_interface;
     }
 }
 
 void TrainingTracker::on_finish() {
-    if (!std::exchange(record_.history.has_ended, true)) {
-        has_progress_ = true;
-        on_record_changed();
+    if (has_resumed_ && !std::exchange(record_.history.has_ended, true)) {
+        has_progress_ = is_note_due_ = true;
     }
 }
 
 void TrainingTracker::on_leave() {
-    record_.profile.was_left = has_effects_ = true;
-    on_record_changed();
+    if (has_resumed_) {
+        record_.profile.was_left = is_note_due_ = true;
+    }
 }
 
 // This fact is needed only where nothing else shows whether the program has further trainings (recognition.cpp).
 void TrainingTracker::on_close() {
     const bool is_needed = request_.call.site == CallSite::kUnknown && !request_.call.has_identity &&
                            !request_.is_byte_interface && record_.profile.distinctions.empty();
-    if (is_needed && record_.history.has_ended && !std::exchange(record_.profile.was_closed, true)) {
-        on_record_changed();
-    }
+    record_.profile.was_closed |= is_needed && record_.history.has_ended;
 }
 
-void TrainingTracker::on_record_changed() {
-    is_record_due_ = true;
-    has_effects_ = has_effects_ || has_progress_ || note_.is_recorded;
+// What each restart changes, such as the count of resumes, is no reason to write the record again, because the disk may
+// still be busy with the last snapshot.
+bool TrainingTracker::is_record_due() const {
+    if (!has_resumed_ || !note_.is_recorded) {
+        return has_resumed_ && has_progress_;
+    }
+    const auto lasting = [](const TrainingRecord& one) {
+        return std::tie(one.description, one.remarks, one.history.minutes, one.history.has_ended,
+                        one.profile.distinctions, one.profile.was_left, one.profile.was_closed);
+    };
+    return note_.is_record_stale || lasting(record_) != lasting(on_disk_) ||
+           (differing_traits(record_.profile, on_disk_.profile) & kInputTraits) != 0;
 }
 
 // Records in this training and in `other`, which belongs to the same launch, the traits in which the two differ.
@@ -446,7 +428,7 @@ bool TrainingTracker::introduce_to(TrainingNote& other) {
     if (!is_sibling || have_met || (distinction == 0 && request_.is_byte_interface)) {
         return gets_successor;
     }
-    is_record_due_ = add_distinction(record_.profile, distinction) || is_record_due_;
+    add_distinction(record_.profile, distinction);
     if (!add_distinction(other.profile, distinction)) {
         return gets_successor;
     }
@@ -482,9 +464,10 @@ TrainingTracker::Effects TrainingTracker::take_effects(std::vector<TrainingNote>
             effects.notes.push_back(known);
         }
     }
-    if (is_record_due_ && has_resumed_ && (has_progress_ || note_.is_recorded)) {
+    if (is_record_due()) {
         effects.writes_record = note_.is_recorded = true;
-        is_record_due_ = note_.is_record_stale = false;
+        note_.is_record_stale = false;
+        on_disk_ = record_;
         effects.superseded = std::exchange(superseded_, {});
     }
     note_.history = record_.history;
@@ -492,7 +475,7 @@ TrainingTracker::Effects TrainingTracker::take_effects(std::vector<TrainingNote>
     effects.notes.push_back(note_);
     effects.lines = std::exchange(lines_, {});
     is_introduced_ = true;
-    has_effects_ = false;
+    is_note_due_ = false;
     return effects;
 }
 

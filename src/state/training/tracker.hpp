@@ -1,5 +1,5 @@
-// Rank 0's part of the Lifecycle. It tracks which training a call continues, and what the notes (kept by the agents)
-// and the record (kept on disk) must say about that training.
+// Tracks on rank 0 which training a call continues, and what the notes (kept by the agents) and the record (kept on
+// disk) must say about that training.
 //
 // This class does no I/O. TrainingLead reports each fact, and then carries out what take_effects() returns. After a
 // restart, a call finds its training in the launch's notes. Any other call chooses among the records in its directory
@@ -10,6 +10,7 @@
 #include <cstdint>
 #include <set>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "state/engine/resume_plan.hpp"
@@ -29,7 +30,6 @@ struct TrainingNote {
     // Whether the training had already ended, or been left by the program, when that round opened it.
     bool was_over = false;
     bool is_inherited = false;     // Whether an earlier launch started the training.
-    bool is_key_unique = false;    // Whether every snapshot with the training's key belongs to this training.
     bool has_started = false;      // Whether a round of this launch has completed the training's resume.
     bool is_recorded = false;      // Whether this launch has written the training's record.
     bool is_record_stale = false;  // Whether the record on disk lacks something that this note has.
@@ -38,8 +38,8 @@ struct TrainingNote {
     TrainingHistory history{};
     Profile profile{};
 };
-DDL_FIELDS(TrainingNote, series, directory, name, model, generation, was_over, is_inherited, is_key_unique, has_started,
-           is_recorded, is_record_stale, is_withdrawn, history, profile)
+DDL_FIELDS(TrainingNote, series, directory, name, model, generation, was_over, is_inherited, has_started, is_recorded,
+           is_record_stale, is_withdrawn, history, profile)
 
 class TrainingTracker {
 public:
@@ -87,18 +87,23 @@ public:
     // Reports that the program writes this file, which therefore does not count as a settings file.
     void on_output(const std::string& path);
     // Reports a module that the program has imported after opening the training.
-    void on_module(SourceFile module);
-    void set_remarks(std::string remarks);
+    void on_module(SourceFile module) {
+        record_.description.files.push_back(std::move(module));
+    }
+    void set_remarks(std::string remarks) {
+        record_.remarks = std::move(remarks);
+    }
     // Reports an environment variable that the program has read after opening the training, but before its first step.
     void on_variable(const std::string& name);
     void on_minutes(std::uint64_t minutes_since_resume);
     void on_snapshot();
     void on_finish();
+    // Reports that the program has left the training unfinished and runs on, without an error or a planned stop.
     void on_leave();
     void on_close();
 
     [[nodiscard]] bool has_effects() const {
-        return has_effects_;
+        return is_note_due_ || is_record_due();
     }
     // Returns what the caller must now print and write. `launch` holds the launch's present notes, which other calls
     // and processes may have changed since this tracker was created.
@@ -132,13 +137,14 @@ private:
     void look_at_other_users(const std::vector<StoredTraining>& stored);
     void warn_of_passed_sibling();
     bool introduce_to(TrainingNote& other);
-    void on_record_changed();
+    [[nodiscard]] bool is_record_due() const;
 
     ChoiceRequest request_;
     std::vector<TrainingNote> launch_;  // the launch's notes when this call opened
     // This training's note. take_effects() copies the history and the profile of `record_` into it.
     TrainingNote note_;
     TrainingRecord record_;
+    TrainingRecord on_disk_;  // The record as this call has last read or written it.
     // The keys of the trainings that this launch has opened in this call's directory, and of those that it has
     // withdrawn.
     std::set<wire::TrainingKey> keys_in_directory_;
@@ -155,8 +161,7 @@ private:
     bool is_introduced_ = false;       // Whether the launch's other trainings have been compared with this one.
     bool has_progress_ = false;        // this call has taken a snapshot or finished its training
     bool has_resumed_ = false;
-    bool is_record_due_ = true;
-    bool has_effects_ = false;
+    bool is_note_due_ = false;
 };
 
 }  // namespace ddl::state

@@ -97,9 +97,9 @@ TEST_F(TrainingChoiceTest, StagesWithoutTraitsAreToldApartByTheirNumbers) {
     add({7}).record.description.call = 1;
     stored[0].record.profile = stored[1].record.profile = {};
     EXPECT_EQ(choose(), 1U);
-    request.call_number_of_0_4 = 1;
+    request.calls_in_same_place = 1;
     EXPECT_EQ(choose(), 2U);
-    request.call_number_of_0_4 = 2;
+    request.calls_in_same_place = 2;
     EXPECT_EQ(choose(), 0U);
 }
 
@@ -333,7 +333,32 @@ TEST_F(TrainingChoiceTest, ARequeuedSweepKeepsItsRunsApart) {
     EXPECT_EQ(choice.kind, ChoiceKind::kFinished) << "the variable need not show";
 }
 
+TEST_F(TrainingChoiceTest, AChangedVariableIsRefusedAtAnotherWorldSizeAlthoughTheShardsDiffer) {
+    request.call.profile.world_size = 2;
+    request.origin.variables[1].value_digest = 2;
+    for (const Trait trait : {Trait::kTensors, Trait::kSettings}) {
+        change(trait);
+        EXPECT_TRUE(is_refused());
+        EXPECT_THAT(said, HasSubstr("LOG"));
+    }
+    stored.front().record.history.has_ended = true;
+    EXPECT_TRUE(is_refused());
+}
+
+TEST_F(TrainingChoiceTest, AtAnotherWorldSizeOnlyARequeueGivesOtherSettingsToACallThatMayBeAFurtherTrial) {
+    request.call.profile.world_size = 2;
+    change(Trait::kTensors);
+    EXPECT_EQ(choose(), 1U);
+    change(Trait::kSettings);
+    EXPECT_TRUE(is_refused());
+    EXPECT_EQ(choose({ModeKind::kLatest}), 1U);
+    now.job = then().job = "7";
+    now.requeues = 1;
+    EXPECT_EQ(choose(), 1U);
+}
+
 TEST_F(TrainingChoiceTest, AnotherWorldSizeExplainsOtherSettingsButNoOtherData) {
+    request.call.site = CallSite::kOnce;
     request.call.profile.world_size = 2;
     change(Trait::kSettings);
     EXPECT_EQ(choose(), 1U);

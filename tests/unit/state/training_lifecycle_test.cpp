@@ -26,7 +26,7 @@ TEST(TrainingLifecycle, ASnapshotIsLoadedAndCheckedUnlessTheCheckpointIsMoreThan
         EXPECT_EQ(start.loads, lead <= 20);
         EXPECT_EQ(start.is_checked, start.loads);
         EXPECT_EQ(lifecycle.is_resumed(), start.loads);
-        EXPECT_EQ(lifecycle.take_lines().empty(), start.loads);
+        EXPECT_EQ(start.prefers_checkpoint, !start.loads);
     }
 }
 
