@@ -34,14 +34,18 @@ std::int64_t short_reads(const RankCounters& before, const RankCounters& after) 
     return std::max<std::int64_t>(after.read_calls - before.read_calls - pages, 0);
 }
 
-// Whether a connection has carried a collective between two readings. A heartbeat is one message each way in each
-// period, and its period is at least as long as the silence that was seen. A collective is a burst of more than that.
+// Whether a connection has carried a collective between two readings. A heartbeat takes up to two segments each way in
+// each period, and its period is at least as long as the silence that was seen. A collective is a burst of more than
+// that. RAS adds bursts to its heartbeats whenever it is asked, but its connections are never silent for over a second.
 bool has_carried_collective(const ConnectionCounter& before, const ConnectionCounter& after, Duration length) {
+    if (after.has_outside_peer || before.silent_for < std::chrono::milliseconds(1500)) {
+        return false;
+    }
     const std::int64_t sent = std::int64_t{after.sent_segments} - before.sent_segments;
     const std::int64_t received = std::int64_t{after.received_segments} - before.received_segments;
-    const std::int64_t periods = length / std::max(before.silent_for, Duration(std::chrono::milliseconds(1)));
-    return !after.has_outside_peer && std::min(sent, received) > 0 &&
-           std::max(sent, received) >= kSegmentsPerCollective && sent + received > 2 + 4 * periods;
+    const std::int64_t heartbeats = length < before.silent_for ? 0 : length / before.silent_for + 1;
+    return std::min(sent, received) > 0 && std::max(sent, received) >= kSegmentsPerCollective &&
+           sent + received > 4 * heartbeats;
 }
 
 }  // namespace

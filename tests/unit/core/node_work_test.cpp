@@ -132,7 +132,7 @@ TEST_F(NodeWorkTest, AThreadThatKeepsGettingAnswersFromAFileSystemWorks) {
 }
 
 TEST_F(NodeWorkTest, ASingleCollectiveIsWorkAndAHeartbeatIsNot) {
-    pass(60s, ranks_exchange(12, 900ms));
+    pass(60s, ranks_exchange(25, 990ms));  // RAS's heartbeats, and its answers to a query
     pass(60s, ranks_exchange(2, 7s));
     pass(10s, ranks_exchange(0, 17s));
     pass(10s, ranks_exchange(1, 9s));
