@@ -285,7 +285,10 @@ Findings findings_in(const Lines& lines, const Lines& printed) {
 
 // Returns the line that lists the failed ranks, if the error is one that a distributed checkpoint has passed on.
 std::optional<std::size_t> list_of_ranks(const Lines& lines, const Error& error) {
-    for (std::size_t i = lines[error.begin].find("(RANK ") == std::string::npos ? 0 : error.begin; i-- > 0;) {
+    if (lines[error.begin].find("(RANK ") == std::string::npos) {
+        return std::nullopt;
+    }
+    for (std::size_t i = error.begin; i-- > 0;) {
         if (lines[i].find(kFailedRanks) != std::string::npos && lines[i].ends_with("])")) {
             return i;
         }
@@ -302,7 +305,9 @@ LastWords words_of(const Lines& lines, const Error& error) {
     if (const std::optional<std::size_t> list = list_of_ranks(lines, error)) {
         const std::string_view ranks = std::string_view(lines[*list]).substr(lines[*list].rfind('[') + 1);
         for (const std::string_view rank : split(ranks.substr(0, ranks.find(']')), ',')) {
-            words.failed_ranks.push_back(static_cast<int>(parse_integer(trim(rank)).value_or(-1)));
+            if (const std::optional<std::int64_t> number = parse_integer(trim(rank))) {
+                words.failed_ranks.push_back(static_cast<int>(*number));
+            }
         }
     }
     return words;
@@ -332,7 +337,7 @@ std::string text_of_chain(const Lines& lines, const Error& first) {
 
 }  // namespace
 
-// Tables and source code have bars too, so a margin counts only from a line on that no other text has.
+// Tables and source code have bars too. So the margin is stripped only after a line that only a group prints.
 std::vector<std::string> plain_lines(const std::vector<std::string>& lines) {
     Lines result;
     bool is_in_group = true;  // The lines may begin within a group.

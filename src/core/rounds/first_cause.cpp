@@ -82,7 +82,7 @@ struct Suspect {
     Evidence evidence = Evidence::kFailure;
     bool has_own_error = false;
     bool timed_out = false;
-    std::vector<int> sources{};  // The rank has only repeated the error of these ranks.
+    std::vector<int> failed_ranks{};  // The rank has only repeated the error of these ranks.
 };
 
 using Suspects = std::vector<Suspect>;
@@ -120,7 +120,7 @@ Suspects suspects_of(std::vector<DatedDeath> deaths) {
         const Evidence evidence = dated.death.after_script ? Evidence::kLeftEarly : evidence_of(words);
         suspects.push_back({std::move(dated.death), dated.at, evidence, has_own_error, words.kind == Words::kTimedOut});
         if (repeats_error_of_others(words, suspects.back().death.rank)) {
-            suspects.back().sources = words.failed_ranks;
+            suspects.back().failed_ranks = words.failed_ranks;
         }
     }
     return suspects;
@@ -184,46 +184,22 @@ void sort_by_evidence(Suspects& suspects) {
     });
 }
 
-NodeEvidence node_of(const std::vector<NodeEvidence>& nodes, int rank) {
+std::string node_of(const std::vector<NodeEvidence>& nodes, int rank) {
     const auto node =
         std::ranges::find_if(nodes, [rank](const auto& one) { return rank < one.base_rank + one.workers; });
-    return node == nodes.end() ? NodeEvidence{} : *node;
+    return node == nodes.end() ? "" : node->name;
 }
 
-wire::Death stopped_rank(const NodeEvidence& node, int local_rank) {
-    wire::Death stopped;
-    stopped.kind = wire::DeathKind::kSignalled;
-    stopped.status = SIGTERM;
-    stopped.told_to_end = true;
-    stopped.node = node.name;
-    stopped.local_rank = std::clamp(local_rank, 0, std::max(node.workers - 1, 0));
-    stopped.rank = node.base_rank + stopped.local_rank;
-    return stopped;
-}
-
-// A distributed checkpoint numbers the ranks within its group, and calls a rank that saves alone 0. So its numbers are
-// believed only if a rank that it names has failed too, or if the group includes rank 0. In the second case, a named
-// rank that was stopped before it could print the error gets a death.
-void weigh_repeated_errors(Suspects& suspects, const std::vector<NodeEvidence>& nodes) {
-    const auto source_of = [&suspects](const Suspect& one) {
-        return std::ranges::find_first_of(suspects, one.sources, {}, [](const Suspect& s) { return s.death.rank; });
-    };
-    const auto zero = std::ranges::find(suspects, 0, [](const Suspect& one) { return one.death.rank; });
-    if (zero != suspects.end() && !zero->sources.empty() && source_of(*zero) == suspects.end() &&
-        node_of(nodes, zero->sources.back()).workers > 0) {
-        const NodeEvidence node = node_of(nodes, zero->sources.back());
-        wire::Death silent = stopped_rank(node, zero->sources.back() - node.base_rank);
-        const LastWords words = last_words(zero->death);
-        silent.message = words.error + words.continued;
-        silent.age = zero->death.age;
-        suspects.push_back({std::move(silent), zero->at, Evidence::kFailure, true});
-    }
+// A distributed checkpoint numbers the ranks within its process group. So its list is believed only if a listed rank
+// has an error too. A rank that saves alone calls itself 0, which shows when the real rank 0 fails without that error.
+void weigh_repeated_errors(Suspects& suspects) {
     for (Suspect& one : suspects) {
-        const auto source = source_of(one);
-        if (source != suspects.end() && source->has_own_error) {
+        const auto listed = std::ranges::find_first_of(suspects, one.failed_ranks, {},
+                                                       [](const Suspect& other) { return other.death.rank; });
+        if (listed != suspects.end() && listed->has_own_error) {
             one.evidence = Evidence::kSurvivor;
-        } else if (source != suspects.end()) {
-            one.sources.clear();
+        } else if (listed != suspects.end() && one.failed_ranks.back() == 0) {
+            one.failed_ranks.clear();
         }
     }
 }
@@ -250,8 +226,8 @@ void weigh_traces(Suspects& suspects, const std::vector<wire::Trace>& traces, co
         return;
     }
     wire::Death awaited = raised != suspects.end() ? raised->death : stuck.value_or(wire::Death{});
-    awaited.node = node_of(nodes, awaited.rank).name;
-    const bool is_on_one_node = others.empty() || node_of(nodes, others.back()).name == awaited.node;
+    awaited.node = node_of(nodes, awaited.rank);
+    const bool is_on_one_node = others.empty() || node_of(nodes, others.back()) == awaited.node;
     awaited.undecided = !stuck || stuck->undecided || left_early(awaited) || !is_on_one_node;
     const auto same = std::ranges::find(suspects, awaited.rank, [](const Suspect& one) { return one.death.rank; });
     if (same != suspects.end() && (hangs(same->death) || same->evidence == Evidence::kOldError)) {
@@ -264,7 +240,13 @@ void weigh_traces(Suspects& suspects, const std::vector<wire::Trace>& traces, co
 
 // Returns the death of the broken GPU's rank; for another device, the node's first own death. Adds it if there is none.
 Suspect& suspect_for_fault(Suspects& suspects, const NodeEvidence& node) {
-    wire::Death stopped = stopped_rank(node, node.hardware.local_rank);
+    wire::Death stopped;
+    stopped.kind = wire::DeathKind::kSignalled;
+    stopped.status = SIGTERM;
+    stopped.told_to_end = true;
+    stopped.node = node.name;
+    stopped.local_rank = std::clamp(node.hardware.local_rank, 0, std::max(node.workers - 1, 0));
+    stopped.rank = node.base_rank + stopped.local_rank;
     const auto found = std::ranges::find_if(suspects, [&stopped, &node](const Suspect& one) {
         const bool is_affected = node.hardware.local_rank >= 0
                                      ? one.death.rank == stopped.rank
@@ -327,7 +309,7 @@ bool is_undecided(const Suspects& suspects, const std::vector<wire::Trace>& trac
     const auto shows_its_wait = [&first](const wire::Trace& trace) {
         return std::ranges::binary_search(trace.ranks, first.death.rank) && wait_in(trace.stack.frames) != Wait::kNone;
     };
-    return first.evidence >= Evidence::kLeftEarly || !first.sources.empty() || fell_silent(first.death) ||
+    return first.evidence >= Evidence::kLeftEarly || !first.failed_ranks.empty() || fell_silent(first.death) ||
            (hangs(first.death) && std::ranges::any_of(one_thread_per_rank(traces), shows_its_wait)) ||
            std::ranges::any_of(suspects, [&first](const Suspect& other) { return is_rival(other, first); });
 }
@@ -337,7 +319,7 @@ bool is_undecided(const Suspects& suspects, const std::vector<wire::Trace>& trac
 std::vector<wire::Death> first_cause(std::vector<DatedDeath> deaths, const std::vector<wire::Trace>& traces,
                                      const std::vector<NodeEvidence>& nodes) {
     Suspects suspects = suspects_of(std::move(deaths));
-    weigh_repeated_errors(suspects, nodes);
+    weigh_repeated_errors(suspects);
     weigh_texts(suspects);
     weigh_bare_exits(suspects);
     sort_by_evidence(suspects);

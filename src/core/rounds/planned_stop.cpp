@@ -25,7 +25,8 @@ bool has_chosen_its_code(const wire::Death& death) {
 
 // Whether the rank has died only because another process had gone.
 bool has_lost_its_connection(const wire::Death& death) {
-    return only_survived(death) || has_lost_a_peer(death) || has_lost_a_loader(death.stderr_tail) ||
+    const bool has_error = last_words(death).kind == Words::kOwnError;  // The report must show a failed save.
+    return only_survived(death) || (has_lost_a_peer(death) && !has_error) || has_lost_a_loader(death.stderr_tail) ||
            exit_code_of(death) == kExitSignalBase + SIGPIPE;
 }
 

@@ -61,7 +61,7 @@ std::string hint_for_error(const Death& death, const LocalProgram& local) {
         case ErrorCause::kDisk:
             return concat({"a disk or a quota is probably full; check df -h, df -i and quota on ", death.node});
         case ErrorCause::kOpenFiles:
-            return "a process has too many open files; raise ulimit -n, or copy the batches that you keep from a "
+            return "a process has too many open files; raise ulimit -n, or clone the batches that you keep from a "
                    "loader";
         case ErrorCause::kStaleFile:
             return "a file on NFS was replaced while in use; put caches such as TRITON_CACHE_DIR on a local disk";

@@ -20,6 +20,7 @@ using enum ErrorCause;
 constexpr auto kKnownErrors = std::to_array<KnownError>({
     {kLockedMemory, "ibv_*Cannot allocate memory"},
     {kLockedMemory, "NCCL*unhandled system error", "NCCL WARN*ibv_*Cannot allocate memory"},
+    {kUnknown, "Too many open files in system"},  // The limit of the process does not help here.
     {kOpenFiles, "Too many open files"},
     {kOpenFiles, "received 0 items of ancdata"},  // The kernel drops a passed descriptor for which there is no room.
     {kOpenFiles, "NCCL*unhandled system error", "NCCL WARN*Too many open files"},

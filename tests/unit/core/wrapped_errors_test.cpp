@@ -171,13 +171,11 @@ TEST(WrappedErrors, TheListedRankIsTheCauseHoweverLateItPrints) {
     EXPECT_TRUE(cause_if_printed(failed_save({"2", "5"}), {0, 2, 5}).undecided) << "two nodes have failed";
 }
 
-TEST(WrappedErrors, TheListedRankIsTheCauseIfItNeverPrints) {
-    const wire::Death cause = cause_if_printed(failed_save({"3"}), {4, 0});
-    EXPECT_EQ(cause.rank, 3);
-    EXPECT_EQ(cause.node, "h1");
-    EXPECT_EQ(cause.message, kFullDisk);
-    EXPECT_FALSE(cause.undecided);
-    EXPECT_EQ(cause_if_printed(failed_save({"77"}), {0}).rank, 0) << "the job has no such rank";
+TEST(WrappedErrors, NoNodeIsBlamedIfTheListedRankShowsNoError) {
+    EXPECT_TRUE(cause_if_printed(failed_save({"3"}), {0}).undecided);
+    const wire::Death listed = rank_that_printed(thrown(kClosedPair), 1);
+    EXPECT_TRUE(cause_among({rank_that_printed(failed_save({"1"}), 0), listed}).undecided);
+    EXPECT_FALSE(cause_if_printed(failed_save({"x"}), {0}).undecided) << "an unreadable list names nobody";
 }
 
 TEST(WrappedErrors, TheNumbersOfAnotherGroupBlameNoHealthyNode) {

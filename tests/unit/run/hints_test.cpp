@@ -133,6 +133,7 @@ std::vector<Example> examples() {
         {"ulimit -n", raised("OSError: [Errno 24] Too many open files: 'shard.tar'")},
         {"ulimit -n", nccl_error("system", segment + ", error: Too many open files (24)")},
         {"ulimit -n", "socket.cc:4 NCCL WARN Call to accept failed : Too many open files\n" + nccl_error("system", "")},
+        {"", raised("OSError: [Errno 23] Too many open files in system")},
         {"TRITON_CACHE_DIR", raised("torch._dynamo.exc.BackendCompilerFailed: backend='inductor' raised:\n"
                                     "OSError: [Errno 116] Stale file handle")},
         {"timed out while", raised("jax.errors.JaxRuntimeError: DEADLINE_EXCEEDED: Barrier timed out. Id: save::0")},
