@@ -81,13 +81,17 @@ void NativeProcess::Thread::look_for_transfer(pid_t pid, pid_t id, const SystemC
     std::string name;
     std::int64_t read = 0;
     std::int64_t written = 0;
-    std::int64_t read_calls = 0;
-    io >> name >> read >> name >> written >> name >> read_calls;
-    const bool writes_much = os::now() - looked_at < kTransferLasts && written - written_bytes > PIPE_BUF;
-    if (now.transfers_all() || writes_much || (read > read_calls * PIPE_BUF && has_endless_device_open(pid))) {
+    io >> name >> read >> name >> written;
+    const bool moves_much =
+        written - written_bytes > PIPE_BUF || (read - read_bytes > PIPE_BUF && has_endless_device_open(pid));
+    if (os::now() - looked_at > kTransferLasts) {
+        sighting = Sighting::kOther;
+    }
+    if (now.transfers_all() || (moves_much && os::now() - looked_at <= kTransferLasts)) {
         transfer_until = os::now() + kTransferLasts;
     }
     looked_at = os::now();
+    read_bytes = read;
     written_bytes = written;
 }
 
@@ -107,7 +111,9 @@ bool NativeProcess::Thread::may_stop(StackRequest::Kind kind, const SystemCall& 
 int NativeProcess::update(pid_t id, Thread& thread, StackRequest::Kind kind) {
     const bool is_hung = kind == StackRequest::Kind::kHung;
     // A running thread that has not been seen lately is first watched for 20 ms, to find out whether it transfers.
-    const bool is_new = !is_hung && os::now() - thread.looked_at > std::chrono::seconds(1) &&
+    // kWatched needs no such pause, because it stops a thread only at the second request.
+    const bool is_new = kind == StackRequest::Kind::kRunning &&
+                        os::now() - thread.looked_at > std::chrono::seconds(1) &&
                         read_system_call(pid_, id).starts_with("running");
     for (int looks = is_new ? 20 : 0; looks > 0; --looks) {
         thread.look_for_transfer(pid_, id, SystemCall(read_system_call(pid_, id)));

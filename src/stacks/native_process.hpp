@@ -37,7 +37,9 @@ private:
         // Until this time, the thread may still be in a read or write that a ptrace stop would cut short.
         Instant transfer_until{};
         Instant looked_at{};
-        std::int64_t written_bytes = 0;  // by this thread, at `looked_at`
+        // What this thread had read and written at `looked_at`.
+        std::int64_t read_bytes = 0;
+        std::int64_t written_bytes = 0;
         bool is_of_library = false;
         Sighting sighting{};  // what the thread was doing at the previous request
 

@@ -98,7 +98,7 @@ def test_hangs_are_named_and_ended_and_pauses_are_spared(start, run, ddlaunch, m
     ended = [start("deadlock", f"{AUTO},1h"), start("idle_gpu", AUTO), start("many_children", AUTO),
              start("between_processes", AUTO), start("fail", AUTO)]
     reasons = {"named_semaphore": "semaphore", "orphan_at_lock": "semaphore", "orphan_at_pipe": "pipe",
-               "signal": "SIGUSR2", "outside_peer": "is connected"}
+               "signal": "SIGUSR2", "outside_peer": "connected"}
     unproven = {kind: start(kind, AUTO) for kind in reasons}
 
     place = f"rank 1 is in deadlock ({SOURCE}:{marked_line(SOURCE, 'deadlock')})"

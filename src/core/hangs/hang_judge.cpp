@@ -114,7 +114,9 @@ wire::Collectives collectives_of(const RankList& ranks) {
 bool gpus_may_work(const RankList& ranks, Duration idle_for) {
     const bool are_read =
         all_ranks(ranks, [](const auto& rank) { return rank.activity && rank.activity->is_gpu_read; });
-    const bool has_evidence = are_read || collectives_of(ranks) != wire::Collectives::kUnknown;
+    const wire::Collectives counts = collectives_of(ranks);
+    const bool has_evidence =
+        are_read || counts == wire::Collectives::kInOrder || counts == wire::Collectives::kCrossed;
     const auto drives_its_gpu = [](const wire::RankStatus& rank) {
         return waiting_for(WaitKind::kGpu)(rank) || samples_wait_for_gpu(rank);
     };
@@ -200,7 +202,7 @@ std::string find_open_thread(const RankList& ranks) {
 // of the first of `ranks` is described.
 std::string reason_to_wait(const RankList& ranks, bool has_exited_rank) {
     if (const std::vector<int> suspended = numbers_of(ranks, is_suspended); !suspended.empty()) {
-        return "SIGCONT would resume " + ranks_text(suspended);
+        return ranks_text(suspended) + " may be resumed";
     }
     if (std::string thread = find_open_thread(ranks); !thread.empty()) {
         return thread;
@@ -216,7 +218,7 @@ std::string reason_to_wait(const RankList& ranks, bool has_exited_rank) {
     }
     const wire::Collectives collectives = collectives_of(ranks);
     if (peers_hash != 0 || collectives == wire::Collectives::kShared) {
-        return "a rank is connected to a process outside the job";
+        return "a rank seems to be connected to a process outside the job";
     }
     if (has_exited_rank || any_rank(ranks, waiting_for(WaitKind::kLock))) {
         return "";

@@ -119,6 +119,7 @@ void add_place(const RankSnapshot& rank, RankWait& wait) {
 }
 
 wire::OpenWait open_wait_of(const RankSnapshot& rank, const ProcessSnapshot& process, const ThreadSnapshot& thread) {
+    // python_stacks() names the thread. The empty stack stands for the main thread.
     const wire::Stack stack = thread.python.empty() ? thread.native : python_stacks({{}, thread.python}).back();
     wire::OpenWait open{thread.wait, place_in_program(stack, {})};
     if (&thread != &process.threads.front()) {
@@ -136,21 +137,22 @@ wire::OpenWait open_wait_of(const RankSnapshot& rank, const ProcessSnapshot& pro
 // run a Python program's collectives. Python runs no signal handler until its main thread has left the collective.
 std::optional<wire::OpenWait> find_open_wait(const RankSnapshot& rank, bool only_collective) {
     const ThreadSnapshot& main = rank.front().threads.front();
-    std::optional<wire::OpenWait> found;
+    std::optional<wire::OpenWait> sleeper;
     for (const ProcessSnapshot& process : rank) {
         for (const ThreadSnapshot& thread : process.threads) {
             const bool matters = only_collective ? &thread == &main || thread.name.starts_with("pt_autograd")
                                                  : !is_helper(process, thread);
-            if (thread.wait == WaitKind::kSuspended || (matters && !waits_inside_job(thread))) {
-                found = found && thread.wait == WaitKind::kTimer ? found : open_wait_of(rank, process, thread);
-                if (&thread == &main || thread.wait != WaitKind::kTimer) {
-                    return found;
-                }
+            if (thread.wait != WaitKind::kSuspended && (!matters || waits_inside_job(thread))) {
+                continue;
             }
+            if (&thread == &main || thread.wait != WaitKind::kTimer) {
+                return open_wait_of(rank, process, thread);
+            }
+            sleeper = sleeper ? sleeper : open_wait_of(rank, process, thread);
         }
     }
     const bool may_be_signalled = !only_collective && std::ranges::any_of(rank, &ProcessSnapshot::has_own_handler);
-    return found || !may_be_signalled ? found : wire::OpenWait{WaitKind::kHandler};
+    return sleeper || !may_be_signalled ? sleeper : wire::OpenWait{WaitKind::kHandler};
 }
 
 // Whether the program has started a Python thread, which could call a collective beside the main thread.

@@ -65,7 +65,7 @@ bool is_at_barrier(const wire::Stack& stack) {
 enum ThreadPriority : std::uint8_t {
     kIdleThread,      // a library's helper, or a thread that waits for work
     kJoiningMain,     // the main thread, while it waits for another thread to end
-    kSleepingThread,  // a thread that sleeps for a time, as loggers and monitors do
+    kSleepingThread,  // a thread that sleeps or polls, as loggers and monitors do
     kWaitingMain,     // the main thread, while it waits for a result
     kUnknownThread,
     kIdleTrainer,
@@ -83,7 +83,7 @@ ThreadPriority priority_outside_training(const wire::Stack& stack, bool is_rare)
     if (waits_for_threads(stack) || (!stack.thread.empty() && is_harmless_thread(stack.frames))) {
         return kIdleThread;
     }
-    if (!stack.thread.empty() && has_native_call(stack, {"sleep"})) {
+    if (!stack.thread.empty() && has_native_call(stack, {"sleep", "poll"})) {
         return kSleepingThread;
     }
     return is_rare && takes_lock(stack) ? kAwaitedThread : kUnknownThread;
@@ -272,7 +272,8 @@ std::vector<wire::Trace> one_thread_per_rank(std::vector<wire::Trace> traces) {
         const bool is_joined = !trace.stack.thread.empty() && is_python_stack(trace.stack.frames) &&
                                !is_harmless_thread(trace.stack.frames) && !trace.ranks.empty() &&
                                further_threads.at(trace.ranks.front()) == 1;
-        const ThreadPriority least = is_common(trace, ranks) ? kIdleTrainer : is_joined ? kAwaitedThread : kIdleThread;
+        const ThreadPriority if_rare = is_joined ? kAwaitedThread : kIdleThread;
+        const ThreadPriority least = is_common(trace, ranks) ? kIdleTrainer : if_rare;
         return std::pair(std::max<int>(priority, least), priority);
     });
     std::set<int> placed;

@@ -39,7 +39,7 @@ public:
     }
     void become_witness(std::uint64_t generation);
 
-    // Finds out what the workers wait for, unless a recent inspection has done so. `done` runs once within 6 s,
+    // Finds out what the workers wait for, unless a recent inspection has done so. `done` runs once within 9 s,
     // possibly within this call.
     void inspect(std::function<void()> done);
     // Takes extra readings for a client that samples the job over the time `window`. Call this for each of its

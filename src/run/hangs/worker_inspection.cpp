@@ -18,6 +18,7 @@ namespace {
 constexpr std::size_t kSnapshots = 4;
 constexpr Duration kBetweenSnapshots = std::chrono::milliseconds(200);
 constexpr Duration kNativeStacksLimit = std::chrono::seconds(5);
+constexpr Duration kOutsidersLimit = std::chrono::seconds(3);
 // The event loop gets a turn after this many processes, so that a worker with many children does not delay the leases.
 constexpr std::size_t kProcessesPerTurn = 32;
 constexpr std::size_t kMaxNativeThreads = 32;
@@ -28,11 +29,6 @@ bool has_own_handler(pid_t pid, const std::set<int>& library_signals) {
         return !library_signals.contains(signal) && os::catches(pid, signal);
     };
     return (is_own(SIGUSR1) || is_own(SIGUSR2) || is_own(SIGALRM)) && !os::is_wrapper(pid);
-}
-
-std::set<std::string> read_held_objects(pid_t pid, const std::set<std::string>& objects) {
-    return os::bounded_read(pid, [objects](pid_t one) { return objects_held_by(one, objects); })
-        .value_or(std::set<std::string>());
 }
 
 }  // namespace
@@ -133,7 +129,7 @@ void WorkerInspection::read_next_stack() {
 }
 
 // A wait at a pipe or a semaphore is inside the job only if the worker's processes hold the other end, and no process
-// outside the job holds it too.
+// outside the job holds it too. Reading all processes is costly, so it is left out if the wait is open anyway.
 void WorkerInspection::find_holders() {
     std::set<std::string> awaited;
     for (const core::ProcessSnapshot& process : snapshots_.back()) {
@@ -148,17 +144,26 @@ void WorkerInspection::find_holders() {
             inner_objects_.insert(awaited.extract(object));
         }
     }
-    outsiders_ = inner_objects_.empty() ? std::vector<pid_t>() : processes_outside(order_.all_workers);
+    if (!inner_objects_.empty() && core::find_rank_wait(snapshots_, {order_.gpu, has_nccl_}).only_ranks_can_end) {
+        outsiders_ = processes_outside(order_.all_workers);
+        limit_.start(kOutsidersLimit, [this] { inner_objects_.clear(); });
+    }
     read_outsiders();
 }
 
+// A process that cannot be read in time is taken to hold everything.
 void WorkerInspection::read_outsiders() {
-    for (std::size_t count = 0; count < kProcessesPerTurn && !outsiders_.empty(); ++count, outsiders_.pop_back()) {
-        for (const std::string& object : read_held_objects(outsiders_.back(), inner_objects_)) {
+    const auto read = [objects = inner_objects_](pid_t pid) {
+        return objects_held_by(pid, objects);
+    };
+    for (std::size_t count = 0; count < kProcessesPerTurn && !outsiders_.empty() && !inner_objects_.empty(); ++count) {
+        for (const std::string& object : os::bounded_read(outsiders_.back(), read).value_or(inner_objects_)) {
             inner_objects_.erase(object);
         }
+        outsiders_.pop_back();
     }
-    pause_.start(std::chrono::milliseconds(1), [this] { outsiders_.empty() ? finish() : read_outsiders(); });
+    const bool is_done = outsiders_.empty() || inner_objects_.empty();
+    pause_.start(std::chrono::milliseconds(1), [this, is_done] { is_done ? finish() : read_outsiders(); });
 }
 
 void WorkerInspection::finish() {

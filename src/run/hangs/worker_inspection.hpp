@@ -31,7 +31,7 @@ public:
     };
     using Done = std::function<void(core::RankWait)>;
 
-    // Starts the inspection. The event loop calls `done` once, usually within 6 s. `done` may destroy this object.
+    // Starts the inspection. The event loop calls `done` once, within 9 s. `done` may destroy this object.
     WorkerInspection(net::Loop& loop, StackReader& reader, Order order, Done done);
 
 private:

@@ -29,6 +29,7 @@ constexpr auto kToolLimit = std::chrono::seconds(8);
 // Who waits for a worker that hangs misses its own limit a moment later, also on other nodes. They are all looked at
 // before the first one's word ends the round everywhere.
 constexpr auto kTogether = std::chrono::milliseconds(800);
+constexpr std::size_t kToThreadStart = 200;
 constexpr auto kUsualPythonExit = std::chrono::seconds(5);
 
 // A tool that is installed in the environment that the program runs in, which may not be in PATH.
@@ -46,7 +47,6 @@ struct Look {
 
 Look look_into(pid_t pid) {
     const std::optional<stacks::PythonProcess> python = stacks::PythonProcess::open(pid);
-    constexpr std::size_t kToThreadStart = 200;
     Look look{os::what_it_does(pid),
               core::python_stacks(python ? python->all_stacks(kToThreadStart) : std::vector<wire::Frames>())};
     core::keep_likeliest_threads(look.python);
@@ -58,9 +58,13 @@ Look look_into(pid_t pid) {
 
 // If the program waits for its DataLoader, adds the frames of the first worker that has not finished its batch.
 void add_stuck_loader(pid_t program, std::vector<wire::Stack>& threads) {
+    const auto read = [](pid_t pid) {
+        std::optional<stacks::PythonProcess> python = stacks::PythonProcess::open(pid);
+        return python ? python->stack(kToThreadStart) : std::nullopt;
+    };
     if (std::ranges::any_of(threads, core::polls_its_loader, &wire::Stack::frames)) {
         for (const os::ProcessFacts& child : os::descendants_of(program, {})) {
-            const auto stack = os::bounded_read(child.pid, stacks::python_stack);
+            const auto stack = os::bounded_read(child.pid, read);
             if (stack && *stack && core::add_loader_worker(threads, **stack)) {
                 return;
             }

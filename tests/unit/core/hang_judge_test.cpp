@@ -87,7 +87,7 @@ TEST(HangJudge, AConnectionThatNoOtherRankHasLeadsOutOfTheJob) {
     wire::RankStatus connected = in_collective();
     connected.activity->peers_hash = 4711;
     EXPECT_EQ(judged({connected, connected}).state, JobWork::kDeadlocked);
-    EXPECT_THAT(judged({connected, in_collective()}).outlook, HasSubstr("is connected to a process outside"));
+    EXPECT_THAT(judged({connected, in_collective()}).outlook, HasSubstr("connected to a process outside"));
 }
 
 TEST(HangJudge, AThreadBesideACollectiveCountsIfItCouldFeedAWaitingRank) {
