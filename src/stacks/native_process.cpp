@@ -110,17 +110,18 @@ bool NativeProcess::Thread::may_stop(StackRequest::Kind kind, const SystemCall& 
 
 int NativeProcess::update(pid_t id, Thread& thread, StackRequest::Kind kind) {
     const bool is_hung = kind == StackRequest::Kind::kHung;
-    // A running thread that has not been seen lately is first watched for 20 ms, to find out whether it transfers.
-    // kWatched needs no such pause, because it stops a thread only at the second request.
-    const bool is_new = kind == StackRequest::Kind::kRunning &&
-                        os::now() - thread.looked_at > std::chrono::seconds(1) &&
-                        read_system_call(pid_, id).starts_with("running");
-    for (int looks = is_new ? 20 : 0; looks > 0; --looks) {
-        thread.look_for_transfer(pid_, id, SystemCall(read_system_call(pid_, id)));
+    // A running thread is watched for up to 20 ms, to see whether it transfers. kWatched may stop a thread that polls
+    // only while it sleeps, so it waits for that. A sampler watches only a thread that it has not seen lately.
+    const bool is_new = kind == StackRequest::Kind::kRunning && os::now() - thread.looked_at > std::chrono::seconds(1);
+    const bool polls = kind == StackRequest::Kind::kWatched &&
+                       os::read_activity(id).value_or(os::ThreadActivity()).sleeps > thread.sleeps;
+    std::string text = read_system_call(pid_, id);
+    for (int looks = is_new || polls ? 20 : 0; looks > 0 && text.starts_with("running"); --looks) {
+        thread.look_for_transfer(pid_, id, SystemCall(text));
         std::this_thread::sleep_for(std::chrono::milliseconds(1));
+        text = read_system_call(pid_, id);
     }
     const os::ThreadActivity activity = os::read_activity(id).value_or(os::ThreadActivity());
-    const std::string text = read_system_call(pid_, id);
     const SystemCall call(text);
     const bool has_woken = activity.sleeps > thread.sleeps;
     thread.sleeps = std::max(thread.sleeps, activity.sleeps);
