@@ -305,7 +305,8 @@ std::string places_text(const std::vector<int>& named, const RankList& ranks) {
         if (shows_all || is_named(*rank)) {
             by_place[place_of(*rank)].push_back(rank->rank);
             if (error.empty() && rank->activity && !rank->activity->error.empty()) {
-                error = ranks_text({rank->rank}) + " has printed \"" + rank->activity->error + "\"";
+                error = (named.size() == 1 && !shows_all ? "it" : ranks_text({rank->rank})) + " has printed \"" +
+                        rank->activity->error + "\"";
             }
         }
     }

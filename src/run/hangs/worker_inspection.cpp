@@ -151,16 +151,24 @@ void WorkerInspection::find_holders() {
     read_outsiders();
 }
 
-// A process that cannot be read in time is taken to hold everything.
+// Processes that cannot be read in time are taken to hold everything. One thread reads a whole batch, because on a busy
+// machine each new thread waits longer for a CPU than its reading takes.
 void WorkerInspection::read_outsiders() {
-    const auto read = [objects = inner_objects_](pid_t pid) {
-        return objects_held_by(pid, objects);
-    };
-    for (std::size_t count = 0; count < kProcessesPerTurn && !outsiders_.empty() && !inner_objects_.empty(); ++count) {
-        for (const std::string& object : os::bounded_read(outsiders_.back(), read).value_or(inner_objects_)) {
-            inner_objects_.erase(object);
+    std::vector<pid_t> batch;
+    for (; batch.size() < kProcessesPerTurn && !outsiders_.empty(); outsiders_.pop_back()) {
+        batch.push_back(outsiders_.back());
+    }
+    const auto without_held = [batch, objects = inner_objects_](pid_t /*first*/) {
+        std::set<std::string> left = objects;
+        for (const pid_t pid : batch) {
+            for (const std::string& object : objects_held_by(pid, left)) {
+                left.erase(object);
+            }
         }
-        outsiders_.pop_back();
+        return left;
+    };
+    if (!batch.empty()) {
+        inner_objects_ = os::bounded_read(batch.front(), without_held).value_or(std::set<std::string>());
     }
     const bool is_done = outsiders_.empty() || inner_objects_.empty();
     pause_.start(std::chrono::milliseconds(1), [this, is_done] { is_done ? finish() : read_outsiders(); });

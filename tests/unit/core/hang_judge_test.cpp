@@ -114,7 +114,7 @@ TEST(HangJudge, SuspendedRanksMayBeResumed) {
 TEST(HangJudge, QuotesTheErrorOfTheStuckRank) {
     wire::RankStatus failed = loading(kLock);
     failed.activity->error = "ValueError: bad shard";
-    EXPECT_THAT(judged({in_collective(), failed}).places, HasSubstr("rank 1 has printed \"ValueError: bad shard\""));
+    EXPECT_THAT(judged({in_collective(), failed}).places, HasSubstr("and it has printed \"ValueError: bad shard\""));
 }
 
 TEST(HangJudge, PlacesAreChosenByComparingAllRanks) {
