@@ -1,4 +1,4 @@
-cmake_minimum_required(VERSION 3.22)
+cmake_minimum_required(VERSION 4.4)
 set(ddl_parent_has_cxx ${CMAKE_CXX_COMPILER_LOADED})
 get_cmake_property(ddl_parents_cache CACHE_VARIABLES)
 # The library is all C++, so a parent project that takes no more needs no C compiler. C++ comes last, because CMake
@@ -11,18 +11,18 @@ endif()
 project(ddlaunch VERSION 0.7.0 LANGUAGES ${ddl_languages}
         DESCRIPTION "Starts, supervises and restarts the workers of a distributed training job")
 
-set(ddl_oldest_GNU 11)
-set(ddl_oldest_Clang 14)
+set(ddl_oldest_GNU 16)
+set(ddl_oldest_Clang 22)
 if(CMAKE_CXX_COMPILER_VERSION VERSION_LESS "${ddl_oldest_${CMAKE_CXX_COMPILER_ID}}")
   message(FATAL_ERROR "ddlaunch's source needs g++ ${ddl_oldest_GNU} or clang ${ddl_oldest_Clang}, but "
     "${CMAKE_CXX_COMPILER} has version ${CMAKE_CXX_COMPILER_VERSION}. Choose a newer compiler with "
     "-DCMAKE_CXX_COMPILER, or install ddlaunch and use find_package: its headers need only g++ 8.")
 endif()
 
-set(CMAKE_CXX_STANDARD 20)
+set(CMAKE_CXX_STANDARD 23)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
 set(CMAKE_CXX_EXTENSIONS OFF)
-set(CMAKE_C_STANDARD 99)
+set(CMAKE_C_STANDARD 23)
 set(CMAKE_CXX_SCAN_FOR_MODULES OFF)
 if(PROJECT_IS_TOP_LEVEL)
   set(CMAKE_EXPORT_COMPILE_COMMANDS ON)

@@ -1,7 +1,7 @@
 # cmake -DOUTPUT=<header> -P Commit.cmake: defines DDLAUNCH_COMMIT, and leaves the header alone if that is unchanged.
 #
 # Outside a clone, commit.txt has the commit: `git archive` and packaging/backend.py fill it in.
-cmake_minimum_required(VERSION 3.22)
+cmake_minimum_required(VERSION 4.4)
 get_filename_component(top "${CMAKE_CURRENT_LIST_DIR}" DIRECTORY)
 file(READ ${CMAKE_CURRENT_LIST_DIR}/commit.txt commit)
 if(EXISTS ${top}/.git)

@@ -18,9 +18,7 @@ target_compile_options(ddl_options INTERFACE
   # g++ begins to collect its garbage at 128 MB, which the precompiled header almost fills. The unit is KB.
   $<$<COMPILE_LANG_AND_ID:CXX,GNU>:--param=ggc-min-heapsize=600000>
   # g++ takes the files of a unity batch for headers.
-  $<$<COMPILE_LANG_AND_ID:CXX,GNU>:-Wno-subobject-linkage>
-  # g++ 12 reports impossible overlaps in std::string's operator+ (GCC bug 105329).
-  $<$<AND:$<CXX_COMPILER_ID:GNU>,$<VERSION_LESS:$<CXX_COMPILER_VERSION>,13>>:-Wno-restrict>)
+  $<$<COMPILE_LANG_AND_ID:CXX,GNU>:-Wno-subobject-linkage>)
 if(NOT PROJECT_IS_TOP_LEVEL)
   # A parent project cannot mend our warnings, and may have made all warnings errors.
   target_compile_options(ddl_options INTERFACE -w)

@@ -3,7 +3,7 @@
 # A project may find these libraries, or enable CUDA, only after it has taken ddlaunch. So the search is repeated at the
 # end of the project's file and of each file above it. The last of these searches prints what was chosen.
 cmake_policy(PUSH)
-cmake_policy(VERSION 3.13...3.22)
+cmake_policy(VERSION 3.13...4.4)
 include(${CMAKE_CURRENT_LIST_DIR}/ddlaunchSearch.cmake)
 
 # _ddlaunch_choose(<target> <gloo|nccl|cuda>): call it after _ddlaunch_find_NAME. It stores the result in the target, and

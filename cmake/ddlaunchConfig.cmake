@@ -5,7 +5,7 @@
 #   ddlaunch::worker_static   the whole static library
 #   ddlaunch::gloo, ::nccl    ddlaunch::worker with Gloo or NCCL; they exist only if they are named as components
 cmake_policy(PUSH)
-cmake_policy(VERSION 3.13...3.22)
+cmake_policy(VERSION 3.13...4.4)
 include(${CMAKE_CURRENT_LIST_DIR}/ddlaunchCollectives.cmake)
 
 if(NOT TARGET ddlaunch::bootstrap)

@@ -5,7 +5,7 @@
 
 full_stages=(tests asan)
 release_stages=(launcher upgrades torchrun pytorch faults training trainers finetuning unchanged parallel histories
-                platforms searches asan-units asan-jobs tsan fuzz oldest compilers aarch64 packages)
+                platforms searches asan-units asan-jobs tsan fuzz compilers aarch64 packages)
 
 # These stages run the pytest cases of the release tier, in the files whose CTest names match.
 declare -A files_of_stage=(
@@ -37,7 +37,6 @@ aarch64_units_left_out=(State.AShardCountsOnlyWithItsListWhereverTheWriterIsKill
                         State.AfterADeathAtAnySystemCallTheNextSaveFirstMakesRoom)
 
 # The stage `launcher` takes all other files, so a new file needs no entry.
-# It joins all the expressions above, and older CTests allow only nine pairs of parentheses in one.
 files_of_named_stages() {
     local IFS='|'
     echo "${files_of_stage[*]}"

@@ -5,10 +5,9 @@
 #pragma once
 
 #include <cstddef>
+#include <expected>
 #include <string>
 #include <utility>
-
-#include "base/expected.hpp"
 
 namespace ddl {
 
@@ -21,7 +20,8 @@ struct Error {
 };
 
 template <class T>
-using Result = Expected<T, Error>;
+using Result = std::expected<T, Error>;
+using std::unexpected;
 
 [[nodiscard]] inline unexpected<Error> fail(std::string message) {
     return unexpected<Error>(Error{std::move(message)});

@@ -141,7 +141,7 @@ unexpected<Error> first_mistake(CLI::App& app, std::span<const std::string> word
 // What comes of it where that is not the command itself: help, or an error.
 std::optional<Result<Command>> read_by(CLI::App& app, const std::vector<std::string>& words, const std::string& name) {
     if (outcome_of(app, words) != CLI::ExitCodes::Success) {
-        return Result<Command>(plan::fail_in(name, first_mistake(app, words, "ddlaunch " + name + " --help").error));
+        return Result<Command>(plan::fail_in(name, first_mistake(app, words, "ddlaunch " + name + " --help").error()));
     }
     if (app.get_help_ptr()->count() > 0) {
         return PrintText{subcommand_help(name), true};

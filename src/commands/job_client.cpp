@@ -39,7 +39,7 @@ unexpected<NoAnswer> no_answer(std::string message, bool may_be_there) {
     return unexpected<NoAnswer>(NoAnswer{std::move(message), may_be_there});
 }
 
-Expected<os::Fd, NoAnswer> call_agent(const std::string& path, bool of_any_user, std::chrono::seconds patience) {
+std::expected<os::Fd, NoAnswer> call_agent(const std::string& path, bool of_any_user, std::chrono::seconds patience) {
     sockaddr_un address{};
     address.sun_family = AF_UNIX;
     path.copy(address.sun_path, sizeof address.sun_path - 1);
@@ -77,7 +77,8 @@ bool take_answer(control::Reader& reader, const wire::Message& message, JobAnswe
 }
 
 JobAnswer ask_here(const JobAddress& job, const control::Request& request) {
-    const Expected<os::Fd, NoAnswer> agent = call_agent(job.socket, !job.other_user.empty(), patience_for(request));
+    const std::expected<os::Fd, NoAnswer> agent =
+        call_agent(job.socket, !job.other_user.empty(), patience_for(request));
     if (!agent) {
         return unexpected<NoAnswer>(agent.error());
     }

@@ -20,7 +20,7 @@ struct NoAnswer {
     std::string message;
     bool may_be_there = false;  // Whether the agent may still exist, and is only frozen, busy or unreachable.
 };
-using JobAnswer = Expected<control::Body, NoAnswer>;
+using JobAnswer = std::expected<control::Body, NoAnswer>;
 
 struct JobAddress {
     std::string socket{};  // a local agent's socket; if it is empty, the relay or the endpoints are used

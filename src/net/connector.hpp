@@ -16,7 +16,7 @@
 
 namespace ddl::net {
 
-using Connected = Expected<os::Fd, std::error_code>;
+using Connected = std::expected<os::Fd, std::error_code>;
 
 class Connector {
 public:

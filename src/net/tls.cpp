@@ -39,7 +39,6 @@ struct OpenSsl {
         return function;
     }
     // The test for a null `library` keeps the constant initialization of the global `openssl` from calling find().
-    // clang 14 instantiates that template too late to use it in a constant expression.
 #define DDL_OPENSSL(member, function) \
     std::add_pointer_t<decltype(function)> member = library == nullptr ? nullptr : find<decltype(function)>(#function)
     DDL_OPENSSL(init, OPENSSL_init_ssl);

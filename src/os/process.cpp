@@ -281,7 +281,7 @@ bool is_program(const std::string& path) {
     return ::stat(path.c_str(), &info) == 0 && S_ISREG(info.st_mode) && ::access(path.c_str(), X_OK) == 0;
 }
 
-Expected<std::string, SpawnFailure> find_program(const SpawnRequest& request) {
+std::expected<std::string, SpawnFailure> find_program(const SpawnRequest& request) {
     if (request.arguments.empty() || request.arguments[0].empty()) {
         return unexpected(SpawnFailure{"exec: no program given", EINVAL});
     }
@@ -393,7 +393,7 @@ std::string SpawnFailure::text() const {
     return line;
 }
 
-Expected<Child, SpawnFailure> spawn(const SpawnRequest& request) {
+std::expected<Child, SpawnFailure> spawn(const SpawnRequest& request) {
     auto path = find_program(request);
     if (!path) {
         return unexpected(path.error());

@@ -62,7 +62,7 @@ struct SpawnFailure {
 };
 
 // Blocks until the child has exec'd or failed to (no time limit is needed: only kernel calls lie in between).
-[[nodiscard]] Expected<Child, SpawnFailure> spawn(const SpawnRequest& request);
+[[nodiscard]] std::expected<Child, SpawnFailure> spawn(const SpawnRequest& request);
 
 struct ExitStatus {
     bool signalled = false;

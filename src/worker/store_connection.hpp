@@ -35,8 +35,8 @@
 
 namespace ddlaunch {
 
-// Whose turn it is on a connection. A lock with a deadline, made of what ThreadSanitizer of g++ 12 understands, which a
-// std::timed_mutex is not.
+// Whose turn it is on a connection. A thread that asks while it has the turn times out, which a std::timed_mutex does
+// not promise.
 class Turn {
 public:
     // False if the holder kept it until the end.

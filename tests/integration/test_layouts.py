@@ -49,7 +49,7 @@ int main() {
 
 def link(source, program, *flags):
     library = build_folder().absolute() / "src/worker"
-    return subprocess.run(["c++", "-std=c++20", *flags, f"-I{ROOT}/include", STAND_INS, "-xc++", "-", "-o", program,
+    return subprocess.run(["c++", "-std=c++23", *flags, f"-I{ROOT}/include", STAND_INS, "-xc++", "-", "-o", program,
                            f"-L{library}", f"-Wl,-rpath,{library}", "-lddlaunch_worker"],
                           input=source, text=True, capture_output=True, check=False)
 

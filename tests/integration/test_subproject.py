@@ -97,7 +97,7 @@ def test_a_compiler_that_is_too_old_is_named(tmp_path):
     (tmp_path / "CMakeLists.txt").write_text("cmake_minimum_required(VERSION 3.22)\nproject(parent CXX)\n"
                                              "set(CMAKE_CXX_COMPILER_VERSION 8.5.0)\n" + TAKE)
     done = subprocess.run(["cmake", "-B", "build"], cwd=tmp_path, capture_output=True, text=True, check=False)
-    assert done.returncode == 1 and "needs g++ 11" in done.stderr and "8.5.0" in done.stderr, done.stderr
+    assert done.returncode == 1 and "needs g++ 16" in done.stderr and "8.5.0" in done.stderr, done.stderr
 
 
 @pytest.mark.tier("release")

@@ -1,4 +1,4 @@
-"""Every header compiles alone; those of include/ as C++17 (and `.h` ones as C99 too), the others as C++20.
+"""Every header compiles alone; those of include/ as C++17 (and `.h` ones as C99 too), the others as C++23.
 
 Compilers come from CXX and CC (CTest passes those of the build). A header for a library that is not installed is named
 and left out. A header that is the first include of its own source file is proven by the build.
@@ -56,7 +56,7 @@ def main() -> None:
         if needed and not has_header(needed):
             print(f"{name}: left out, {needed} is not installed")
             continue
-        jobs.append((name, "c++", "c++17" if name.parts[0] == "include" else "c++20"))
+        jobs.append((name, "c++", "c++17" if name.parts[0] == "include" else "c++23"))
         if name.suffix == ".h":
             jobs.append((name, "c", "c99"))
     with ThreadPoolExecutor(max_workers=os.cpu_count() or 1) as pool:

@@ -168,7 +168,7 @@ class Texts(unittest.TestCase):
 class Headers(unittest.TestCase):
     def test_self_contained(self):
         self.assertEqual(run("headers", {"include/ddlaunch/a.hpp": "#pragma once\n#include <string>\nstd::string f();\n"})[0], 0)
-        self.assertIn("does not compile alone as c++20",
+        self.assertIn("does not compile alone as c++23",
                       run("headers", {"src/os/a.hpp": "#pragma once\nstd::string f();\n"})[1])
 
     def test_public_is_cxx17_and_c99(self):
@@ -232,7 +232,7 @@ class Wording(unittest.TestCase):
 
 class ClangTidy(unittest.TestCase):
     PROJECT = {**ours(".clang-tidy"), "src/a.hpp": "#pragma once\n",
-               "CMakeLists.txt": "cmake_minimum_required(VERSION 3.25)\nproject(a CXX)\nfile(GLOB all src/*.cpp)\n"
+               "CMakeLists.txt": "cmake_minimum_required(VERSION 4.4)\nproject(a CXX)\nfile(GLOB all src/*.cpp)\n"
                                  "add_library(a ${all})\n"}
     FAULTY = "bool same(int a) { return a == a; }\n"
     OLD = FAULTY + "".join(f"int number{index}();\n" for index in range(9))

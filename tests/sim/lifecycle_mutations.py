@@ -80,7 +80,7 @@ class Builder:
 
     def compile(self, source: Path, level: str) -> Path:
         output = self.folder / f"{source.stem}.o"
-        subprocess.run([self.compiler, "-std=c++20", "-w", level, f"-I{ROOT}/src", f"-I{ROOT}/include", "-c", source,
+        subprocess.run([self.compiler, "-std=c++23", "-w", level, f"-I{ROOT}/src", f"-I{ROOT}/include", "-c", source,
                         "-o", output], check=True)
         return output
 

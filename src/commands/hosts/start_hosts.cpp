@@ -74,7 +74,7 @@ struct Refusal {
     Error error;
     int exit_code = plan::kUsageError;
 };
-using Planned = Expected<plan::RemotePlan, Refusal>;
+using Planned = std::expected<plan::RemotePlan, Refusal>;
 
 Planned planned(Result<plan::RemotePlan> plan) {
     return plan ? Planned(std::move(*plan)) : unexpected(Refusal{plan.error()});

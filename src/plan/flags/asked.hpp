@@ -75,7 +75,7 @@ public:
     }
     void refuse(std::string line, const std::string& remedy = "") {
         if (!error_) {
-            error_ = fail_with_remedy(std::move(line), remedy).error;
+            error_ = fail_with_remedy(std::move(line), remedy).error();
         }
     }
     [[nodiscard]] const std::optional<Error>& error() const {

@@ -82,7 +82,7 @@ std::optional<SuspectValue> suspect_value(const std::string& flag, std::string_v
         return std::nullopt;
     }
     const std::string what = needs_value(flag, placeholder) + ", but got " + quoted(value);
-    return SuspectValue{fail_with_remedy(what, std::string(kAddValue)).error, is_program};
+    return SuspectValue{fail_with_remedy(what, std::string(kAddValue)).error(), is_program};
 }
 
 }  // namespace ddl::plan

@@ -133,7 +133,7 @@ private:
         const bool empty = entries.items.empty() && (entries.kind == Kind::kNull || entries.kind == Kind::kList);
         if (entries.kind != Kind::kMap && !empty) {
             const std::string found = entries.kind == Kind::kList ? "a list" : quoted(entries.written);
-            add_fault(section, refuse(entries, "expected a section of keys, not " + found).error);
+            add_fault(section, refuse(entries, "expected a section of keys, not " + found).error());
             return;
         }
         for (const ConfigNode& entry : entries.items) {

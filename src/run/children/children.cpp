@@ -96,7 +96,8 @@ Children::~Children() {
     }
 }
 
-Expected<std::unique_ptr<Child>, os::SpawnFailure> Children::spawn(const os::SpawnRequest& request, OnExit on_exit) {
+std::expected<std::unique_ptr<Child>, os::SpawnFailure> Children::spawn(const os::SpawnRequest& request,
+                                                                        OnExit on_exit) {
     auto process = os::spawn(request);
     if (!process) {
         return unexpected(process.error());

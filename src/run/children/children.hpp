@@ -73,8 +73,8 @@ public:
         return loop_;
     }
 
-    [[nodiscard]] Expected<std::unique_ptr<Child>, os::SpawnFailure> spawn(const os::SpawnRequest& request,
-                                                                           OnExit on_exit = nullptr);
+    [[nodiscard]] std::expected<std::unique_ptr<Child>, os::SpawnFailure> spawn(const os::SpawnRequest& request,
+                                                                                OnExit on_exit = nullptr);
     // Forks and runs `body` in the child, so `body` must not need a lock that another thread may hold. The child has
     // all signals blocked and /dev/null as its standard streams. Its only other descriptors are its end of the socket
     // and those in `kept`, which are renumbered to kFirstKept, kFirstKept + 1, and so on.

@@ -1,1 +1,1 @@
-ddl_unit_test(base_test SOURCES cpu_list_test.cpp host_text_test.cpp message_layout_test.cpp node_list_test.cpp path_component_test.cpp secrets_test.cpp slurm_queue_test.cpp slurm_step_test.cpp small_file_test.cpp sum_types_test.cpp text_test.cpp ids_test.cpp user_test.cpp LINKS ddl_base)
+ddl_unit_test(base_test SOURCES cpu_list_test.cpp host_text_test.cpp message_layout_test.cpp node_list_test.cpp one_of_test.cpp path_component_test.cpp secrets_test.cpp slurm_queue_test.cpp slurm_step_test.cpp small_file_test.cpp text_test.cpp ids_test.cpp user_test.cpp LINKS ddl_base)
