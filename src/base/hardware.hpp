@@ -28,6 +28,10 @@ struct GpuHealth {
     int busy_percent = -1;
     // The percentage of the time in which the GPU's memory was read or written, or a negative number if it is unknown.
     int memory_percent = -1;
+    // The reasons for which the GPU's clocks are held down, as a mask of NVML's nvmlClocksEventReason values.
+    std::uint64_t clock_reasons = 0;
+    // The clock of the GPU's cores in percent of their highest clock, or a negative number if it is unknown.
+    int clock_percent = -1;
 };
 
 struct PortHealth {

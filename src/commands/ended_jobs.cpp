@@ -144,6 +144,9 @@ std::string launch_details(JobRecord& job, TerminalStyle style) {
     if (!job["differed_step"].empty()) {
         add("warning    ", "the training differed after its resume from step " + job["differed_step"]);
     }
+    for (const std::string_view kind : wire::kFindingKindNames) {
+        add("finding    ", job["finding_" + std::string(kind)], kBoldRed);
+    }
     add("log        ", job["log_file"]);
     add("directory  ", job["directory"]);
     add("next       ", has_finished(job) ? "" : how_to_go_on(job));

@@ -33,6 +33,16 @@ bool has_worker_failed(const wire::JobOver& over) {
     return !over.deaths.empty() && over.deaths.front().kind != wire::DeathKind::kNodeLost;
 }
 
+// Adds to a job's closing line that its weights are not finite.
+ReportLine with_word_on_weights(ReportLine verdict, bool are_spoilt) {
+    if (are_spoilt) {
+        (verdict.message.why.empty() ? verdict.message.what : verdict.message.why) +=
+            "; the weights are not finite (NaN or infinity)";
+        verdict.level = std::max(verdict.level, LogLevel::kWarning);
+    }
+    return verdict;
+}
+
 }  // namespace
 
 Driver::Driver(const plan::LaunchPlan& plan, Children& children, DriverParts parts, Console& console,
@@ -99,6 +109,7 @@ Driver::Driver(const plan::LaunchPlan& plan, Children& children, DriverParts par
     for (ConsoleOutput* output : {&outputs_.out, &outputs_.err}) {
         output->write_through([this](int file) { return files_.way_into(file); });
     }
+    snapshots_.notes().when_found([this](const wire::Finding& finding) { tell_of_finding(finding); });
     pump_.when_deadline_is_earlier([this] { arm(); });
     channel_.when_noted([this](std::string_view request) {
         return snapshots_.notes().on_request(note_without_node_secrets(plan_, request));
@@ -323,6 +334,22 @@ void Driver::warn_of_state(const core::SnapshotKeeper::Warning& warning) {
     if (warning.kind != wire::EventKind::kSaid) {
         snapshots_.notes().record(warning.kind, warning.text);
     }
+}
+
+void Driver::tell_of_finding(const wire::Finding& finding) {
+    const LogLevel level = finding.holds ? LogLevel::kWarning : LogLevel::kInfo;
+    const UserMessage message = finding.holds ? finding.message() : UserMessage{"this no longer holds", finding.text};
+    if (speaks_for_job()) {
+        perform(core::Say{level, message});
+    }
+    if (node_.coordinates() || !plan_.gather_events) {
+        parts_.events.write({.event = wire::EventKind::kFinding,
+                             .text = message.line(),
+                             .finding = finding.kind,
+                             .holds = finding.holds ? 1 : 0},
+                            level);
+    }
+    recorder_.note_findings(snapshots_.notes().findings().list(os::now()));
 }
 
 core::ProgramSigns Driver::program_signs() const {
@@ -678,7 +705,9 @@ void Driver::write_result(bool is_amendment) {
 void Driver::perform(const core::Report& effect) {
     using Output = core::JobExit::Output;
     pump_.close_round();
-    const core::Report judged = judge_flags(effect);
+    core::Report judged = judge_flags(effect);
+    const bool are_weights_spoilt = snapshots_.notes().findings().holds(wire::FindingKind::kNotFinite);
+    judged.over = are_weights_spoilt ? core::with_spoilt_weights(plan_, judged.over) : judged.over;
     const core::JobExit exit = core::decide_exit(plan_, judged, exit_context_);
     wire::JobOver over = core::with_program_code(plan_, judged.over);
     over.why = exit.why;
@@ -702,25 +731,31 @@ void Driver::perform(const core::Report& effect) {
     std::ranges::move(
         resume_report(resumes, snapshots_.notes().unseen_differences(), has_worker_failed(over), plan_.typed_command),
         std::back_inserter(on_history));
+    std::ranges::move(cost_report(over, past.findings), std::back_inserter(on_history));
     const LocalProgram local{plan_.node_name, plan_.program};
     wire::JobOver shown = over;
     if (!over.why.empty() && over.why == exit_context_.order_to_leave) {  // an earlier line has said who asked
         shown.why = exit_context_.is_stopped_by_command ? "stopped on request" : "this node left the job on request";
     }
-    const ReportLines report = failure_report(shown, exit.code, os::wall_now(), served_store, on_history, local);
+    ReportLines report = failure_report(shown, exit.code, os::wall_now(), served_store, on_history, local);
+    report.back() = with_word_on_weights(report.back(), are_weights_spoilt);
     if (exit.output == Output::kReportToStarter) {
         farewell_.report = render(report);
     } else if (exit.output == Output::kReport && !exit.stopped_by.empty()) {
         stop_report_ = report;
     } else if (exit.output == Output::kReport || exit.output == Output::kOneLine) {
         pump_.end_line();
-        console_.print(exit.output == Output::kReport ? report : ReportLines{verdict(over, exit.code)});
+        console_.print(exit.output == Output::kReport
+                           ? report
+                           : ReportLines{with_word_on_weights(verdict(over, exit.code), are_weights_spoilt)});
     } else if (exit.output == Output::kAccount) {
         console_.print(account_report(over));
         console_.print(on_history);
+        console_.print(are_weights_spoilt ? ReportLines{report.back()} : ReportLines());
     }
     result_ = result_text(plan_.result_file, over, parts_.result_file, past, node_.coordinates(), resumes,
                           exit.stopped_by, saved_work(), local);
+    recorder_.note_findings(past.findings);
     recorder_.note_reason(over);
     write_result(false);
     if (over.exit_code != 0 && !plan_.error_file.empty()) {

@@ -87,6 +87,7 @@ private:
     [[nodiscard]] std::function<void(const std::string&)> warner();
     [[nodiscard]] bool speaks_for_job() const;
     void warn_of_state(const core::SnapshotKeeper::Warning& warning);
+    void tell_of_finding(const wire::Finding& finding);
     [[nodiscard]] core::ProgramSigns program_signs() const;
     void say_of_flags(const std::vector<core::Say>& lines);
     [[nodiscard]] core::Report judge_flags(core::Report report);

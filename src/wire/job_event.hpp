@@ -43,6 +43,10 @@ struct JobEvent {
     std::optional<int> preloaded{};
     std::optional<int> signalled{};
     std::optional<int> stopped{};
+
+    // The following members are used by events of the kind kFinding. `holds` is 0 or 1.
+    std::optional<FindingKind> finding{};
+    std::optional<int> holds{};
 };
 
 }  // namespace ddl::wire

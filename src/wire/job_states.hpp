@@ -80,6 +80,7 @@ enum class EventKind : std::uint8_t {
     kWorkerKept,
     kWorkerReaped,
     kJobOver,
+    kFinding,
     kSaid,
     kWarning,
     kWriteFailed,
@@ -104,12 +105,20 @@ inline constexpr auto kEventKindNames = std::to_array<std::string_view>({"",
                                                                          "worker_kept",
                                                                          "worker_reaped",
                                                                          "job_over",
+                                                                         "finding",
                                                                          "said",
                                                                          "warning",
                                                                          "write_failed",
                                                                          "resume"});
 constexpr std::span<const std::string_view> names_in_status(EventKind /*tag*/) {
     return kEventKindNames;
+}
+
+enum class FindingKind : std::uint8_t { kUnknown, kNotFinite, kDrift, kSlowRank, kLoader, kThrottledGpu };
+inline constexpr auto kFindingKindNames =
+    std::to_array<std::string_view>({"", "not_finite", "drift", "slow_rank", "loader", "throttled_gpu"});
+constexpr std::span<const std::string_view> names_in_status(FindingKind /*tag*/) {
+    return kFindingKindNames;
 }
 
 inline constexpr auto kCauseNames =

@@ -122,6 +122,10 @@ std::string account_json(const JobAccount& account) {
     return json_of_members(account);
 }
 
+std::string findings_json(const std::vector<Finding>& findings) {
+    return json_of_members(findings);
+}
+
 std::string event_json(const JobEvent& event) {
     JobEvent copy = event;
     EventJson writer;

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "base/time.hpp"
+#include "wire/finding.hpp"
 #include "wire/job_event.hpp"
 #include "wire/rank_status.hpp"
 
@@ -99,6 +100,7 @@ struct JobStatus {
     std::string slurm_step{};
     std::optional<Duration> time_left{};  // The time until the scheduler's time limit, if that is known.
     std::optional<WorkAtRisk> at_risk{};  // Unset unless a training with snapshots is running.
+    std::vector<Finding> findings{};
 };
 
 // The function by which code in an agent's event loop asks for the job's status. run::Driver::status_source() returns
@@ -112,6 +114,7 @@ using StatusSource = std::function<void(std::function<void(const JobStatus&)> do
 // Returns one line of JSON whose keys are the members' names. Durations are in seconds, and their keys end in "_s".
 [[nodiscard]] std::string status_json(const JobStatus& status);
 [[nodiscard]] std::string account_json(const JobAccount& account);
+[[nodiscard]] std::string findings_json(const std::vector<Finding>& findings);
 // Returns an event as JSON for --events and the result file. It leaves out the time, the generation and unset members.
 [[nodiscard]] std::string event_json(const JobEvent& event);
 

@@ -90,6 +90,16 @@ void members(Archive& archive, WorkAtRisk& v) {
 }
 
 template <class Archive>
+void members(Archive& archive, Finding& v) {
+    by_name(archive, "kind", v.kind);
+    archive("text", v.text);
+    archive("place", v.place);
+    archive("remedy", v.remedy);
+    archive("holds", v.holds);
+    archive("lost_s", v.lost);
+}
+
+template <class Archive>
 void common_members(Archive& archive, JobEvent& v) {
     by_name(archive, "event", v.event);
     archive("text", v.text);
@@ -127,6 +137,8 @@ void file_members(Archive& archive, JobEvent& v) {
     archive("store", v.store);
     archive("logs", v.logs);
     archive("why", v.why);
+    by_name(archive, "finding", v.finding);
+    archive("holds", v.holds);
     // The key is not "round", because users' scripts count the events of the kind "round" with grep '"round"'.
     archive("round_number", v.round);
     archive("account", v.account);
@@ -161,6 +173,7 @@ void members(Archive& archive, JobStatus& v) {
     archive("slurm_step", v.slurm_step);
     archive("time_left_s", v.time_left);
     archive("at_risk", v.at_risk);
+    archive("findings", v.findings);
 }
 
 }  // namespace ddl::wire

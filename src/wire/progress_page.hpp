@@ -95,7 +95,9 @@ struct ProgressPage {
     SnapshotNews snapshot;
     std::atomic<StopPhase> stop_phase;            // the agent writes this
     std::atomic<std::uint32_t> deferred_signals;  // bit n: the library catches signal n in the program's place
-    std::atomic<std::uint64_t> collectives;  // how many of the library's collectives the program has completed
+    std::atomic<std::uint64_t> collectives;       // how many of the library's collectives the program has completed
+    // The microseconds in which the library has waited for other ranks, without long pauses (worker/timed_wait.hpp).
+    std::atomic<std::uint64_t> waited;
 
     void mark_broken(std::uint64_t generation) {
         broken.store(generation + 1);

@@ -58,6 +58,12 @@ struct Profile {
     // No stack of the last samples, which span this time, has shown the thread outside a wait.
     Duration waiting_for{};
     std::vector<SampledPlace> places{};  // The place with the most samples comes first.
+    int aside = 0;                       // The samples in which the thread evaluated or saved, and did not wait.
+    // The part of `waiting` and `aside` that belongs to a few long pauses rather than to the steps.
+    int paused = 0;
+    int loading = 0;      // The samples in which the thread waited for its data loader, apart from a few long pauses.
+    int in_pipeline = 0;  // The samples in which the thread served a pipeline, whose stages wait by design.
+    std::optional<int> gpu_percent{};  // The mean utilisation of the rank's GPU in the last minute.
 
     [[nodiscard]] bool has_stacks() const {
         return samples > 0 && with_stack > samples / 2;
@@ -174,9 +180,9 @@ struct RankStatus {
 };
 
 // How evenly the ranks make progress. kUneven means that a rank differs from the others, but it is not known which rank
-// waits for which.
-enum class Pace : std::uint8_t { kUnknown, kEven, kUneven, kSlow, kHung };
-inline constexpr auto kPaceNames = std::to_array<std::string_view>({"", "even", "uneven", "slow", "hung"});
+// waits for which. kLoading means that the job waits for its data loader.
+enum class Pace : std::uint8_t { kUnknown, kEven, kUneven, kSlow, kHung, kLoading };
+inline constexpr auto kPaceNames = std::to_array<std::string_view>({"", "even", "uneven", "slow", "hung", "loading"});
 constexpr std::span<const std::string_view> names_in_status(Pace /*tag*/) {
     return kPaceNames;
 }
@@ -187,6 +193,7 @@ struct Diagnosis {
     std::string text{};
     std::string section{};  // The progress section in which those ranks lose the time, if it is known.
     Stack stack{};          // Where the first of `ranks` loses the time. Only users who may read stacks get it.
+    int lost_percent = 0;   // The share of the job's time that is lost to a slow rank or to the data loader.
 };
 
 template <class Archive>
@@ -226,6 +233,11 @@ void members(Archive& archive, Profile& v) {
     archive("still_for_s", v.still_for);
     archive("waiting_for_s", v.waiting_for);
     archive("places", v.places);
+    archive("aside", v.aside);
+    archive("paused", v.paused);
+    archive("loading", v.loading);
+    archive("in_pipeline", v.in_pipeline);
+    archive("gpu_percent", v.gpu_percent);
 }
 
 template <class Archive>
@@ -282,6 +294,7 @@ void members(Archive& archive, Diagnosis& v) {
     archive("text", v.text);
     archive("section", v.section);
     archive("stack", v.stack);
+    archive("lost_percent", v.lost_percent);
 }
 
 }  // namespace ddl::wire

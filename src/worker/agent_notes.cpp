@@ -75,6 +75,26 @@ void tell_user(LogLevel level, std::string_view line) {
     tell_user(level, UserMessage{std::string(line)});
 }
 
+void report_finding(wire::FindingNote finding) {
+    // The cut texts fit into one request together. The topic and the subject are only compared.
+    const auto cut = [](const std::string& text, std::size_t bytes) {
+        return text.substr(0, bytes);
+    };
+    finding = {finding.kind,
+               digest(finding.topic),
+               digest(finding.subject),
+               cut(finding.text, 1000),
+               cut(finding.place, 300),
+               cut(finding.remedy, 2400),
+               finding.percent,
+               finding.lost_ms};
+    const wire::JobNote note{std::string(wire::kFindingNoteKey), wire::encode_fields(finding)};
+    if (!exchange_note_request({NoteAction::kPut, note}) && !finding.text.empty()) {
+        const wire::Finding shown{finding.kind, finding.text, finding.place, finding.remedy};
+        std::fprintf(stderr, "ddlaunch: %s\n", printable(shown.message().line()).c_str());
+    }
+}
+
 void put_note(std::uint64_t generation, std::string key, std::string text) {
     if (key.size() + text.size() <= wire::kMaxNoteTextBytes) {
         static_cast<void>(exchange_note_request({NoteAction::kPut, {std::move(key), std::move(text), generation}}));

@@ -14,6 +14,7 @@
 #include "base/log_level.hpp"
 #include "base/message.hpp"
 #include "os/fd.hpp"
+#include "wire/finding.hpp"
 #include "wire/job_note.hpp"
 #include "worker/deadline.hpp"
 
@@ -27,6 +28,10 @@ os::Fd send_note_request(wire::NoteRequest request);
 // is written to stderr.
 void tell_user(LogLevel level, const UserMessage& message);
 void tell_user(LogLevel level, std::string_view line);
+
+// Reports a finding to the agent, and waits for up to 5 s until it has it. The agents say a finding only once, but a
+// process without an agent writes each report to stderr.
+void report_finding(wire::FindingNote finding);
 
 // Stores a note with the agent. The note is silently dropped if its key and text are too long for one request.
 void put_note(std::uint64_t generation, std::string key, std::string text);

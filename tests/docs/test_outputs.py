@@ -74,5 +74,5 @@ def test_the_reference_lists_every_key_of_the_status(fetch, run, ddlaunch):
     listed = {name for row in table_cells("Status as JSON") for cell in row for name in cell}
     status = run([ddlaunch, "status", "--json", "--sample=1", json.loads(fetch("status.json"))["job_id"]]).expect(0)
     of_null_objects = {"lasted_s", "longest_pause_s", "have_exited", "are_working",
-                       "age_s", "disk_step", "write_s"}
+                       "age_s", "disk_step", "write_s", "kind", "remedy", "holds", "lost_s"}
     assert keys_in(json.loads(status.out)) == listed - of_null_objects

@@ -1,5 +1,6 @@
 #include "core/agent/job_exit.hpp"
 
+#include <algorithm>
 #include <csignal>
 
 #include "core/rounds/restart_policy.hpp"
@@ -18,6 +19,16 @@ wire::JobOver with_program_code(const plan::LaunchPlan& plan, wire::JobOver over
     if (is_passed_on && !plan.exit_code_class && !plan.exit_code_pod) {
         over.exit_code = *over.program_code;
         over.origin = wire::ExitOrigin::kWorker;
+    }
+    return over;
+}
+
+wire::JobOver with_spoilt_weights(const plan::LaunchPlan& plan, wire::JobOver over) {
+    const bool is_strict = std::ranges::count(plan.fixed_environment, "DDLAUNCH_STRICT", &plan::Variable::name) > 0;
+    if (is_strict && over.exit_code == 0) {
+        over.exit_code = kExitDontRetry;
+        over.origin = wire::ExitOrigin::kLauncher;
+        over.why = "--strict does not accept the training's result";
     }
     return over;
 }

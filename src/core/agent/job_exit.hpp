@@ -24,6 +24,9 @@ struct ExitContext {
 // Returns the verdict as reports and the result file show it. After a planned stop, it has the program's own exit code.
 [[nodiscard]] wire::JobOver with_program_code(const plan::LaunchPlan& plan, wire::JobOver over);
 
+// Returns the verdict on a job whose weights are not finite at its end. Under --strict, a success becomes exit code 67.
+[[nodiscard]] wire::JobOver with_spoilt_weights(const plan::LaunchPlan& plan, wire::JobOver over);
+
 struct JobExit {
     enum class Output : std::uint8_t { kNothing, kReport, kReportToStarter, kOneLine, kAccount };
 

@@ -83,6 +83,17 @@ void JobRecorder::note_stall(const std::optional<core::Stall>& stall) {
     }
 }
 
+void JobRecorder::note_findings(const std::vector<wire::Finding>& findings) {
+    if (findings.empty() || launch_.contains("why")) {
+        return;
+    }
+    for (const wire::Finding& finding : findings) {
+        const std::string line = finding.message().line() + (finding.holds ? "" : " (this no longer held at the end)");
+        launch_["finding_" + std::string(name_of(finding.kind))] = line;
+    }
+    write("", false);
+}
+
 void JobRecorder::note_reason(const wire::JobOver& over) {
     launch_["why"] = unquoted_reason(over);
     if (!over.deaths.empty()) {

@@ -20,6 +20,8 @@ public:
     void begin(Children& children, const plan::LaunchPlan& plan, const std::string& job_id);
     // Writes the record again if the stall has changed, because a hung job is often killed before it has a result.
     void note_stall(const std::optional<core::Stall>& stall);
+    // Writes the record again with the text of each kind of finding.
+    void note_findings(const std::vector<wire::Finding>& findings);
     void note_reason(const wire::JobOver& over);
     // Updates the record from `result`, the text of the result file. Does nothing before begin().
     void write(const std::string& result, bool is_final) const;

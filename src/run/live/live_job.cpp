@@ -350,8 +350,12 @@ void LiveJob::send(core::Party to, control::Message message) {
     } else if (const auto call = calls_.find(to.peer); call != calls_.end()) {
         call->second->answer(std::move(message));
     } else if (const auto question = own_questions_.extract(to.peer)) {
-        const auto* status = std::get_if<wire::JobStatus>(&message.body);
-        question.mapped()(status != nullptr ? *status : overview().status);
+        auto* const answer = std::get_if<wire::JobStatus>(&message.body);
+        wire::JobStatus status = answer != nullptr ? std::move(*answer) : overview().status;
+        for (wire::Finding& finding : status.findings) {
+            finding.place.clear();  // The status page shows no stacks, because anybody may open it.
+        }
+        question.mapped()(status);
     }
 }
 
@@ -410,6 +414,7 @@ core::Overview LiveJob::overview() const {
     }
     parts_.node.chronicle().describe(status, kShown, time_of_day_ms({}));
     parts_.snapshots.notes().history().merge_into(status.history);
+    status.findings = parts_.snapshots.notes().findings().list(now);
     if (!parts_.node.coordinates()) {
         // List only this node. A node that does not coordinate is not told which lost nodes have come back.
         status.nodes.resize(1);
@@ -421,6 +426,7 @@ wire::JobStatus LiveJob::whole_history() const {
     wire::JobStatus status;
     parts_.node.chronicle().describe(status, core::Chronicle::kKept, time_of_day_ms({}));
     parts_.snapshots.notes().history().merge_into(status.history);
+    status.findings = parts_.snapshots.notes().findings().list(os::now());
     return status;
 }
 

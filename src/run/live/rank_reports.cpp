@@ -33,7 +33,7 @@ Duration time_since_write(int pid, int fd) {
 }  // namespace
 
 void RankReports::complete(Ranks ranks, const control::ReportRanks& order, std::function<void(Ranks)> done) {
-    const auto& [window, stack_bytes, inspects] = order;
+    const auto& [window, stack_bytes, inspects, checks_pace] = order;
     if (inspects) {
         work_.inspect([this, ranks = std::move(ranks), done = std::move(done)] { complete(ranks, {}, done); });
         return;

@@ -332,6 +332,16 @@ ReportLines account_report(const wire::JobOver& over) {
     return report;
 }
 
+ReportLines cost_report(const wire::JobOver& over, const std::vector<wire::Finding>& findings) {
+    ReportLines report;
+    if (over.account) {
+        for (const std::string& line : cost_lines(findings, over.account->total)) {
+            report.push_back({.message = {line}});
+        }
+    }
+    return report;
+}
+
 ReportLines failure_report(const wire::JobOver& over, int reported, os::WallTime now, std::string_view served_store,
                            const ReportLines& on_history, const LocalProgram& local) {
     ReportLines report;
@@ -383,6 +393,11 @@ std::string result_json(const wire::JobOver& over, os::WallTime now, const wire:
     result["resumes"] = nlohmann::ordered_json::array();
     for (const wire::ResumeNote& resume : resumes) {
         result["resumes"].push_back(json_of(resume));
+    }
+    result["findings"] = nlohmann::ordered_json::parse(wire::findings_json(past.findings), nullptr, false);
+    if (std::ranges::any_of(past.findings,
+                            [](const auto& one) { return one.holds && one.kind == wire::FindingKind::kNotFinite; })) {
+        result["weights_finite"] = false;
     }
     if (over.account) {
         result["began"] = os::iso_time(now - std::chrono::duration_cast<os::WallTime::duration>(over.account->total));

@@ -32,6 +32,9 @@ namespace ddl::run {
 // Its lines on where the time went. Empty for a job of one round.
 [[nodiscard]] ReportLines account_report(const wire::JobOver& over);
 
+// Its lines on the time that findings have cost.
+[[nodiscard]] ReportLines cost_report(const wire::JobOver& over, const std::vector<wire::Finding>& findings);
+
 // Its last line alone.
 [[nodiscard]] ReportLine verdict(const wire::JobOver& over, int reported);
 

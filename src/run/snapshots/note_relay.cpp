@@ -6,6 +6,7 @@
 #include <system_error>
 #include <utility>
 
+#include "os/clock.hpp"
 #include "os/wall_clock.hpp"
 #include "wire/agent_facts.hpp"
 #include "wire/checkpoint_mark.hpp"
@@ -63,6 +64,10 @@ std::string NoteRelay::on_request(std::string_view request) {
             record(wire::EventKind::kWarning, decoded->note.text);
             return wire::encode_fields(wire::NoteAnswer{});
         case Action::kPut:
+            if (decoded->note.key == wire::kFindingNoteKey) {
+                report(wire::decode_fields<wire::FindingNote>(decoded->note.text).value_or(wire::FindingNote()));
+                return wire::encode_fields(wire::NoteAnswer{});
+            }
             put(decoded->note);
             if (decoded->note.key.starts_with(wire::kResumeNotePrefix)) {
                 const auto resume = wire::decode_fields<wire::ResumeNote>(decoded->note.text);
@@ -117,6 +122,12 @@ void NoteRelay::record(wire::EventKind kind, const std::string& warning) {
     }
 }
 
+void NoteRelay::report(const wire::FindingNote& finding) {
+    if (const std::optional<wire::JobNote> note = findings_.note_of(finding, os::now())) {
+        put(*note);
+    }
+}
+
 void NoteRelay::on_notes(core::Party from, std::string_view encoded) {
     std::vector<wire::JobNote> news;
     const wire::NoteAnswer received = wire::decode_fields<wire::NoteAnswer>(encoded).value_or(wire::NoteAnswer());
@@ -133,6 +144,7 @@ void NoteRelay::on_notes(core::Party from, std::string_view encoded) {
 
 void NoteRelay::on_round(const wire::Assignment& round) {
     history_.begin_round(round.generation.number(), round.round());
+    findings_.begin_round(round.generation.number(), os::now());
     seeds_.begin_round(round.generation.number());
     const wire::JobAccount account =
         round.record ? round.record->account : wire::JobAccount{.failures = round.restart_count};
@@ -164,6 +176,7 @@ void NoteRelay::on_node_gone(PeerId node) {
 
 void NoteRelay::on_launch_replaced() {
     history_.forget_events();
+    findings_.forget();
     tell_launch_to_nodes();
     update_needs();
 }
@@ -203,6 +216,9 @@ std::vector<UserMessage> NoteRelay::unseen_differences() const {
 void NoteRelay::act_on(const std::vector<wire::JobNote>& news) {
     for (const wire::JobNote& note : news) {
         history_.on_note(note, note_time_ms());
+        if (const std::optional<wire::Finding> finding = findings_.on_note(note, os::now()); finding && found_) {
+            found_(*finding);
+        }
         if (note.key == wire::kSpareCallKey || note.key.starts_with(wire::kFreeRestartPrefix)) {
             worker_asked_(note);
         }

@@ -15,6 +15,7 @@
 #include "base/log_level.hpp"
 #include "base/message.hpp"
 #include "core/live/envelope.hpp"
+#include "core/live/findings.hpp"
 #include "core/live/job_memory.hpp"
 #include "core/live/seeds.hpp"
 #include "core/live/state_history.hpp"
@@ -43,6 +44,15 @@ public:
     void put(const wire::JobNote& note);
     // Adds the warning to the job's history on all nodes.
     void record(wire::EventKind kind, const std::string& warning);
+    // Takes a finding to all agents, including this one.
+    void report(const wire::FindingNote& finding);
+    // Sets the callback that runs when a finding of any node is new, has changed, or no longer holds.
+    void when_found(std::function<void(const wire::Finding&)> found) {
+        found_ = std::move(found);
+    }
+    [[nodiscard]] core::Findings& findings() {
+        return findings_;
+    }
 
     void on_round(const wire::Assignment& round);
     // Sets the key for which workers may ask (wire/worker_key.hpp). `store_port` is 0 if no agent serves the store.
@@ -87,6 +97,8 @@ private:
     void tell(core::Party to, const std::vector<wire::JobNote>& notes);
 
     core::StateHistory history_;
+    core::Findings findings_;
+    std::function<void(const wire::Finding&)> found_;
     core::Seeds seeds_;
     core::JobMemory& memory_;
     Send send_;

@@ -165,6 +165,7 @@ void SnapshotService::on_round_opened(Generation round) {
     // The id also makes the launch's seeds, so it must differ between the tasks of an array that start together.
     const auto nanoseconds = os::wall_now().time_since_epoch() / std::chrono::nanoseconds(1);
     const bool had_id = job_memory_.launch() != 0;
+    notes_.findings().begin_round(round.number(), os::now());
     if (job_memory_.on_round_opened(round.number(), static_cast<std::uint64_t>(nanoseconds))) {
         on_launch_replaced();
     } else if (!had_id) {

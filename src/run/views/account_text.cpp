@@ -87,4 +87,30 @@ std::vector<std::string> account_lines(const wire::JobAccount& account) {
     return lines;
 }
 
+std::map<wire::FindingKind, Duration> lost_by_kind(const std::vector<wire::Finding>& findings) {
+    std::map<wire::FindingKind, Duration> lost;
+    for (const wire::Finding& finding : findings) {
+        lost[finding.kind] = std::max(lost[finding.kind], finding.lost);
+    }
+    return lost;
+}
+
+std::vector<std::string> cost_lines(const std::vector<wire::Finding>& findings, Duration total) {
+    constexpr std::array<std::string_view, wire::kFindingKindNames.size()> kCauses = {
+        "a finding has cost",
+        "training on weights that were not finite has cost",
+        "training on replicas that differed has cost",
+        "a slow rank has cost",
+        "waiting for the data loader has cost",
+        "a throttled GPU has cost up to"};
+    std::vector<std::string> lines;
+    for (const auto& [kind, lost] : lost_by_kind(findings)) {
+        const Duration time = std::min(lost, total);
+        lines.push_back(
+            filled("{} {} % of the job's time ({})", {kCauses.at(static_cast<std::size_t>(kind)),
+                                                      time / std::max(total / 100, Duration(1)), account_time(time)}));
+    }
+    return lines;
+}
+
 }  // namespace ddl::run

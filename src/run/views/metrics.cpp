@@ -4,6 +4,7 @@
 #include <cmath>
 #include <map>
 
+#include "run/views/account_text.hpp"
 #include "run/views/view_text.hpp"
 
 namespace ddl::run {
@@ -108,6 +109,21 @@ void add_account_metrics(std::string& text, const wire::JobStatus& status, const
     add_metric(text, "node_excluded", "1 if the node is kept out of the rounds.", excluded);
 }
 
+void add_finding_metrics(std::string& text, const std::vector<wire::Finding>& findings) {
+    std::map<wire::FindingKind, Duration> costs = lost_by_kind(findings);
+    Series holding;
+    Series lost;
+    for (std::size_t known = 1; known < wire::kFindingKindNames.size(); ++known) {
+        const auto kind = static_cast<wire::FindingKind>(known);
+        const std::string labels = filled("{kind={}}", {string_literal(name_of(kind))});
+        holding[labels] =
+            std::ranges::count_if(findings, [kind](const auto& one) { return one.kind == kind && one.holds; });
+        lost[labels] = thousandths(costs[kind]);
+    }
+    add_metric(text, "findings", "Findings of each kind that hold now.", holding);
+    add_metric(text, "finding_lost_seconds", "Time that the findings of each kind have cost.", lost);
+}
+
 struct RankFigures {
     Series cpu, memory, gpu, gpu_memory, rate, means, suspected, snapshots;
 
@@ -207,6 +223,7 @@ std::string metrics_text(const wire::JobStatus& status) {
                   thousandths(disk_age.value_or(Duration())));
     add_metric_if(snapshot.write_time.has_value(), text, "snapshot_write_seconds",
                   "Time that writing a snapshot to disk takes.", thousandths(snapshot.write_time.value_or(Duration())));
+    add_finding_metrics(text, status.findings);
     if (status.account) {
         add_account_metrics(text, status, *status.account);
     }

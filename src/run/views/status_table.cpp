@@ -488,6 +488,21 @@ void draw_account(Screen& screen, const wire::JobStatus& status) {
     }
 }
 
+void draw_findings(Screen& screen, const wire::JobStatus& status) {
+    constexpr int kMostShown = 8;
+    int shown = 0;
+    for (const wire::Finding& finding : status.findings) {
+        if (finding.holds && shown++ < kMostShown) {
+            screen.add_long_fact("finding", finding.message().line(), kRed);
+        }
+    }
+    if (status.account) {
+        for (const std::string& line : cost_lines(status.findings, status.account->total)) {
+            screen.add_long_fact("cost", line, kDim);
+        }
+    }
+}
+
 void draw_diagnosis(Screen& screen, const wire::Diagnosis& found) {
     if (found.text.empty()) {
         return;
@@ -562,6 +577,7 @@ void draw_summary(Screen& screen, const wire::JobStatus& status) {
     screen.add_fact("lost", node_list_text(lost), kRed);
     screen.add_fact("leaving", node_list_text(leaving), kYellow);
     draw_account(screen, status);
+    draw_findings(screen, status);
     draw_diagnosis(screen, status.diagnosis);
     screen.end_line();
 }

@@ -6,6 +6,7 @@
 
 #include "base/secrets.hpp"
 #include "os/host.hpp"
+#include "wire/finding.hpp"
 #include "wire/job_note.hpp"
 
 namespace ddl::run {
@@ -102,6 +103,12 @@ std::string note_without_node_secrets(const plan::LaunchPlan& plan, std::string_
             SecretFilter(plan).hide(resume->detail, resume->remedy_bytes);
             note.text = wire::encode_fields(*resume);
         }
+    } else if (note.key == wire::kFindingNoteKey) {
+        wire::FindingNote finding = wire::decode_fields<wire::FindingNote>(note.text).value_or(wire::FindingNote());
+        SecretFilter filter(plan);
+        filter.hide(finding.text);
+        filter.hide(finding.remedy);
+        note.text = wire::encode_fields(finding);
     }
     return wire::encode_fields(*decoded);
 }

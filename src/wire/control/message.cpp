@@ -12,10 +12,10 @@ constexpr auto kind_names(const Command& /*tag*/) {
         {"", "identify", "get_status", "stop", "drain", "resize", "restart", "get_resumes"});
 }
 constexpr auto kind_names(const Body& /*tag*/) {
-    return std::to_array<std::string_view>({"", "request", "status", "done", "refusal", "report_ranks", "report",
-                                            "leave", "set_size", "event", "check_client", "client_checked",
-                                            "import_record_wanted", "import_record", "notes", "resumes", "witness_work",
-                                            "work_stopped", "stop_confirmed"});
+    return std::to_array<std::string_view>(
+        {"",      "request",  "status",       "done",         "refusal",        "report_ranks",         "report",
+         "leave", "set_size", "event",        "check_client", "client_checked", "import_record_wanted", "import_record",
+         "notes", "resumes",  "witness_work", "work_stopped", "stop_confirmed", "pace_changed"});
 }
 
 DDL_FIELDS(GetStatus, window, stacks)
@@ -26,10 +26,11 @@ DDL_FIELDS(Request, command, by, job_id)
 DDL_FIELDS(Done, summary, generation, drain)
 DDL_FIELDS(Resumes, notes, generation, takes_snapshots, exit_code, drain_outcome)
 DDL_FIELDS(Refusal, reason)
-DDL_FIELDS(ReportRanks, window, stack_bytes, inspects)
+DDL_FIELDS(ReportRanks, window, stack_bytes, inspects, checks_pace)
 DDL_FIELDS(NodeReport, generation, store, pid, logs, ranks, snapshot, written_step, at_risk)
 DDL_FIELDS(WitnessWork, generation)
 DDL_FIELDS(WorkStopped, generation)
+DDL_FIELDS(PaceChanged, generation)
 DDL_FIELDS(Leave, reason, job_stops, drain)
 DDL_FIELDS(SetSize, nodes, reason)
 DDL_FIELDS(EventLine, line)

@@ -82,6 +82,8 @@ struct ReportRanks {
     std::optional<Duration> window{};
     std::uint32_t stack_bytes = 0;  // The size limit for the stack of each rank.
     bool inspects = false;          // Whether the agent first finds out what its workers are waiting for.
+    // Whether the request is the coordinator's own check of the job's pace, which must be cheap and stops no thread.
+    bool checks_pace = false;
 };
 struct NodeReport {
     std::uint64_t generation = 0;
@@ -101,6 +103,10 @@ struct WitnessWork {
     std::uint64_t generation = 0;
 };
 struct WorkStopped {
+    std::uint64_t generation = 0;
+};
+// Asks the coordinator to check the job's pace, because this node's ranks wait or step differently than before.
+struct PaceChanged {
     std::uint64_t generation = 0;
 };
 struct Leave {
@@ -154,7 +160,7 @@ struct ClientChecked {
 
 using Body = std::variant<Unknown, Request, JobStatus, Done, Refusal, ReportRanks, NodeReport, Leave, SetSize,
                           EventLine, CheckClient, ClientChecked, ImportRecordWanted, ImportRecord, Notes, Resumes,
-                          WitnessWork, WorkStopped, StopConfirmed>;
+                          WitnessWork, WorkStopped, StopConfirmed, PaceChanged>;
 
 struct Message {
     Body body;
