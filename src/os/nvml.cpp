@@ -85,6 +85,12 @@ public:
         library_->find("nvmlDeviceGetName", name_);
         library_->find("nvmlDeviceGetComputeRunningProcesses", processes_);
         library_->find("nvmlDeviceGetUtilizationRates", utilization_);
+        library_->find("nvmlDeviceGetCurrentClocksEventReasons", clock_reasons_);
+        if (clock_reasons_ == nullptr) {  // Older drivers have only this name, which is now deprecated.
+            library_->find("nvmlDeviceGetCurrentClocksThrottleReasons", clock_reasons_);
+        }
+        library_->find("nvmlDeviceGetClockInfo", clock_);
+        library_->find("nvmlDeviceGetMaxClockInfo", max_clock_);
         library_->find("nvmlDeviceGetPciInfo_v3", pci_);
         library_->find("nvmlDeviceGetMigMode", mig_mode_);
         library_->find("nvmlDeviceGetMaxMigDeviceCount", most_instances_);
@@ -184,6 +190,19 @@ private:
         }
     }
 
+    void read_clocks(Device device, GpuHealth& health) const {
+        constexpr int kSmClock = 1;
+        if (unsigned long long reasons = 0; clock_reasons_ != nullptr && clock_reasons_(device, &reasons) == kOk) {
+            health.clock_reasons = reasons;
+        }
+        unsigned now = 0;
+        unsigned most = 0;
+        if (clock_ != nullptr && max_clock_ != nullptr && clock_(device, kSmClock, &now) == kOk &&
+            max_clock_(device, kSmClock, &most) == kOk && most > 0) {
+            health.clock_percent = static_cast<int>(100ULL * std::min(now, most) / most);
+        }
+    }
+
     [[nodiscard]] GpuHealth health_of(Device device) {
         constexpr int kUncorrected = 1;
         constexpr int kSinceDriverLoad = 0;
@@ -211,6 +230,7 @@ private:
             health.busy_percent = static_cast<int>(use.gpu);
             health.memory_percent = static_cast<int>(use.memory);
         }
+        read_clocks(device, health);
         std::int64_t listed_bytes = 0;
         for (const ProcessInfo& info : processes_of(device)) {
             health.process_bytes[static_cast<int>(info.pid)] += static_cast<std::int64_t>(info.bytes);
@@ -262,6 +282,9 @@ private:
     int (*name_)(Device, char*, unsigned) = nullptr;
     int (*processes_)(Device, unsigned*, ProcessInfo*) = nullptr;
     int (*utilization_)(Device, Utilization*) = nullptr;
+    int (*clock_reasons_)(Device, unsigned long long*) = nullptr;
+    int (*clock_)(Device, int, unsigned*) = nullptr;
+    int (*max_clock_)(Device, int, unsigned*) = nullptr;
     int (*pci_)(Device, PciInfo*) = nullptr;
     int (*mig_mode_)(Device, unsigned*, unsigned*) = nullptr;
     int (*most_instances_)(Device, unsigned*) = nullptr;

@@ -564,6 +564,7 @@ void Driver::perform(const core::CloseStore& /*effect*/) {
     }
     progress_.end_round();
     work_watch_.end_round();
+    live_.pace().end_round();
     pump_.close_round(workers_.living_ranks());
 }
 
@@ -605,6 +606,7 @@ void Driver::perform(const core::StartWorkers& effect) {
     flag_wait_.begin_round(round.base_rank == 0, os::now());
     progress_.begin_round(round);
     work_watch_.begin_round(round);
+    live_.pace().begin_round(round);
     if (live_line_) {
         live_line_->workers_start();
     }
@@ -769,6 +771,7 @@ void Driver::perform(const core::Report& effect) {
 void Driver::perform(const core::Finish& effect) {
     exit_code_ = reported_exit_code_.value_or(effect.exit_code);
     hardware_.stop();
+    live_.pace().end_round();
     live_.on_job_end(*exit_code_);
     live_.flush_events(true);
     parts_.events.divert(nullptr);

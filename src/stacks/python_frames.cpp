@@ -102,9 +102,7 @@ public:
 
     [[nodiscard]] wire::Frames frames(std::uint64_t thread, std::size_t most, FrameCache& cache) const {
         wire::Frames names;
-        constexpr std::uint64_t kCFrame = 56;
-        const bool indirect = layout_.minor == 11 || layout_.minor == 12;
-        std::uint64_t frame = pointer((indirect ? pointer(thread + kCFrame) : thread) + at(kFrame));
+        std::uint64_t frame = innermost_frame(thread);
         for (std::size_t i = 0; frame != 0 && i < 2 * most && names.size() < most; ++i) {
             constexpr unsigned kOfInterpreter = 3;  // and above
             if (at(kOwner) == 0 || number(frame + at(kOwner), 1) < kOfInterpreter) {
@@ -124,6 +122,10 @@ public:
         return names;
     }
 
+    [[nodiscard]] std::string source(std::uint64_t thread) const {
+        return text(pointer(pointer(innermost_frame(thread) + at(kCode)) + at(kFile)));
+    }
+
     [[nodiscard]] std::uint64_t handle(std::uint64_t thread) const {
         return number(thread + at(kHandle), 8);
     }
@@ -138,6 +140,12 @@ private:
     [[nodiscard]] std::uint64_t pointer(std::uint64_t address) const {
         constexpr std::uint64_t kTag = 7;  // 3.14 marks borrowed references
         return number(address, 8) & ~kTag;
+    }
+
+    [[nodiscard]] std::uint64_t innermost_frame(std::uint64_t thread) const {
+        constexpr std::uint64_t kCFrame = 56;
+        const bool indirect = layout_.minor == 11 || layout_.minor == 12;
+        return pointer((indirect ? pointer(thread + kCFrame) : thread) + at(kFrame));
     }
 
     [[nodiscard]] wire::Frame describe(std::uint64_t frame, std::uint64_t code, std::uint64_t instruction) const {
@@ -305,6 +313,16 @@ std::optional<wire::Frames> python_frames(const ReadAt& memory, std::uint64_t ru
     FrameCache own;
     return threads.empty() ? wire::Frames{}
                            : interpreter.frames(threads.front(), max_frames, cache != nullptr ? *cache : own);
+}
+
+std::string python_source(const ReadAt& memory, std::uint64_t runtime, int minor) {
+    const std::optional<Layout> layout = layout_of(memory, runtime, minor);
+    if (!layout) {
+        return "";
+    }
+    const Interpreter interpreter(memory, *layout);
+    const std::vector<std::uint64_t> threads = interpreter.threads(runtime);
+    return threads.empty() ? "" : interpreter.source(threads.front());
 }
 
 std::vector<PythonThread> python_threads(const ReadAt& memory, std::uint64_t runtime, int minor,

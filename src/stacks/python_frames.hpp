@@ -34,6 +34,9 @@ using FrameCache = std::map<std::pair<std::uint64_t, std::uint64_t>, wire::Frame
                                                         std::size_t max_frames = kMostFrames,
                                                         FrameCache* cache = nullptr);
 
+// Returns the path of the source file in which the main thread runs, as Python knows it, or "" if it is unknown.
+[[nodiscard]] std::string python_source(const ReadAt& memory, std::uint64_t runtime, int minor);
+
 struct PythonThread {
     wire::Frames frames{};
     std::uint64_t handle = 0;  // its pthread_t

@@ -62,6 +62,10 @@ std::vector<wire::Frames> PythonProcess::all_stacks(std::size_t max_frames) cons
     return stacks;
 }
 
+std::string PythonProcess::source() const {
+    return python_source(reader_of(memory_), runtime_, minor_);
+}
+
 std::optional<wire::Frames> python_stack(pid_t pid) {
     std::optional<PythonProcess> python = PythonProcess::open(pid);
     return python ? python->stack(kMostFrames) : std::nullopt;

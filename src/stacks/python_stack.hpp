@@ -24,6 +24,11 @@ public:
     [[nodiscard]] std::vector<PythonThread> threads(std::size_t max_frames) const;  // as python_threads()
     // As python_threads(), but only the program's own.
     [[nodiscard]] std::vector<wire::Frames> all_stacks(std::size_t max_frames = kMostFrames) const;
+    [[nodiscard]] std::string source() const;  // as python_source()
+    // Forgets the cached names, because Python reuses the memory of functions that it has freed.
+    void forget_frames() {
+        frames_.clear();
+    }
 
 private:
     os::Fd memory_;

@@ -1,7 +1,7 @@
 // Defines a finding, which says that a running training goes wrong or slow, and what the user can do about it.
 //
 // A worker or an agent reports a FindingNote, which travels to all agents as a job note (wire/job_note.hpp). Each agent
-// keeps the findings in a core::Findings, and shows them as values of the type Finding. This code does no I/O.
+// keeps the findings in a core::JobFindings, and shows them as values of the type Finding. This code does no I/O.
 #pragma once
 
 #include <cstdint>

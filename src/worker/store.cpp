@@ -6,6 +6,7 @@
 #include "wire/tcpstore.hpp"
 #include "worker/store_connection.hpp"
 #include "worker/store_steps.hpp"
+#include "worker/timed_wait.hpp"
 
 namespace ddlaunch {
 
@@ -289,6 +290,7 @@ void Store::barrier(std::string_view key, std::int64_t world_size, Timeout timeo
     if (world_size < 1) {
         refuse("cannot make a barrier of " + std::to_string(world_size) + " callers");
     }
+    const ddl::worker::TimedWait timed;
     const std::string base(key);
     const std::string last = base + "/last_member";
     const std::string id = wire_key(last);
@@ -330,6 +332,7 @@ void Store::barrier_of_rank(std::string_view key, int rank, std::int64_t world_s
                ": the rank must be at least 0 and below the size, and the size at most " +
                std::to_string(kMostBarrierRanks));
     }
+    const ddl::worker::TimedWait timed;
     const std::string entry = std::to_string(rank) + ",";
     StoreSteps steps(*this, timeout, call_text("barrier", key));
     std::uint64_t& passed = connection_->passed_barriers[entry + wire_key(key)];

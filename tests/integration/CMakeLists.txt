@@ -72,6 +72,11 @@ set_property(TEST integration/checkpoint_requested APPEND PROPERTY
   ENVIRONMENT "CHECKPOINT_PROBE_BIN=$<TARGET_FILE:checkpoint_probe>")
 set_property(TEST integration/verdicts APPEND PROPERTY
   ENVIRONMENT "VERDICT_PROBE_BIN=$<TARGET_FILE:verdict_probe>")
+add_executable(pace_probe workers/pace_probe.cpp)
+target_link_libraries(pace_probe PRIVATE ddlaunch::worker)
+ddl_test_code(pace_probe)
+set_property(TEST integration/pace APPEND PROPERTY ENVIRONMENT "PACE_PROBE_BIN=$<TARGET_FILE:pace_probe>"
+  "STAND_IN_NVML_DIR=$<TARGET_FILE_DIR:stand_in_nvml>")
 add_executable(state_probe workers/state_probe.cpp)
 target_link_libraries(state_probe PRIVATE ddlaunch::worker)
 ddl_test_code(state_probe)

@@ -155,8 +155,16 @@ void HardwareJudge::update(Device& device, const HardwareReading& reading) {
     for (const auto& [local_rank, pid] : living_) {
         ranks_by_pid[pid] = local_rank;
     }
+    std::int64_t most_bytes = 0;
+    for (const auto& [pid, bytes] : found->process_bytes) {
+        most_bytes = ranks_by_pid.contains(pid) ? std::max(most_bytes, bytes) : most_bytes;
+    }
+    device.local_ranks.clear();
     for (const auto& [pid, local_rank] : ranks_by_pid) {
         if (found->process_bytes.contains(pid)) {
+            if (most_bytes == 0 || found->process_bytes.at(pid) >= most_bytes / 2) {
+                device.local_ranks.push_back(local_rank);
+            }
             device.has_had_worker = true;
             located_.insert(local_rank);
         }
@@ -262,6 +270,17 @@ std::string HardwareJudge::late_memory() const {
         }
     }
     return "";
+}
+
+std::vector<GpuLoad> HardwareJudge::loads() const {
+    std::vector<GpuLoad> loads;
+    for (const Device& one : devices_) {
+        if (is_used(one) && !one.now.is_lost) {
+            loads.push_back({one.index, one.has_had_worker ? one.local_ranks : std::vector{owner_of(one)},
+                             one.now.busy_percent, one.now.clock_reasons, one.now.clock_percent});
+        }
+    }
+    return loads;
 }
 
 int HardwareJudge::owner_of(const Device& device) const {

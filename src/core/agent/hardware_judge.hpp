@@ -41,6 +41,16 @@ struct HardwareFinding {
 };
 DDL_FIELDS(HardwareFinding, text, is_new, local_rank, may_pass)
 
+// How hard a GPU of the workers works. The last three members are those of GpuHealth.
+struct GpuLoad {
+    int index = 0;  // The GPU's index as nvidia-smi shows it.
+    std::vector<int> local_ranks{};
+    int busy_percent = -1;
+    std::uint64_t clock_reasons = 0;
+    int clock_percent = -1;
+};
+DDL_FIELDS(GpuLoad, index, local_ranks, busy_percent, clock_reasons, clock_percent)
+
 class HardwareJudge {
 public:
     explicit HardwareJudge(HardwareUse use) : use_(std::move(use)) {
@@ -61,6 +71,7 @@ public:
     // Describes GPU memory that exited workers have not released yet, such as "70 GiB of GPU 0". Returns "" if the
     // latest reading shows none.
     [[nodiscard]] std::string late_memory() const;
+    [[nodiscard]] std::vector<GpuLoad> loads() const;
 
 private:
     struct Device {
@@ -74,6 +85,8 @@ private:
         // The used memory that belongs neither to a listed process nor to this job's workers.
         std::int64_t others_bytes = 0;
         bool has_had_worker = false;
+        // The local ranks that work on the GPU, without those that only have a small context there.
+        std::vector<int> local_ranks{};
     };
     struct Port {
         bool was_up = true;  // Whether the port was up when the round began.

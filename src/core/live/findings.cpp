@@ -28,15 +28,15 @@ bool make_valid(wire::FindingNote& report) {
 
 }  // namespace
 
-std::int64_t Findings::Entry::lost_ms(Instant now) const {
+std::int64_t JobFindings::Entry::lost_ms(Instant now) const {
     return report.lost_ms + (holds ? (now - counted_at) / std::chrono::milliseconds(1) * report.percent / 100 : 0);
 }
 
-wire::Finding Findings::Entry::finding(Instant now) const {
+wire::Finding JobFindings::Entry::finding(Instant now) const {
     return {report.kind, report.text, report.place, report.remedy, holds, std::chrono::milliseconds(lost_ms(now))};
 }
 
-void Findings::begin_round(std::uint64_t generation, Instant now) {
+void JobFindings::begin_round(std::uint64_t generation, Instant now) {
     generation_ = std::max(generation_, generation);
     for (auto& [key, entry] : entries_) {
         if (entry.generation < generation_) {
@@ -46,7 +46,7 @@ void Findings::begin_round(std::uint64_t generation, Instant now) {
     }
 }
 
-std::optional<wire::JobNote> Findings::note_of(wire::FindingNote report, Instant now) const {
+std::optional<wire::JobNote> JobFindings::note_of(wire::FindingNote report, Instant now) const {
     if (!make_valid(report)) {
         return std::nullopt;
     }
@@ -62,7 +62,7 @@ std::optional<wire::JobNote> Findings::note_of(wire::FindingNote report, Instant
     return wire::JobNote{key, wire::encode_fields(shared), generation_};
 }
 
-std::optional<wire::Finding> Findings::on_note(const wire::JobNote& note, Instant now) {
+std::optional<wire::Finding> JobFindings::on_note(const wire::JobNote& note, Instant now) {
     auto shared =
         note.key.starts_with(wire::kFindingNoteKey) ? wire::decode_fields<SharedFinding>(note.text) : std::nullopt;
     if (!shared || !make_valid(shared->report)) {
@@ -77,7 +77,7 @@ std::optional<wire::Finding> Findings::on_note(const wire::JobNote& note, Instan
     return std::exchange(entry.said_subject, subject) != subject ? std::optional(entry.finding(now)) : std::nullopt;
 }
 
-std::vector<wire::Finding> Findings::list(Instant now) const {
+std::vector<wire::Finding> JobFindings::list(Instant now) const {
     std::vector<wire::Finding> findings;
     findings.reserve(entries_.size());
     for (const auto& [key, entry] : entries_) {
@@ -86,7 +86,7 @@ std::vector<wire::Finding> Findings::list(Instant now) const {
     return findings;
 }
 
-bool Findings::holds(wire::FindingKind kind) const {
+bool JobFindings::holds(wire::FindingKind kind) const {
     return std::ranges::any_of(
         entries_, [kind](const auto& entry) { return entry.second.holds && entry.second.report.kind == kind; });
 }

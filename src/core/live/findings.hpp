@@ -16,7 +16,7 @@
 
 namespace ddl::core {
 
-class Findings {
+class JobFindings {
 public:
     void begin_round(std::uint64_t generation, Instant now);
     void forget() {

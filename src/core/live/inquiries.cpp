@@ -30,6 +30,13 @@ void update_standstill(wire::Standstill& standstill, const HangVerdict& verdict)
     }
 }
 
+// Limits the size of all stack traces together, because they share a connection with the leases and could delay them.
+std::uint32_t stack_bytes_in(const wire::JobStatus& job) {
+    constexpr int kAllStacksBytes = 2 << 20;
+    constexpr int kStackBytes = 8192;
+    return static_cast<std::uint32_t>(std::min(kStackBytes, kAllStacksBytes / std::max(job.world_size, 1)));
+}
+
 }  // namespace
 
 // The time at risk is capped at this round's training time, because a loaded snapshot may be days old. Without a
@@ -42,10 +49,6 @@ wire::WorkAtRisk work_at_risk(std::int64_t first_step, std::int64_t last_step, D
 
 Envelopes Inquiries::begin(Party asker, std::uint64_t id, const control::Request& request, Overview view, bool pass_on,
                            Instant now) {
-    // Limit the size of all stack traces together, because they share a connection with the leases and could delay
-    // them.
-    constexpr int kAllStacksBytes = 2 << 20;
-    constexpr int kStackBytes = 8192;
     constexpr Duration kMaxWindow = std::chrono::seconds(60);
     if (open_.size() >= kMostOpen) {
         return {{asker, {control::Refusal{"the job has too many open requests; try again"}, id}}};
@@ -64,9 +67,7 @@ Envelopes Inquiries::begin(Party asker, std::uint64_t id, const control::Request
         if (wanted->window && !pass_on) {
             open.window = std::clamp(*wanted->window, Duration::zero(), kMaxWindow);
         }
-        const int stack_bytes = std::min(kStackBytes, kAllStacksBytes / std::max(view.status.world_size, 1));
-        const control::ReportRanks report{open.window,
-                                          static_cast<std::uint32_t>(wanted->stacks && !pass_on ? stack_bytes : 0)};
+        const control::ReportRanks report{open.window, wanted->stacks && !pass_on ? stack_bytes_in(view.status) : 0};
         envelopes = ask_nodes(open, std::move(view), report);
     }
     if (pass_on) {
@@ -82,6 +83,16 @@ Envelopes Inquiries::begin_examination(Party asker, Overview view, bool inspects
     open.until = now + std::chrono::seconds(inspects ? 10 : 4);
     open.stacks = true;
     return ask_nodes(open, std::move(view), {.inspects = inspects});
+}
+
+Envelopes Inquiries::begin_pace_check(Party asker, Overview view, Duration window, bool fetches, Instant now) {
+    Open& open = open_[++last_id_];
+    open.answer.to = asker;
+    open.until = now + std::chrono::seconds(2);
+    open.stacks = true;
+    const control::ReportRanks report{
+        .window = window, .stack_bytes = fetches ? stack_bytes_in(view.status) : 0, .checks_pace = true};
+    return ask_nodes(open, std::move(view), report);
 }
 
 Envelopes Inquiries::ask_nodes(Open& open, Overview view, const control::ReportRanks& report) const {

@@ -32,6 +32,8 @@ public:
     // Starts the coordinator's own inquiry into whether the job hangs. The resulting status includes the ranks' source
     // locations.
     [[nodiscard]] Envelopes begin_examination(Party asker, Overview view, bool inspects, Instant now);
+    // Starts one of the coordinator's inquiries in a check of the job's pace (pace_check.hpp).
+    [[nodiscard]] Envelopes begin_pace_check(Party asker, Overview view, Duration window, bool fetches, Instant now);
     [[nodiscard]] Envelopes on_answer(Party from, control::Message answer);
     [[nodiscard]] Envelopes on_time(Instant now);
     [[nodiscard]] bool has_open_stop() const;

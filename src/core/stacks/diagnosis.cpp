@@ -11,6 +11,7 @@
 #include "base/cpu_list.hpp"
 #include "base/text.hpp"
 #include "core/hangs/hang_judge.hpp"
+#include "core/stacks/sample_roles.hpp"
 #include "core/stacks/stuck_ranks.hpp"
 
 namespace ddl::core {
@@ -19,15 +20,22 @@ namespace {
 using Finding = std::optional<wire::Diagnosis>;
 
 constexpr int kMinSamples = 10;
-// A rank counts as slow from this multiple of the usual time. The value lies between 1, for equal ranks, and 1.5, a
-// slowdown that must be detected.
-constexpr double kSlowFactor = 1.2;
+// A rank counts as slow from this multiple of the usual time. The value lies between 1, for equal ranks, and 1.25, at
+// which the others wait for a fifth of the time.
+constexpr double kSlowFactor = 1.15;
+constexpr double kMinLostShare = 0.1;
+// A GPU that is this busy has work queued, so its rank holds up nobody, whatever its CPU does.
+constexpr int kBusyGpuPercent = 87;
 constexpr double kStandardErrors = 3;  // a difference of fewer standard errors may be due to chance
 
 // ---- texts ------------------------------------------------------------------------------------------------------
 
+int percent_of(double share) {
+    return static_cast<int>(std::lround(100 * std::clamp(share, 0.0, 1.0)));
+}
+
 std::string percent_text(double share) {
-    return std::to_string(std::lround(100 * share)) + "%";
+    return std::to_string(percent_of(share)) + "%";
 }
 
 std::string milliseconds_text(Duration time) {
@@ -52,8 +60,33 @@ double sample_share(const wire::RankStatus& rank, int samples) {
     return static_cast<double>(samples) / rank.profile->samples;
 }
 
+// An evaluation or a save counts like the wait for it, and a pause counts like work, so that neither tells ranks apart.
 double work_share(const wire::RankStatus* rank) {
-    return 1 - sample_share(*rank, rank->profile->waiting);
+    return 1 - sample_share(*rank, rank->profile->waiting + rank->profile->aside - rank->profile->paused);
+}
+
+bool is_pipeline_stage(const wire::RankStatus* rank) {
+    return (rank->profile && 30 * rank->profile->in_pipeline > rank->profile->samples) ||
+           std::ranges::any_of(rank->sections, [](const wire::SectionTime& section) {
+               return role_of_name(section.name) == SampleRole::kPipeline;
+           });
+}
+
+bool has_time_aside(const wire::RankStatus* rank) {
+    return sample_share(*rank, std::max(rank->profile->aside, rank->profile->paused)) >= kMinLostShare;
+}
+
+RankList sampled_ranks(const wire::JobStatus& status, Duration window) {
+    RankList ranks;
+    for (const wire::NodeStatus& node : status.nodes) {
+        for (const wire::RankStatus& rank : node.ranks) {
+            if (rank.profile && rank.profile->samples >= kMinSamples && rank.profile->sampled_for >= window * 3 / 4 &&
+                rank.profile->has_stacks()) {
+                ranks.push_back(&rank);
+            }
+        }
+    }
+    return ranks;
 }
 
 bool is_beyond_chance(double more, double less, int samples) {
@@ -82,7 +115,8 @@ public:
         for (const wire::SampledPlace& place : rank.profile->places) {
             const double share = sample_share(rank, place.samples);
             const double usual = (sums_.at(place.id) - share) / others_;
-            if (!place.waits && (most.place == nullptr || share - usual > most.share - most.usual)) {
+            if (!place.waits && role_of(place.stack.frames) != SampleRole::kAside &&
+                (most.place == nullptr || share - usual > most.share - most.usual)) {
                 most = {&place, share, usual};
             }
         }
@@ -149,25 +183,80 @@ Finding find_hang(const HangVerdict& verdict, Duration span) {
         .text = "no progress for at least " + lasted + " s: " + verdict.summary + "; " + verdict.outlook};
 }
 
+// Finds out whether the job waits for its data loader. The rank that waits most sets the pace. Another rank may find
+// its batch ready, and then waits for that rank instead.
+Finding find_slow_loader(RankList ranks, Certainty certainty) {
+    const double threshold = certainty == Certainty::kSure ? 0.28 : 0.2;  // A third must be found despite chance.
+    const auto loading = [](const wire::RankStatus* rank) {
+        return rank->profile->gpu_percent >= kBusyGpuPercent ? 0 : sample_share(*rank, rank->profile->loading);
+    };
+    const double most = ranks.empty() ? 0 : loading(std::ranges::max(ranks, {}, loading));
+    if (most < threshold) {
+        return std::nullopt;
+    }
+    const bool are_all =
+        std::erase_if(ranks, [&loading, most](const wire::RankStatus* rank) { return loading(rank) < most / 4; }) == 0;
+    wire::Diagnosis found = naming(wire::Pace::kLoading, ranks);
+    found.lost_percent = percent_of(most);
+    found.text = "the job waits for its data loader for " + std::to_string(found.lost_percent) + " % of the time" +
+                 (are_all ? "" : ", on " + named_ranks(found));
+    return found;
+}
+
+// Returns the share of the time in which `usual` waits for the steps of `rank`. Their samples may disagree on what is a
+// pause, so the loss must show both with and without the pauses.
+double time_lost_to(const wire::RankStatus* rank, const wire::RankStatus* usual) {
+    const double steady = work_share(rank) - work_share(usual);
+    const double in_pauses = sample_share(*usual, usual->profile->paused) - sample_share(*rank, rank->profile->paused);
+    return std::min({steady, steady + in_pauses, sample_share(*usual, usual->profile->waiting)});
+}
+
 // Finds the ranks that work for a clearly larger share of the time than the median rank. Ranks in lockstep all take
 // equally long for a step, so the rank that waits least sets the pace.
-Finding find_slow_ranks(RankList ranks) {
-    constexpr double kMinLoss = 0.1;
+Finding find_slow_ranks(RankList ranks, Certainty certainty) {
     std::ranges::sort(ranks, {}, work_share);
-    const double usual = work_share(ranks[(ranks.size() - 1) / 2]);
+    const wire::RankStatus* const median = ranks[(ranks.size() - 1) / 2];
+    const double usual = work_share(median);
     const double halfway = (usual + work_share(ranks.back())) / 2;
-    std::erase_if(ranks, [usual, halfway](const wire::RankStatus* rank) {
+    std::erase_if(ranks, [median, usual, halfway, certainty](const wire::RankStatus* rank) {
         const double work = work_share(rank);
-        return work < std::max({usual * kSlowFactor, usual + kMinLoss, halfway}) ||
-               !is_beyond_chance(work, usual, rank->profile->samples);
+        return work < std::max(usual * kSlowFactor, halfway) || time_lost_to(rank, median) < kMinLostShare ||
+               rank->profile->gpu_percent >= kBusyGpuPercent ||
+               (certainty == Certainty::kSure && !is_beyond_chance(work, usual, rank->profile->samples));
     });
     if (ranks.empty()) {
         return std::nullopt;
     }
     wire::Diagnosis found = naming(wire::Pace::kSlow, ranks);
+    found.lost_percent = percent_of(time_lost_to(ranks.back(), median));
     found.text = "the other ranks wait for " + named_ranks(found) + ": they work " + percent_text(usual) +
                  " of the time, rank " + std::to_string(ranks.back()->rank) + " works " +
                  percent_text(work_share(ranks.back()));
+    return found;
+}
+
+// Finds a rank that is late with work for its GPU. The other ranks may wait in calls such as loss.item(), which their
+// Python stacks do not reveal. But their GPUs spin in a collective, while the late rank's GPU idles.
+Finding find_late_rank(RankList ranks, Certainty certainty) {
+    const auto busy = [](const wire::RankStatus* rank) {
+        return rank->profile->gpu_percent.value_or(-1);
+    };
+    std::ranges::sort(ranks, {}, busy);
+    const wire::RankStatus* const late = ranks.front();
+    const int usual = busy(ranks[ranks.size() / 2]);
+    const UsualPlaces::Excess excess = UsualPlaces(ranks).excess_of(*late);
+    const double lost = std::min((usual - busy(late)) / 100.0, excess.share - excess.usual);
+    const bool has_paused = std::ranges::any_of(ranks, [](const wire::RankStatus* rank) {
+        return sample_share(*rank, rank->profile->paused) >= kMinLostShare;
+    });
+    if (busy(late) < 0 || usual < kBusyGpuPercent || lost < kMinLostShare || has_paused ||
+        (certainty == Certainty::kSure && !is_beyond_chance(excess.share, excess.usual, late->profile->samples))) {
+        return std::nullopt;
+    }
+    wire::Diagnosis found = naming(wire::Pace::kSlow, {late});
+    found.lost_percent = percent_of(lost);
+    found.text = "the other ranks wait for " + named_ranks(found) + ", whose GPU gets no work for " +
+                 percent_text(lost) + " of the time";
     return found;
 }
 
@@ -185,6 +274,9 @@ Finding find_odd_rank(const RankList& ranks) {
     const UsualPlaces::Excess excess = places.excess_of(*rank);
     if (most < kMinExcess || !is_beyond_chance(excess.share, excess.usual, rank->profile->samples)) {
         return std::nullopt;
+    }
+    if (std::ranges::any_of(ranks, has_time_aside) || std::ranges::any_of(ranks, is_pipeline_stage)) {
+        return wire::Diagnosis{.text = "the ranks differ because of an evaluation, a save, a pause or a pipeline"};
     }
     if (ranks.size() < 3 || most < 1.5 * std::next(by_excess.begin())->first) {
         // Ranks may have different roles, so no rank is blamed. But the load is not reported as even either.
@@ -222,11 +314,25 @@ bool is_slow_in_section(const RankInSection& one, const wire::SectionTime& usual
                                           kMinLoss * longest / count});
 }
 
-Finding find_slow_section(const RankList& ranks) {
+// Returns how often the section runs in a second. wire::read_steps_per_second() says what the rank's rate counts.
+double runs_per_second(const RankInSection& one) {
+    const std::vector<wire::SectionTime>& sections = one.rank->sections;
+    const auto step = std::ranges::find(sections, "step", &wire::SectionTime::name);
+    const std::int64_t steps =
+        step != sections.end()
+            ? step->count
+            : one.rank->heartbeats.value_or(std::ranges::max(sections, {}, &wire::SectionTime::count).count);
+    return one.rank->steps_per_second.value_or(0) * static_cast<double>(one.time->count) /
+           std::max(static_cast<double>(steps), 1.0);
+}
+
+// If `window` is above zero, a section that has not run within it is ignored.
+Finding find_slow_section(const RankList& ranks, Duration window) {
     std::map<std::string_view, std::vector<RankInSection>> sections;
     for (const wire::RankStatus* rank : ranks) {
         for (const wire::SectionTime& time : rank->sections) {
-            if (time.count >= kMinSamples) {
+            const bool is_past = window > Duration::zero() && time.ended_ago > window;
+            if (time.count >= kMinSamples && !is_past && role_of_name(time.name) != SampleRole::kAside) {
                 sections[time.name].push_back({rank, &time});
             }
         }
@@ -250,6 +356,7 @@ Finding find_slow_section(const RankList& ranks) {
             worst_excess = excess;
             worst = naming(wire::Pace::kSlow, slow);
             worst->section = name;
+            worst->lost_percent = percent_of(excess * runs_per_second(all.back()));
             worst->text = "section '" + worst->section + "' takes " + milliseconds_text(slowest) + " on " +
                           named_ranks(*worst) + " and " + milliseconds_text(usual.mean) + " on the other ranks";
         }
@@ -265,36 +372,60 @@ wire::Stack place_to_show(const wire::Diagnosis& found, const RankList& ranks) {
         place = common_place(ranks);
     } else if (const auto first = std::ranges::find(ranks, found.ranks.front(), &wire::RankStatus::rank);
                first != ranks.end()) {
-        place = UsualPlaces(ranks).excess_of(**first).place;
+        const std::vector<wire::SampledPlace>& places = (*first)->profile->places;
+        const auto loader =
+            std::ranges::find(places, SampleRole::kLoader, [](const auto& one) { return role_of(one.stack.frames); });
+        place = found.pace == wire::Pace::kLoading && loader != places.end()
+                    ? &*loader
+                    : UsualPlaces(ranks).excess_of(**first).place;
     }
     return place == nullptr ? wire::Stack() : place->stack;
 }
 
+// Finds the data loader or the slow ranks to which the job loses time. The stages of a pipeline wait by design.
+Finding find_loss(const wire::JobStatus& status, const RankList& sampled, Duration window, Certainty certainty) {
+    const RankList living = living_ranks(status);
+    Finding found = find_slow_loader(sampled, certainty);
+    if (found || std::ranges::any_of(living, is_pipeline_stage)) {
+        return found;
+    }
+    if (sampled.size() > 1) {
+        found = find_slow_ranks(sampled, certainty);
+        found = found ? found : find_late_rank(sampled, certainty);
+    }
+    Finding by_sections = find_slow_section(living, window);
+    if (by_sections && found && found->ranks == by_sections->ranks) {
+        by_sections->lost_percent = found->lost_percent;
+        return by_sections;
+    }
+    return found ? found : by_sections;
+}
+
 }  // namespace
+
+wire::Diagnosis diagnose_pace(const wire::JobStatus& status, Duration window, Certainty certainty) {
+    const RankList sampled = sampled_ranks(status, window);
+    wire::Diagnosis found = find_loss(status, sampled, window, certainty).value_or(wire::Diagnosis());
+    found.stack = place_to_show(found, sampled);
+    return found.lost_percent >= percent_of(kMinLostShare) ? found : wire::Diagnosis();
+}
+
+bool is_pace_hidden(const wire::JobStatus& status, Duration window) {
+    return std::ranges::any_of(sampled_ranks(status, window), [](const wire::RankStatus* rank) {
+        return 3 * std::max(rank->profile->aside, rank->profile->paused) > rank->profile->samples;
+    });
+}
 
 wire::Diagnosis diagnose(const wire::JobStatus& status, Duration window) {
     if (status.state != wire::JobState::kRunning) {
         return {};
     }
-    const RankList living = living_ranks(status);
-    RankList with_stacks;
-    for (const wire::NodeStatus& node : status.nodes) {
-        for (const wire::RankStatus& rank : node.ranks) {
-            if (rank.profile && rank.profile->samples >= kMinSamples && rank.profile->sampled_for >= window * 3 / 4 &&
-                rank.profile->has_stacks()) {
-                with_stacks.push_back(&rank);
-            }
-        }
-    }
+    const RankList with_stacks = sampled_ranks(status, window);
     const bool comparable = with_stacks.size() > 1;
     const Duration span = window > Duration::zero() ? window * 2 / 3 : kHungAfter;
     const HangVerdict verdict = judge_hang(status, span);
     Finding found = find_hang(verdict, span);
-    const Finding by_sections = find_slow_section(living);
-    found = found || !comparable ? found : find_slow_ranks(with_stacks);
-    if (by_sections && (!found || (found->pace == by_sections->pace && found->ranks == by_sections->ranks))) {
-        found = by_sections;
-    }
+    found = found ? found : find_loss(status, with_stacks, {}, Certainty::kSure);
     found = found || !comparable ? found : find_odd_rank(with_stacks);
     found = found || verdict.state == JobWork::kWorking ? found : find_common_sleep(with_stacks);
     found = found ? found : find_gpu_waits(with_stacks);

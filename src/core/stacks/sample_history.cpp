@@ -3,10 +3,12 @@
 #include <algorithm>
 #include <functional>
 #include <map>
+#include <numeric>
 #include <utility>
 
 #include "base/concat.hpp"
 #include "base/text.hpp"
+#include "core/hangs/places.hpp"
 
 namespace ddl::core {
 namespace {
@@ -39,23 +41,78 @@ void add_places(wire::Profile& profile, StackCounts counts, bool waits) {
     }
 }
 
+// Whether a thread that waits here wakes up only when its wait is over. Barriers and ddlaunch's own waits may poll.
+bool wakes_when_served(const wire::Frames& frames) {
+    return std::ranges::none_of(frames, [](const wire::Frame& frame) {
+        return frame.function.ends_with("barrier") || frame.module == "ddlaunch._collectives" ||
+               frame.module == "ddlaunch._snapshots";
+    });
+}
+
 }  // namespace
 
-void SampleHistory::add(ThreadSample sample, Instant now) {
+std::shared_ptr<const SampleHistory::KnownStack> SampleHistory::known_stack(wire::Frames frames) const {
+    constexpr std::ptrdiff_t kSearched = 64;
+    const auto end = entries_.rbegin() + std::min(kSearched, std::ssize(entries_));
+    const auto same =
+        std::find_if(entries_.rbegin(), end, [&frames](const Entry& one) { return one.stack->frames == frames; });
+    if (same != end) {
+        return same->stack;
+    }
+    const Wait wait = wait_in(frames);
+    const SampleRole role = role_of(frames);
+    return std::make_shared<const KnownStack>(KnownStack{std::move(frames), wait, role});
+}
+
+// A stretch is one wait, one evaluation, or one call that does work. A thread that waits nearly always is never seen
+// between two waits, so its waking up ends a stretch too, unless a DataLoader's timeout of 5 s may be the reason.
+bool SampleHistory::add(ThreadSample sample, Instant now, std::size_t kept) {
     using State = ThreadSample::State;
-    const bool runs = sample.state == State::kRunning;
-    const bool is_same = !entries_.empty() && *entries_.back().stack == sample.stack;
-    if (std::exchange(sleeps_, sample.sleeps) != sample.sleeps || !is_same || (runs && sample.stack.empty())) {
+    Entry entry{now, known_stack(std::move(sample.stack))};
+    const auto& [frames, wait, role] = *entry.stack;
+    entry.runs = sample.state == State::kRunning;
+    entry.waits = sample.state != State::kStopped &&
+                  (wait == Wait::kForOthers || (wait == Wait::kInBackward && !entry.runs) || sample.is_on_waiting_line);
+    entry.role = sample.serves_pipeline ? SampleRole::kPipeline : role;
+    entry.stretch = entry.waits || role == SampleRole::kAside ? Stretch::kWaitOrAside
+                    : role == SampleRole::kLoader             ? Stretch::kLoader
+                                                              : Stretch::kWork;
+    const bool is_same = !entries_.empty() && entries_.back().stack == entry.stack;
+    const bool has_woken = std::exchange(sleeps_, sample.sleeps) != sample.sleeps;
+    if (has_woken || !is_same || (entry.runs && frames.empty())) {
         moved_at_ = now;
     }
-    wait_ = is_same ? wait_ : wait_in(sample.stack);
-    const bool waits =
-        sample.state != State::kStopped && (wait_ == Wait::kForOthers || (wait_ == Wait::kInBackward && !runs));
-    auto stack = is_same ? entries_.back().stack : std::make_shared<const wire::Frames>(std::move(sample.stack));
-    entries_.push_back({now, std::move(stack), waits, runs});
-    if (entries_.size() > kMaxSamples) {
+    const bool wakes_often = has_woken && now - std::exchange(woke_at_, now) < std::chrono::seconds(4);
+    const bool was_served = wakes_often && (entry.waits ? wakes_when_served(frames) : polls_its_loader(frames));
+    entry.begins_stretch = entries_.empty() || entries_.back().stretch != entry.stretch ||
+                           (entry.stretch == Stretch::kWork ? has_woken || !is_same : was_served);
+    const bool begins_wait = entry.begins_stretch && entry.stretch != Stretch::kWork &&
+                             (entry.role == SampleRole::kStep || entry.role == SampleRole::kLoader);
+    entries_.push_back(std::move(entry));
+    while (entries_.size() > kept) {
         entries_.pop_front();
     }
+    return begins_wait;
+}
+
+// A pause is a stretch of over 2 s that is clearly longer than the fourth longest, so it does not come with every step.
+// A short profile cannot tell a pause from a long step.
+int SampleHistory::samples_in_pauses(Stretch stretch, const wire::Profile& profile) const {
+    constexpr std::size_t kMostPauses = 3;
+    if (profile.sampled_for < std::chrono::seconds(25)) {
+        return 0;
+    }
+    std::vector<int> lengths(kMostPauses + 1);
+    for (auto entry = entries_.end() - profile.samples; entry != entries_.end(); ++entry) {
+        if (entry->stretch == stretch) {
+            lengths.resize(lengths.size() + (entry->begins_stretch ? 1 : 0));
+            ++lengths.back();
+        }
+    }
+    std::ranges::sort(lengths, std::greater());
+    const double longest_usual =
+        std::max(1.5 * lengths[kMostPauses], 2 * profile.samples / seconds(profile.sampled_for));
+    return std::accumulate(lengths.begin(), std::ranges::lower_bound(lengths, longest_usual, std::greater()), 0);
 }
 
 wire::Profile SampleHistory::profile(Instant since, std::size_t stack_bytes) const {
@@ -65,15 +122,23 @@ wire::Profile SampleHistory::profile(Instant since, std::size_t stack_bytes) con
     bool has_left_wait = false;
     for (auto entry = entries_.rbegin(); entry != entries_.rend() && entry->at >= since; ++entry) {
         ++profile.samples;
-        profile.with_stack += shows_program(*entry->stack) ? 1 : 0;
+        profile.with_stack += shows_program(entry->stack->frames) ? 1 : 0;
         profile.waiting += entry->waits ? 1 : 0;
         profile.running += entry->runs ? 1 : 0;
+        profile.aside += entry->stretch == Stretch::kWaitOrAside && !entry->waits ? 1 : 0;
+        profile.loading += entry->stretch == Stretch::kLoader ? 1 : 0;
+        profile.in_pipeline += entry->role == SampleRole::kPipeline ? 1 : 0;
         profile.still_for = entries_.back().at - moved_at_;
         profile.sampled_for = entries_.back().at - entry->at;
-        has_left_wait = has_left_wait || (!entry->waits && shows_program(*entry->stack));
+        has_left_wait = has_left_wait || (!entry->waits && shows_program(entry->stack->frames));
         profile.waiting_for = has_left_wait ? profile.waiting_for : profile.sampled_for;
-        ++(entry->waits ? waiting : working)[*entry->stack];
+        ++(entry->waits ? waiting : working)[entry->stack->frames];
     }
+    // A call that stands still for long, such as loss.item(), may be a wait that the stack does not show.
+    const int standing = samples_in_pauses(Stretch::kWork, profile);
+    profile.aside += standing;
+    profile.paused = standing + samples_in_pauses(Stretch::kWaitOrAside, profile);
+    profile.loading -= samples_in_pauses(Stretch::kLoader, profile);
     add_places(profile, std::move(working), false);
     add_places(profile, std::move(waiting), true);
     std::ranges::stable_sort(profile.places, std::greater(), &wire::SampledPlace::samples);

@@ -10,6 +10,7 @@
 #include <memory>
 #include <string>
 
+#include "core/stacks/sample_roles.hpp"
 #include "core/stacks/waits.hpp"
 #include "wire/rank_status.hpp"
 
@@ -23,26 +24,43 @@ struct ThreadSample {
     // How often the thread has gone to sleep so far. This distinguishes a loop around a blocking call from a single
     // call that never returns.
     std::uint64_t sleeps = 0;
+    // What the source of the innermost frame says (WaitingLines).
+    bool is_on_waiting_line = false;
+    bool serves_pipeline = false;
 };
 
 class SampleHistory {
 public:
     static constexpr std::size_t kMaxSamples = 1024;
 
-    void add(ThreadSample sample, Instant now);
+    // Adds a sample, and keeps the last `kept`. Returns whether it shows a new wait for other ranks or the data loader.
+    bool add(ThreadSample sample, Instant now, std::size_t kept = kMaxSamples);
     // Returns the profile of the samples taken at or after `since`. Its stacks take at most `stack_bytes` in total.
     [[nodiscard]] wire::Profile profile(Instant since, std::size_t stack_bytes) const;
 
 private:
+    enum class Stretch : std::uint8_t { kWork, kWaitOrAside, kLoader };
+    // Samples with the same stack mostly share one of these.
+    struct KnownStack {
+        wire::Frames frames;
+        Wait wait = Wait::kNone;
+        SampleRole role = SampleRole::kStep;
+    };
     struct Entry {
         Instant at;
-        std::shared_ptr<const wire::Frames> stack;  // consecutive samples with the same stack share one copy
+        std::shared_ptr<const KnownStack> stack;
         bool waits = false;
         bool runs = false;
+        SampleRole role = SampleRole::kStep;
+        Stretch stretch = Stretch::kWork;
+        bool begins_stretch = true;
     };
 
+    [[nodiscard]] std::shared_ptr<const KnownStack> known_stack(wire::Frames frames) const;
+    [[nodiscard]] int samples_in_pauses(Stretch stretch, const wire::Profile& profile) const;
+
     std::deque<Entry> entries_;
-    Wait wait_ = Wait::kNone;  // the kind of wait that the last entry's stack shows
+    Instant woke_at_{};
     std::uint64_t sleeps_ = 0;
     Instant moved_at_{};
 };

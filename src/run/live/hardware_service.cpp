@@ -63,7 +63,8 @@ HardwareAnswer judge_hardware(core::HardwareJudge& judge, std::vector<GpuHealth>
     }
     uses.resize(std::min(uses.size(), kMaxUses));
     judge.on_reading(reading);
-    return {judge.finding(), judge.late_memory(), std::move(uses), gpu_activities(reading.gpus, ranks_by_pid)};
+    return {judge.finding(), judge.late_memory(), std::move(uses), gpu_activities(reading.gpus, ranks_by_pid),
+            judge.loads()};
 }
 
 }  // namespace

@@ -45,8 +45,9 @@ struct HardwareAnswer {
     std::string late_memory{};
     std::vector<GpuUse> uses{};
     std::vector<GpuActivity> activities{};  // A worker's first entry is for the GPU on which it has the most memory.
+    std::vector<core::GpuLoad> loads{};
 };
-DDL_FIELDS(HardwareAnswer, finding, late_memory, uses, activities)
+DDL_FIELDS(HardwareAnswer, finding, late_memory, uses, activities, loads)
 
 void serve_hardware(const os::Fd& socket, const core::HardwareUse& use);
 

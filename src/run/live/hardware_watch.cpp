@@ -151,6 +151,10 @@ std::optional<GpuActivity> HardwareWatch::activity(int local_rank, bool has_gpu_
     return found;
 }
 
+std::vector<core::GpuLoad> HardwareWatch::loads() const {
+    return os::now() - read_at_ > 2 * kHardwareReadingInterval ? std::vector<core::GpuLoad>() : latest_.loads;
+}
+
 void HardwareWatch::stop() {
     check_.reset();
     next_reading_.cancel();

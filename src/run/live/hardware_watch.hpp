@@ -39,6 +39,8 @@ public:
     // Returns the activity of the worker's GPUs in the latest reading. In a container, the driver may list no worker at
     // all. In that case, all GPUs are attributed to any worker for which `has_gpu_open` is true.
     [[nodiscard]] std::optional<GpuActivity> activity(int local_rank, bool has_gpu_open) const;
+    // Returns the loads of the workers' GPUs in the latest reading, or none if that reading is old.
+    [[nodiscard]] std::vector<core::GpuLoad> loads() const;
     void stop();
 
 private:

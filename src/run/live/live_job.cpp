@@ -27,6 +27,7 @@ LiveJob::LiveJob(LiveParts parts)
       drains_(parts_.snapshots.notes()),
       reports_(parts_.plan, parts_.children, parts_.pump, parts_.channel, parts_.stacks, parts_.progress, parts_.work,
                parts_.hardware),
+      pace_(pace_parts()),
       client_checks_(parts_.loop, parts_.node, parts_.neighbours,
                      [this](core::Party to, control::Message message) { send(to, std::move(message)); }),
       imports_(parts_.loop, parts_.node, parts_.plan.rendezvous.max_nodes,
@@ -50,6 +51,22 @@ LiveJob::LiveJob(LiveParts parts)
             flush_events(held_events_.size() >= kMostHeld);
         });
     }
+}
+
+PaceWatch::Parts LiveJob::pace_parts() {
+    const auto ask_all_nodes = [this](const core::PaceCheck::Request& request, PaceWatch::Answered done) {
+        const core::Party caller{Way::kLocal, PeerId{++last_local_}};
+        own_questions_[caller.peer] = std::move(done);
+        deliver(inquiries_.begin_pace_check(caller, overview(), request.window, request.fetches, os::now()));
+    };
+    return {parts_.loop,
+            parts_.plan.node_name,
+            parts_.channel,
+            parts_.hardware,
+            parts_.snapshots.notes(),
+            [this] { return parts_.node.chronicle().ranks(); },
+            [this](control::PaceChanged word) { send(follows() ? core::kRemoteCoordinator : core::kThisNode, {word}); },
+            ask_all_nodes};
 }
 
 // ---- what comes in ----------------------------------------------------------------------------------------------
@@ -172,6 +189,11 @@ void LiveJob::on_message(core::Party from, control::Message message) {
         [&](const control::SetSize& /*body*/) { obey(from, message); },
         [&](const control::WitnessWork& /*body*/) { obey(from, message); },
         [&](const control::WorkStopped& body) { on_work_stopped(from, body); },
+        [&](const control::PaceChanged& body) {
+            if (from.way == Way::kPort && parts_.node.coordinates()) {
+                pace_.check_job(body.generation);
+            }
+        },
         [&](const control::StopConfirmed& /*body*/) {
             stop_wait_.on_confirmed(from.peer);
             deliver({});
@@ -259,12 +281,21 @@ void LiveJob::obey(core::Party from, const control::Message& order) {
         wire::JobStatus own;
         parts_.node.chronicle().describe(own, 0, 0);
         control::NodeReport report{own.generation, parts_.journal.store(), ::getpid(), parts_.journal.logs()};
+        if (wanted->checks_pace) {
+            report.ranks = parts_.node.chronicle().ranks();
+            pace_.complete(report.ranks, *wanted);
+            send(from, {std::move(report), order.id});
+            return;
+        }
         report.snapshot = parts_.channel.snapshot();
         const StepSpan steps = parts_.channel.steps();
         parts_.snapshots.describe(report, steps.first.value_or(0), steps.last.value_or(0));
         reports_.complete(parts_.node.chronicle().ranks(), *wanted,
                           [this, from, id = order.id, report](RankReports::Ranks ranks) mutable {
                               report.ranks = std::move(ranks);
+                              for (wire::RankStatus& rank : report.ranks) {
+                                  pace_.add_gpu_use(rank);
+                              }
                               send(from, {std::move(report), id});
                           });
     } else if (const auto* witness = std::get_if<control::WitnessWork>(&order.body)) {

@@ -23,6 +23,7 @@
 #include "run/live/import_relay.hpp"
 #include "run/live/journal.hpp"
 #include "run/live/local_call.hpp"
+#include "run/live/pace_watch.hpp"
 #include "run/live/rank_reports.hpp"
 #include "run/live/slurm_facts.hpp"
 #include "run/rendezvous.hpp"
@@ -74,6 +75,9 @@ public:
     [[nodiscard]] ImportRelay& imports() {
         return imports_;
     }
+    [[nodiscard]] PaceWatch& pace() {
+        return pace_;
+    }
     [[nodiscard]] wire::JobStatus whole_history() const;
     void send(core::Party to, control::Message message);
     // Returns whether another node coordinates.
@@ -94,6 +98,7 @@ public:
 private:
     void on_examined(const wire::JobStatus& status, const std::vector<PeerId>& peers, bool was_inspected);
     void on_work_stopped(core::Party from, const control::WorkStopped& word);
+    [[nodiscard]] PaceWatch::Parts pace_parts();
     void on_port_said(core::PortSaid said);
     void on_local_call(os::Fd fd, std::string_view bytes);
     void on_chunk(core::Party from, const wire::ControlChunk& chunk);
@@ -118,6 +123,7 @@ private:
     core::StopWait stop_wait_;
     DrainOutcomes drains_;
     RankReports reports_;
+    PaceWatch pace_;
     ClientChecks client_checks_;
     ImportRelay imports_;
     SlurmFacts slurm_;

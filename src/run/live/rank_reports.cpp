@@ -145,7 +145,8 @@ void RankReports::sample(Ranks& ranks, Duration window, std::size_t stack_bytes)
     }
     // Keep sampling unless this request fetches the stacks, which a client does only in its last request.
     if (stack_bytes == 0) {
-        sampler_.sample(std::move(programs), window, reader_.sampler_socket());
+        sampler_.watch(std::move(programs), false, reader_.sampler_socket());
+        sampler_.sample(window);
     }
 }
 

@@ -50,7 +50,7 @@ public:
     void when_found(std::function<void(const wire::Finding&)> found) {
         found_ = std::move(found);
     }
-    [[nodiscard]] core::Findings& findings() {
+    [[nodiscard]] core::JobFindings& findings() {
         return findings_;
     }
 
@@ -97,7 +97,7 @@ private:
     void tell(core::Party to, const std::vector<wire::JobNote>& notes);
 
     core::StateHistory history_;
-    core::Findings findings_;
+    core::JobFindings findings_;
     std::function<void(const wire::Finding&)> found_;
     core::Seeds seeds_;
     core::JobMemory& memory_;

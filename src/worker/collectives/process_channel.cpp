@@ -7,6 +7,7 @@
 #include "ddlaunch/worker.hpp"
 #include "worker/agent_link.hpp"
 #include "worker/collectives/channel.hpp"
+#include "worker/timed_wait.hpp"
 
 namespace ddl::worker {
 namespace {
@@ -101,6 +102,7 @@ std::vector<std::string> run_collective(const CollectiveCall& call, std::string_
     if (!process->channel) {
         process->open(call, deadline);
     }
+    const worker::TimedWait timed;
     std::vector<std::string> result = process->channel->run(call, request, deadline);
     ++worker::progress_page().collectives;
     return result;

@@ -16,6 +16,7 @@
 #include "worker/nccl/result_watch.hpp"
 #include "worker/quiet_thread.hpp"
 #include "worker/rounds.hpp"
+#include "worker/timed_wait.hpp"
 
 namespace ddl::worker::nccl {
 namespace {
@@ -225,6 +226,7 @@ void SupervisedComm::call(const char* what, int (*work)(const void*, ncclComm*),
 }
 
 void SupervisedComm::wait(int (*query)(void*), void* stream, std::chrono::milliseconds timeout) {
+    const TimedWait timed;
     const DeviceScope device(calls_, device_);
     guard_check([&] {
         const Deadline deadline(timeout);

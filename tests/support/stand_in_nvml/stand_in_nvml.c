@@ -3,12 +3,14 @@
 // without instances). Without the file, nvmlInit fails as it does without a driver.
 // STAND_IN_DRIVER is the driver's version, and STAND_IN_PROCESS, "GPU PID BYTES", a process that uses a GPU.
 // Or the file named by STAND_IN_PROCESS_FILE has "GPU PID BYTES PERCENT [PERCENT]", with how busy that GPU and its
-// memory are.
+// memory are. STAND_IN_CLOCKS, "GPU REASONS MHZ", holds down a GPU's clock of 2000 MHz, for a hexadecimal mask of
+// reasons.
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 enum { kOk = 0, kInvalid = 2, kNotFound = 6, kNoDriver = 9, kMostGpus = 16, kMostWords = 16, kLine = 1024 };
+enum { kSmClock = 1, kMostMegahertz = 2000 };
 
 struct Pci {
     char old_address[16];
@@ -106,6 +108,34 @@ EXPORT int nvmlDeviceGetComputeRunningProcesses(void* device, unsigned* count, s
     const int given = text != NULL && *count > 0 && sscanf(text, "%u %u %llu", &gpu, &out->pid, &out->bytes) == 3;
     *count = given && gpu < gpu_count && device == &gpus[gpu] ? 1 : 0;
     return kOk;
+}
+
+static void read_clocks(const void* device, unsigned long long* reasons, unsigned* megahertz) {
+    const char* text = getenv("STAND_IN_CLOCKS");
+    unsigned gpu = 0;
+    if (text == NULL || sscanf(text, "%u %llx %u", &gpu, reasons, megahertz) != 3 || gpu >= gpu_count ||
+        device != &gpus[gpu]) {
+        *reasons = 0;
+        *megahertz = kMostMegahertz;
+    }
+}
+
+EXPORT int nvmlDeviceGetCurrentClocksEventReasons(void* device, unsigned long long* reasons) {
+    unsigned megahertz = 0;
+    read_clocks(device, reasons, &megahertz);
+    return kOk;
+}
+
+EXPORT int nvmlDeviceGetClockInfo(void* device, int clock, unsigned* megahertz) {
+    unsigned long long reasons = 0;
+    read_clocks(device, &reasons, megahertz);
+    return clock == kSmClock ? kOk : kInvalid;
+}
+
+EXPORT int nvmlDeviceGetMaxClockInfo(void* device, int clock, unsigned* megahertz) {
+    (void)device;
+    *megahertz = kMostMegahertz;
+    return clock == kSmClock ? kOk : kInvalid;
 }
 
 EXPORT int nvmlDeviceGetUUID(void* device, char* out, unsigned size) {

@@ -13,14 +13,14 @@ wire::FindingNote slow_rank_report(const std::string& rank, int percent = 50) {
 }
 
 // Returns what the user is told, with a minus sign before a finding that no longer holds.
-std::string told_after(Findings& findings, const wire::FindingNote& report, Duration time) {
+std::string told_after(JobFindings& findings, const wire::FindingNote& report, Duration time) {
     const std::optional<wire::JobNote> note = findings.note_of(report, Instant(time));
     const std::optional<wire::Finding> news = note ? findings.on_note(*note, Instant(time)) : std::nullopt;
     return news ? (news->holds ? "" : "-") + news->text : "";
 }
 
 TEST(Findings, AreSaidOnceAndAgainWhenTheyChange) {
-    Findings findings;
+    JobFindings findings;
     const wire::FindingNote over{wire::FindingKind::kSlowRank};
     EXPECT_EQ(told_after(findings, over, 0s), "");
     EXPECT_EQ(told_after(findings, slow_rank_report("1"), 1s), "1 is slow");
@@ -32,7 +32,7 @@ TEST(Findings, AreSaidOnceAndAgainWhenTheyChange) {
 }
 
 TEST(Findings, CostTheirShareWhileTheyHold) {
-    Findings findings;
+    JobFindings findings;
     wire::FindingNote report = slow_rank_report("1");
     report.lost_ms = 7000;
     told_after(findings, report, 10s);
@@ -44,7 +44,7 @@ TEST(Findings, CostTheirShareWhileTheyHold) {
 }
 
 TEST(Findings, LapseWithTheirRoundAndAreNoNewsInTheNext) {
-    Findings findings;
+    JobFindings findings;
     findings.begin_round(1, Instant(0s));
     const wire::JobNote of_first_round = findings.note_of(slow_rank_report("1"), Instant(0s)).value();
     EXPECT_TRUE(findings.on_note(of_first_round, Instant(0s)));
@@ -54,13 +54,13 @@ TEST(Findings, LapseWithTheirRoundAndAreNoNewsInTheNext) {
     EXPECT_TRUE(findings.holds(wire::FindingKind::kSlowRank));
     EXPECT_EQ(findings.list(Instant(102s)).at(0).lost, 6s);
 
-    Findings late_node;
+    JobFindings late_node;
     late_node.begin_round(2, Instant(0s));
     EXPECT_FALSE(late_node.on_note(of_first_round, Instant(0s)));
 }
 
 TEST(Findings, DistrustAWorkersNumbers) {
-    Findings findings;
+    JobFindings findings;
     EXPECT_EQ(told_after(findings, {.kind = static_cast<wire::FindingKind>(200), .text = "odd"}, 0s), "");
     wire::FindingNote report = slow_rank_report("1", INT32_MAX);
     report.lost_ms = INT64_MIN;
