@@ -32,7 +32,7 @@ def test_a_slow_rank_on_the_last_node_is_named_with_its_place(cluster, ddlaunch,
     hosts = cluster(3)
     agents = launch_on(hosts, ddlaunch, ["--no-python", PYTHON, tmp_path / "train.py"], workers_per_host=[1, 1, 1],
                        env={"PYTHONPATH": python_package()})
-    agents[0].wait_for_text("prepare at train.py:3", 125)
+    agents[0].wait_for_text("prepare (train.py:3)", 125)
     finding = first_finding(hosts[1].run, ddlaunch, agents[1])
     assert finding["kind"] == "slow_rank" and "rank 2 " in finding["text"] and finding["lost_s"] > 10
 

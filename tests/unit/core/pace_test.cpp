@@ -72,8 +72,8 @@ std::string checked(const std::vector<Program>& programs, const std::vector<int>
 
 TEST(PaceCheck, NamesARankForWhichTheOthersWaitForAFifth) {
     EXPECT_EQ(checked({stepping(kExtra, 2), stepping(kReduce, 2)}),
-              "rank 0 on h0 is slow, so that the other ranks wait for 20 % of the time: the time goes into augment at "
-              "a.py:5; share the extra work among all ranks, or take it out of the step");
+              "rank 0 on h0 is slow, so that the other ranks wait for 20 % of the time: the time goes into augment "
+              "(a.py:5); share the extra work among all ranks, or take it out of the step");
     EXPECT_EQ(checked({stepping(kExtra, 1), stepping(kReduce, 1)}), "");
     EXPECT_EQ(checked({stepping(kReduce, 5), stepping(kReduce, 5)}), "");
     EXPECT_THAT(checked({pausing(kReduce, 30, 100), pausing(kExtra, 30, 100)}), HasSubstr("rank 1")) << "long steps";
