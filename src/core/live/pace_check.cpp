@@ -29,7 +29,7 @@ wire::FindingKind finding_kind(const wire::Diagnosis& found) {
 wire::FindingNote finding_of(const wire::Diagnosis& found, const wire::JobStatus& status) {
     wire::FindingNote finding{.kind = finding_kind(found), .percent = found.lost_percent};
     finding.lost_ms = kPaceRequests[kWholeMinute].window * found.lost_percent / 100 / std::chrono::milliseconds(1);
-    finding.place = wire::call_chain(place_in_program(found.stack.frames));
+    finding.place = wire::call_chain(place_in_program(found.stack, {}).frames);
     if (finding.place.empty() && !found.section.empty()) {
         finding.place = concat({"the section '", found.section, "'"});
     }
