@@ -34,7 +34,7 @@ bool has_worker_failed(const wire::JobOver& over) {
 }
 
 // Adds to a job's closing line that its weights are not finite.
-ReportLine with_word_on_weights(ReportLine verdict, bool are_spoilt) {
+ReportLine with_weights_warning(ReportLine verdict, bool are_spoilt) {
     if (are_spoilt) {
         (verdict.message.why.empty() ? verdict.message.what : verdict.message.why) +=
             "; the weights are not finite (NaN or infinity)";
@@ -338,7 +338,7 @@ void Driver::warn_of_state(const core::SnapshotKeeper::Warning& warning) {
 
 void Driver::tell_of_finding(const wire::Finding& finding) {
     const LogLevel level = finding.holds ? LogLevel::kWarning : LogLevel::kInfo;
-    const UserMessage message = finding.holds ? finding.message() : UserMessage{"this no longer holds", finding.text};
+    const UserMessage message = finding.holds ? finding.message() : UserMessage{"resolved", finding.text};
     if (speaks_for_job()) {
         perform(core::Say{level, message});
     }
@@ -740,7 +740,7 @@ void Driver::perform(const core::Report& effect) {
         shown.why = exit_context_.is_stopped_by_command ? "stopped on request" : "this node left the job on request";
     }
     ReportLines report = failure_report(shown, exit.code, os::wall_now(), served_store, on_history, local);
-    report.back() = with_word_on_weights(report.back(), are_weights_spoilt);
+    report.back() = with_weights_warning(report.back(), are_weights_spoilt);
     if (exit.output == Output::kReportToStarter) {
         farewell_.report = render(report);
     } else if (exit.output == Output::kReport && !exit.stopped_by.empty()) {
@@ -749,7 +749,7 @@ void Driver::perform(const core::Report& effect) {
         pump_.end_line();
         console_.print(exit.output == Output::kReport
                            ? report
-                           : ReportLines{with_word_on_weights(verdict(over, exit.code), are_weights_spoilt)});
+                           : ReportLines{with_weights_warning(verdict(over, exit.code), are_weights_spoilt)});
     } else if (exit.output == Output::kAccount) {
         console_.print(account_report(over));
         console_.print(on_history);

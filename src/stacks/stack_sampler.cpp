@@ -77,20 +77,23 @@ public:
     SampledProcess(pid_t pid, bool is_asked) : pid_(pid), is_asked_(is_asked) {
     }
     // Looks for a Python interpreter in the process. That takes milliseconds, so it is repeated only while no stack can
-    // be read, as after the process has executed another program.
+    // be read, as after the process has executed another program, and unasked at growing intervals.
     void open_if_due() {
+        constexpr int kMaxBackOff = 20;
         if (os::now() < open_at_) {
             return;
         }
         if (python_ && last_frames_ && !last_frames_->empty()) {
             python_->forget_frames();
+            openings_ = 0;
         } else {
             auto opened = os::bounded_read(pid_, PythonProcess::open);
             is_locked_ = !opened;
             python_ = opened ? std::move(*opened) : std::nullopt;
             is_interpreter_ = is_python_interpreter(pid_);
+            openings_ = std::min(openings_ + 1, kMaxBackOff);
         }
-        open_at_ = os::now() + std::chrono::seconds(is_locked_ ? 0 : is_asked_ ? 10 : 30);
+        open_at_ = os::now() + std::chrono::seconds(is_locked_ ? 0 : is_asked_ ? 10 : 30 * std::max(openings_, 1));
     }
     [[nodiscard]] std::optional<core::ThreadSample> sample(NativeSampler& native, SourceFiles& sources) {
         using State = core::ThreadSample::State;
@@ -115,7 +118,7 @@ public:
     }
 
 private:
-    // Returns the waiting lines of the innermost frame's file, which is read once. PyTorch's waits are known without.
+    // Returns the waiting lines of the innermost frame's file, which is read once. PyTorch's files are skipped.
     const core::WaitingLines* source_of(const wire::Frames& frames, SourceFiles& sources) const {
         constexpr std::size_t kMaxSourceBytes = std::size_t{512} << 10U;
         if (!python_ || frames.empty() || !frames.front().is_python() || frames.front().module.starts_with("torch.")) {
@@ -142,7 +145,7 @@ private:
         constexpr std::size_t kMaxFrames = 200;
         wire::Frames frames = python_ ? python_->stack(kMaxFrames).value_or(wire::Frames()) : wire::Frames();
         std::vector<wire::Stack> threads;
-        // Reading all threads is dear, and backward() tells enough about the pace without its thread.
+        // Reading all threads is expensive, and backward() tells enough about the pace without its thread.
         if (python_ && core::leaves_work_to_threads(frames) &&
             (is_asked_ || core::wait_in(frames) == core::Wait::kNone)) {
             threads = core::python_stacks(python_->all_stacks(kMaxFrames));
@@ -168,6 +171,7 @@ private:
     std::optional<PythonProcess> python_;
     bool is_interpreter_ = false;
     Instant open_at_{};
+    int openings_ = 0;                         // how often in a row the process was opened without showing a stack
     std::optional<wire::Frames> last_frames_;  // the Python stack of the previous sample
     std::optional<Instant> read_native_at_;
     wire::Frames native_wait_;
@@ -211,7 +215,9 @@ struct StackSampler::Shared : std::enable_shared_from_this<Shared> {
                 const std::lock_guard lock(mutex);
                 const std::size_t kept = is_glance ? kKeptGlances : core::SampleHistory::kMaxSamples;
                 const bool begins_wait = histories[entry->first].add(std::move(*sample), os::now(), kept);
-                glanced_waits.insert(glanced_waits.end(), is_glance ? 1 : 0, begins_wait);
+                if (is_glance) {
+                    glanced_waits.push_back(begins_wait);
+                }
             }
         }
         return os::thread_cpu_time() + native.cpu_time - before;
@@ -249,6 +255,7 @@ struct StackSampler::Shared : std::enable_shared_from_this<Shared> {
         }
         histories.clear();
         processes.clear();
+        sources.clear();
         native = {};
         has_thread = false;
     }

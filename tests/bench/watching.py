@@ -24,7 +24,8 @@ METHOD = f"""One agent has {WORKERS} healthy workers that report no steps and pr
 break, or sleep for 0.5 s between all-reduces on Gloo. The figures are the CPU time of the agent and its helper
 processes over {SECONDS} s early in the job, as a share of one core. Release 0.5.0 did not watch for
 hangs, so the watch costs the difference to it. The rest goes mostly into noticing a dying worker early, and into
-looking for MPI during the first minutes. The jobs ran once, side by side."""
+looking for MPI during the first minutes. The thread that samples the job's pace is left out, because its budget is for a
+whole hour. The jobs ran once, side by side."""
 
 GLOO = """
 import os, time
@@ -52,6 +53,12 @@ def process_seconds(pid):
     clock = (~pid << 3) | 2  # as clock_getcpuclockid(3) makes it, which Python lacks
     children_ticks = sum(map(int, procfs.stat_fields(pid)[13:15]))
     return time.clock_gettime(clock) + children_ticks / os.sysconf("SC_CLK_TCK")
+
+
+def sampler_seconds(pid):
+    """The CPU time of the agent's living threads beside its main one. Only the sampler of the pace lives for long."""
+    threads = set(os.listdir(f"/proc/{pid}/task")) - {str(pid)}
+    return sum(int(procfs.read(f"/proc/{pid}/task/{thread}/schedstat", b"0").split()[0]) for thread in threads) / 1e9
 
 
 class Job:
@@ -83,6 +90,7 @@ class Job:
                 seconds[procfs.read(f"/proc/{pid}/comm").decode().strip()] += process_seconds(pid)
         except OSError:  # a helper process has just ended, and its time has gone to its parent
             return self.launcher_seconds()
+        seconds["ddlaunch"] -= sampler_seconds(self.agent.pid)
         return seconds
 
     def stop(self):

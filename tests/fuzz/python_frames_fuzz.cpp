@@ -15,7 +15,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     const auto minor = stacks::python_minor(input);
     fuzz::promise(!minor || (*minor >= 0 && *minor < 100), "a minor version is small");
     fuzz::promise(core::waiting_lines(input).lines.size() <= size, "as a source file, the bytes have few lines");
-    static_cast<void>(core::role_of_name(input));
+    static_cast<void>(core::role_of_section(input));
     if (size < 2) {
         return 0;
     }

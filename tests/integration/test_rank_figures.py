@@ -3,6 +3,7 @@ import json
 import os
 import re
 import signal
+import time
 import urllib.request
 
 import pytest
@@ -140,17 +141,23 @@ def test_sections_name_the_slow_one_of_two(start, status):
 
 
 @pytest.mark.release_only
-def test_stacks_are_sampled_only_for_who_looks(start, status):
+def test_stacks_are_sampled_often_only_for_who_looks(start, status):
     job = start(STUCK)
 
-    def threads():
-        return len(os.listdir(f"/proc/{job.popen.pid}/task"))
+    def wakeups():
+        tasks = [read(f"/proc/{job.popen.pid}/task/{task}/status") for task in os.listdir(f"/proc/{job.popen.pid}/task")]
+        return sum(int(count) for task in tasks for count in re.findall(rb"\nvoluntary_ctxt_switches:\s+(\d+)", task))
+
+    def is_calm():
+        before = wakeups()
+        time.sleep(1)
+        return wakeups() - before < 25  # A sample for a user wakes the agent 50 times a second.
 
     fetch(job, "metrics")
     status()
-    assert threads() == 1
+    assert is_calm()
     assert status("--sample=1")["nodes"][0]["ranks"][0]["profile"]["places"]
-    wait_until(lambda: threads() == 1, "the sampler ends", 30, 0.1)
+    wait_until(is_calm, "the sampler ends", 30, 0.1)
     page = wait_until(lambda: "with_stack" in (text := fetch(job, "status.json")) and text, "samples", 30, 0.2)
     assert "barrier" not in page, "anybody may read the page, but not the stacks"
 

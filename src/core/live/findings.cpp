@@ -46,6 +46,13 @@ void JobFindings::begin_round(std::uint64_t generation, Instant now) {
     }
 }
 
+void JobFindings::stop_costs(Instant now) {
+    for (auto& [key, entry] : entries_) {
+        entry.report.lost_ms = entry.lost_ms(now);
+        entry.report.percent = 0;
+    }
+}
+
 std::optional<wire::JobNote> JobFindings::note_of(wire::FindingNote report, Instant now) const {
     if (!make_valid(report)) {
         return std::nullopt;

@@ -19,6 +19,8 @@ namespace ddl::core {
 class JobFindings {
 public:
     void begin_round(std::uint64_t generation, Instant now);
+    // Call this when the workers have ended. The findings still hold, but cost no further time.
+    void stop_costs(Instant now);
     void forget() {
         entries_.clear();
     }

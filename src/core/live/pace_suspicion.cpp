@@ -7,6 +7,7 @@ namespace ddl::core {
 namespace {
 
 constexpr Duration kRecentSpan = std::chrono::seconds(40);
+constexpr Duration kSecondCheckDelay = std::chrono::seconds(60);
 constexpr Duration kRoutineInterval = std::chrono::minutes(5);
 // A routine check leaves this much CPU time for a check that a change calls for.
 constexpr Duration kCpuReserve = std::chrono::milliseconds(400);
@@ -52,6 +53,7 @@ void PaceSuspicion::set_speeds(const Speeds& speeds) {
 }
 
 void PaceSuspicion::on_check(Instant now) {
+    was_for_change_ = has_changed(now);
     checked_at_ = now;
     std::erase_if(samples_, [now](const auto& sample) { return now - sample.first > kRecentSpan; });
     for (std::size_t i = 0; i < speeds_.size(); ++i) {
@@ -59,7 +61,7 @@ void PaceSuspicion::on_check(Instant now) {
     }
 }
 
-bool PaceSuspicion::is_check_due(Duration unspent, bool has_finding, Instant now) const {
+bool PaceSuspicion::has_changed(Instant now) const {
     WaitTally recent;
     WaitTally earlier;
     for (const auto& [time, begins_wait] : samples_) {
@@ -68,13 +70,21 @@ bool PaceSuspicion::is_check_due(Duration unspent, bool has_finding, Instant now
         tally.waits += begins_wait ? 1 : 0;
     }
     // Waits that no check has seen yet are news, however long they have gone on.
-    bool has_changed = recent.samples > 0 && waits_more(recent, checked_at_ ? earlier : WaitTally());
+    bool is_slower = recent.samples > 0 && waits_more(recent, checked_at_ ? earlier : WaitTally());
     for (std::size_t i = 0; i < speeds_.size(); ++i) {
-        has_changed = has_changed || (speeds_[i] && *speeds_[i] < kNotableSlowdown * usual_speeds_[i]);
+        is_slower = is_slower || (speeds_[i] && *speeds_[i] < kNotableSlowdown * usual_speeds_[i]);
     }
-    const bool is_routine_due = checked_at_ && now - *checked_at_ >= kRoutineInterval &&
-                                (has_finding || earlier.share() >= kNotableShare || speeds_.back());
-    return (has_changed && unspent > Duration::zero()) || (is_routine_due && unspent > kCpuReserve);
+    return is_slower;
+}
+
+// A check may miss the change that has called for it, so a second one follows if the first has found nothing.
+bool PaceSuspicion::is_check_due(Duration unspent, bool has_finding, Instant now) const {
+    const Duration interval = was_for_change_ && !has_finding ? kSecondCheckDelay : kRoutineInterval;
+    const auto waits = static_cast<double>(std::ranges::count(samples_, true, &std::pair<Instant, bool>::second));
+    const bool has_cause =
+        has_finding || waits > kNotableShare * static_cast<double>(samples_.size()) || speeds_.back();
+    const bool is_routine_due = checked_at_ && now - *checked_at_ >= interval && has_cause;
+    return (has_changed(now) && unspent > Duration::zero()) || (is_routine_due && unspent > kCpuReserve);
 }
 
 }  // namespace ddl::core

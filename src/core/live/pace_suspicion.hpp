@@ -29,8 +29,11 @@ public:
     [[nodiscard]] bool is_check_due(Duration unspent, bool has_finding, Instant now) const;
 
 private:
+    [[nodiscard]] bool has_changed(Instant now) const;
+
     std::deque<std::pair<Instant, bool>> samples_;
     std::optional<Instant> checked_at_;
+    bool was_for_change_ = false;  // Whether a change on this node had called for the last check.
     Speeds speeds_;
     // The speeds at the last check, or a higher level that they have kept since. The first step rate is always news.
     std::array<double, 3> usual_speeds_{100, 100, 1e9};

@@ -1,6 +1,7 @@
 #include "core/stacks/diagnosis.hpp"
 
 #include <algorithm>
+#include <bit>
 #include <cmath>
 #include <functional>
 #include <iterator>
@@ -60,15 +61,15 @@ double sample_share(const wire::RankStatus& rank, int samples) {
     return static_cast<double>(samples) / rank.profile->samples;
 }
 
-// An evaluation or a save counts like the wait for it, and a pause counts like work, so that neither tells ranks apart.
+// An evaluation or a save counts like the wait for it, so that it does not tell ranks apart.
 double work_share(const wire::RankStatus* rank) {
-    return 1 - sample_share(*rank, rank->profile->waiting + rank->profile->aside - rank->profile->paused);
+    return 1 - sample_share(*rank, rank->profile->waiting + rank->profile->aside);
 }
 
 bool is_pipeline_stage(const wire::RankStatus* rank) {
     return (rank->profile && 30 * rank->profile->in_pipeline > rank->profile->samples) ||
            std::ranges::any_of(rank->sections, [](const wire::SectionTime& section) {
-               return role_of_name(section.name) == SampleRole::kPipeline;
+               return role_of_section(section.name) == SampleRole::kPipeline;
            });
 }
 
@@ -190,8 +191,15 @@ Finding find_slow_loader(RankList ranks, Certainty certainty) {
     const auto loading = [](const wire::RankStatus* rank) {
         return rank->profile->gpu_percent >= kBusyGpuPercent ? 0 : sample_share(*rank, rank->profile->loading);
     };
-    const double most = ranks.empty() ? 0 : loading(std::ranges::max(ranks, {}, loading));
-    if (most < threshold) {
+    if (ranks.empty()) {
+        return std::nullopt;
+    }
+    const wire::RankStatus* const worst = std::ranges::max(ranks, {}, loading);
+    const double most = loading(worst);
+    // By chance, the greatest of many equal shares is measured about this much too high.
+    const auto doublings = static_cast<double>(std::bit_width(ranks.size()) - 1);
+    const double chance = std::sqrt(0.7 * doublings * most * (1 - most) / worst->profile->samples);
+    if (most - chance < threshold) {
         return std::nullopt;
     }
     const bool are_all =
@@ -203,12 +211,13 @@ Finding find_slow_loader(RankList ranks, Certainty certainty) {
     return found;
 }
 
-// Returns the share of the time in which `usual` waits for the steps of `rank`. Their samples may disagree on what is a
-// pause, so the loss must show both with and without the pauses.
+// Returns the share of the time in which `usual` waits for the steps of `rank`. That leaves out its waits in long
+// pauses, as far as work_share() has not done so because `rank` evaluated or saved meanwhile.
 double time_lost_to(const wire::RankStatus* rank, const wire::RankStatus* usual) {
-    const double steady = work_share(rank) - work_share(usual);
     const double in_pauses = sample_share(*usual, usual->profile->paused) - sample_share(*rank, rank->profile->paused);
-    return std::min({steady, steady + in_pauses, sample_share(*usual, usual->profile->waiting)});
+    const double aside = sample_share(*rank, rank->profile->aside) - sample_share(*usual, usual->profile->aside);
+    const double lost = work_share(rank) - work_share(usual) - std::max(in_pauses - std::max(aside, 0.0), 0.0);
+    return std::min(lost, sample_share(*usual, usual->profile->waiting));
 }
 
 // Finds the ranks that work for a clearly larger share of the time than the median rank. Ranks in lockstep all take
@@ -332,7 +341,7 @@ Finding find_slow_section(const RankList& ranks, Duration window) {
     for (const wire::RankStatus* rank : ranks) {
         for (const wire::SectionTime& time : rank->sections) {
             const bool is_past = window > Duration::zero() && time.ended_ago > window;
-            if (time.count >= kMinSamples && !is_past && role_of_name(time.name) != SampleRole::kAside) {
+            if (time.count >= kMinSamples && !is_past && role_of_section(time.name) != SampleRole::kAside) {
                 sections[time.name].push_back({rank, &time});
             }
         }
@@ -411,9 +420,11 @@ wire::Diagnosis diagnose_pace(const wire::JobStatus& status, Duration window, Ce
 }
 
 bool is_pace_hidden(const wire::JobStatus& status, Duration window) {
-    return std::ranges::any_of(sampled_ranks(status, window), [](const wire::RankStatus* rank) {
+    const RankList sampled = sampled_ranks(status, window);
+    const auto is_aside = [](const wire::RankStatus* rank) {
         return 3 * std::max(rank->profile->aside, rank->profile->paused) > rank->profile->samples;
-    });
+    };
+    return std::ssize(sampled) < status.world_size || std::ranges::any_of(sampled, is_aside);
 }
 
 wire::Diagnosis diagnose(const wire::JobStatus& status, Duration window) {

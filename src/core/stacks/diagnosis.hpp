@@ -16,7 +16,7 @@ namespace ddl::core {
 enum class Certainty : std::uint8_t { kLikely, kSure };
 // Returns only the verdicts kSlow and kLoading, or else none.
 [[nodiscard]] wire::Diagnosis diagnose_pace(const wire::JobStatus& status, Duration window, Certainty certainty);
-// Whether the samples say little about the steps, because a rank has mostly evaluated, saved or paused.
+// Whether the samples say little about the steps, because a rank has none, or has often evaluated or paused.
 [[nodiscard]] bool is_pace_hidden(const wire::JobStatus& status, Duration window);
 
 }  // namespace ddl::core

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cctype>
+#include <optional>
 #include <string>
 
 #include "base/text.hpp"
@@ -37,14 +38,22 @@ bool is_of_library_aside(const wire::Frame& frame) {
            frame.module.ends_with(".evaluation_loop");
 }
 
-}  // namespace
-
-std::optional<SampleRole> role_of_name(std::string_view name) {
-    std::string letters;
+// Returns a name such as "saveModel" or "save_model" as "save model".
+std::string words_of_name(std::string_view name) {
+    std::string words;
+    unsigned char previous = 0;
     for (const unsigned char letter : name) {
-        letters += std::isalpha(letter) != 0 ? static_cast<char>(std::tolower(letter)) : ' ';
+        words += std::isupper(letter) != 0 && std::islower(previous) != 0 ? " " : "";
+        words += std::isalpha(letter) != 0 ? static_cast<char>(std::tolower(letter)) : ' ';
+        previous = letter;
     }
-    for (const std::string_view word : split(letters, ' ')) {
+    return words;
+}
+
+// The first known word decides, so "save_training_state" is a save, and "train_and_evaluate" is not.
+std::optional<SampleRole> role_of_name(std::string_view name) {
+    const std::string words = words_of_name(name);
+    for (const std::string_view word : split(words, ' ')) {
         if (is_among(word, {"train", "training"})) {
             return SampleRole::kStep;
         }
@@ -52,15 +61,22 @@ std::optional<SampleRole> role_of_name(std::string_view name) {
             is_among(word, {"val", "valid", "test", "save", "saving", "ckpt", "snapshot"})) {
             return SampleRole::kAside;
         }
-        if (is_among(word, {"send", "recv", "receive", "pipeline"})) {
-            return SampleRole::kPipeline;
-        }
     }
     return std::nullopt;
 }
 
-// The innermost telling frame decides, so a training that a function test_all() has started is still a training. The
-// frames inside a data loader tell nothing.
+}  // namespace
+
+// The word "checkpoint" counts only for sections, because functions of that name also recompute activations.
+SampleRole role_of_section(std::string_view name) {
+    const std::string words = words_of_name(name);
+    return has_any_part(words, {"recv", "receive"}) ? SampleRole::kPipeline
+           : has_any_part(words, {"checkpoint"})    ? SampleRole::kAside
+                                                    : role_of_name(name).value_or(SampleRole::kStep);
+}
+
+// The innermost frame that has a role decides, so a training that a function test_all() has started is still a
+// training. The frames inside a data loader do not count.
 SampleRole role_of(const wire::Frames& frames) {
     if (std::ranges::any_of(frames, is_of_pipeline)) {
         return SampleRole::kPipeline;

@@ -1,12 +1,11 @@
 // Tells which part of a training a stack sample or a section belongs to: a step, the data loader, a pipeline, or work
 // beside the steps, for which the other ranks may rightly wait.
 //
-// SampleHistory and the diagnosis call these functions, which do no I/O. The names that a user gives to functions and
-// sections can only keep a rank from being called slow.
+// SampleHistory and the diagnosis call these functions, which do no I/O. Work beside the steps is also recognized by
+// the names that a user gives to functions and sections.
 #pragma once
 
 #include <cstdint>
-#include <optional>
 #include <set>
 #include <string_view>
 
@@ -18,8 +17,7 @@ namespace ddl::core {
 enum class SampleRole : std::uint8_t { kStep, kAside, kLoader, kPipeline };
 
 [[nodiscard]] SampleRole role_of(const wire::Frames& frames);
-// Returns the role that the first telling word of a name gives, as in "save_training_state", if there is such a word.
-[[nodiscard]] std::optional<SampleRole> role_of_name(std::string_view name);
+[[nodiscard]] SampleRole role_of_section(std::string_view name);
 
 // The lines of a Python file that wait for other ranks in a native call, such as work.wait(). Such a call has no frame.
 struct WaitingLines {

@@ -171,7 +171,7 @@ constexpr FlagInfo kRows[] = {
     {Flag::kDebugLog, "debug-log", '\0', "FILE", kOutput, kUsed, kOurs,
      "Record ddlaunch's decisions and their inputs in this file, for a bug report"},
     {Flag::kStrict, "strict", '\0', "", kThisCommand, kUsed, kOurs,
-     "Fail on unused flags, resumes that differ, and final weights that are NaN"},
+     "Fail on flags without effect, resumes that differ, and non-finite final weights"},
     {Flag::kTestFirst, "test-first", '\0', "", kThisCommand, kUsed, kOurs,
      "Check the nodes and their network first, as 'ddlaunch test' does"},
     {Flag::kTestFailOn, "test-fail-on", '\0', "error|warning|never", kThisCommand, kUsed, kOurs,

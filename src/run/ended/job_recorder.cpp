@@ -87,11 +87,14 @@ void JobRecorder::note_findings(const std::vector<wire::Finding>& findings) {
     if (findings.empty() || launch_.contains("why")) {
         return;
     }
+    const JobRecord before = launch_;
     for (const wire::Finding& finding : findings) {
         const std::string line = finding.message().line() + (finding.holds ? "" : " (this no longer held at the end)");
         launch_["finding_" + std::string(name_of(finding.kind))] = line;
     }
-    write("", false);
+    if (launch_ != before) {
+        write("", false);
+    }
 }
 
 void JobRecorder::note_reason(const wire::JobOver& over) {

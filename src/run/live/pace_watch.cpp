@@ -20,7 +20,7 @@ Duration time_in_sections_aside(const std::vector<wire::SectionTime>& sections) 
     constexpr std::int64_t kYearMs = std::int64_t{365} * 86'400'000;  // The worker may have written any count.
     Duration time{};
     for (const wire::SectionTime& section : sections) {
-        if (core::role_of_name(section.name) == core::SampleRole::kAside) {
+        if (core::role_of_section(section.name) == core::SampleRole::kAside) {
             const std::int64_t mean_ms = section.mean / std::chrono::milliseconds(1);
             time += std::chrono::milliseconds(
                 std::min(mean_ms * std::min<std::int64_t>(section.count, INT32_MAX), kYearMs));
@@ -36,13 +36,15 @@ PaceWatch::PaceWatch(Parts parts)
 }
 
 void PaceWatch::begin_round(const wire::Assignment& round) {
-    end_round();
     round_.emplace(Round{round.generation.number(), round.group_rank < 2});
     next_reading_.start(2 * kPaceReadingInterval, [this] { read(); });
 }
 
 void PaceWatch::end_round() {
     next_reading_.cancel();
+    next_request_.cancel();
+    check_.stop();
+    parts_.notes.findings().stop_costs(os::now());
     sampler_.stop();
     round_.reset();
 }
@@ -67,12 +69,12 @@ void PaceWatch::read() {
     }
 }
 
-// A worker may be a script that starts Python later, or several times, so the search is repeated.
+// A worker may be a script that starts Python later, or several times, so the search is repeated, ever more rarely.
 void PaceWatch::find_interpreters(const std::vector<wire::RankStatus>& ranks) {
     if (os::now() < round_->search_at) {
         return;
     }
-    round_->search_at = os::now() + std::chrono::seconds(20);
+    round_->search_at = os::now() + std::chrono::seconds(10) * std::min(++round_->searches, 12);
     std::vector<pid_t> pids;
     for (const wire::RankStatus& rank : ranks) {
         const auto known = round_->interpreters.extract(rank.local_rank);
@@ -158,8 +160,10 @@ void PaceWatch::complete(std::vector<wire::RankStatus>& ranks, const control::Re
         return;
     }
     if (order.stack_bytes == 0) {
+        if (os::now() >= round_->checked_until) {  // Otherwise the same check goes on.
+            round_->suspicion.on_check(os::now());
+        }
         round_->checked_until = os::now() + *order.window + kPaceReadingInterval;
-        round_->suspicion.on_check(os::now());
         sampler_.sample(*order.window);
         return;
     }
@@ -170,30 +174,24 @@ void PaceWatch::complete(std::vector<wire::RankStatus>& ranks, const control::Re
     }
 }
 
+// All nodes pay for a check, and the node that asks for it may have spent less than this one.
 void PaceWatch::check_job(std::uint64_t generation) {
-    if (!check_) {
-        check_.emplace();
-        continue_check(generation);
+    if (!check_.request() && core::unspent_cpu_time(sampler_.cpu_time(), os::now() - began_) > Duration::zero()) {
+        check_.begin(generation);
+        continue_check();
     }
 }
 
-void PaceWatch::continue_check(std::uint64_t generation) {
-    const std::optional<core::PaceCheck::Request> request = check_->request();
-    if (!request) {
-        check_.reset();
-        return;
-    }
-    const auto answered = [this, generation](const wire::JobStatus& status) {
-        if (status.generation != generation) {
-            check_.reset();
-            return;
-        }
-        for (const wire::FindingNote& finding : check_->on_answer(status, parts_.notes.findings())) {
+void PaceWatch::continue_check() {
+    const auto answered = [this](const wire::JobStatus& status) {
+        for (const wire::FindingNote& finding : check_.on_answer(status, parts_.notes.findings())) {
             parts_.notes.report(finding);
         }
-        continue_check(generation);
+        continue_check();
     };
-    next_request_.start(request->delay, [this, request, answered] { parts_.ask_all_nodes(*request, answered); });
+    if (const std::optional<core::PaceCheck::Request> request = check_.request()) {
+        next_request_.start(request->delay, [this, request, answered] { parts_.ask_all_nodes(*request, answered); });
+    }
 }
 
 }  // namespace ddl::run

@@ -60,6 +60,7 @@ private:
         std::map<int, pid_t> interpreters{};
         std::map<int, std::deque<TimedWaits>> timed_waits{};
         Instant search_at{};  // The time for the next search for the ranks' Python interpreters.
+        int searches = 0;
         Instant checked_until{};
     };
 
@@ -67,13 +68,13 @@ private:
     void find_interpreters(const std::vector<wire::RankStatus>& ranks);
     [[nodiscard]] core::PaceSuspicion::Speeds read_speeds(std::vector<wire::RankStatus>& ranks);
     void describe(wire::RankStatus& rank, Duration window, std::size_t stack_bytes);
-    void continue_check(std::uint64_t generation);
+    void continue_check();
 
     Parts parts_;
     Instant began_;
     stacks::StackSampler sampler_{stacks::StackSampler::Mode::kUnasked};
     std::optional<Round> round_;
-    std::optional<core::PaceCheck> check_;
+    core::PaceCheck check_;
     net::Timer next_reading_;
     net::Timer next_request_;
 };

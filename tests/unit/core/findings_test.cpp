@@ -39,6 +39,9 @@ TEST(Findings, CostTheirShareWhileTheyHold) {
     report.percent = 10;
     told_after(findings, report, 30s);
     EXPECT_EQ(findings.list(Instant(40s)).at(0).lost, 7s + 10s + 1s);
+    JobFindings ended = findings;
+    ended.stop_costs(Instant(40s));
+    EXPECT_EQ(ended.list(Instant(900s)).at(0).lost, 18s);
     told_after(findings, {wire::FindingKind::kSlowRank}, 50s);
     EXPECT_EQ(findings.list(Instant(900s)).at(0).lost, 19s);
 }

@@ -45,11 +45,14 @@ Program pausing(const char* stack, int tenths, int every) {
 std::string checked(const std::vector<Program>& programs, const std::vector<int>& gpus = {}, JobFindings known = {}) {
     std::vector<SampleHistory> histories(programs.size());
     PaceCheck check;
+    check.begin(0);
     int time = 0;
     std::string line;
     while (const std::optional<PaceCheck::Request> request = check.request()) {
         const int until = time + static_cast<int>(request->delay / 100ms);
-        wire::JobStatus status{.state = wire::JobState::kRunning, .nodes = {{.name = "h0"}}};
+        wire::JobStatus status{.state = wire::JobState::kRunning,
+                               .world_size = static_cast<int>(programs.size()),
+                               .nodes = {{.name = "h0"}}};
         for (std::size_t rank = 0; rank < programs.size(); ++rank) {
             for (int at = time; at < until; ++at) {
                 histories[rank].add({wire::parse_stack(programs[rank](at)).frames}, Instant(at * 100ms));
@@ -77,6 +80,19 @@ TEST(PaceCheck, NamesARankForWhichTheOthersWaitForAFifth) {
     EXPECT_EQ(checked({stepping(kExtra, 1), stepping(kReduce, 1)}), "");
     EXPECT_EQ(checked({stepping(kReduce, 5), stepping(kReduce, 5)}), "");
     EXPECT_THAT(checked({pausing(kReduce, 30, 100), pausing(kExtra, 30, 100)}), HasSubstr("rank 1")) << "long steps";
+}
+
+TEST(PaceCheck, NamesASlowRankBetweenTheEvaluationsOfAnother) {
+    for (const int every : {140, 200, 500}) {
+        const auto program = [every](const char* aside, const char* in_step) -> Program {
+            return [=](int time) {
+                return time % every < every / 4 ? aside : stepping(in_step, 3)(time);
+            };
+        };
+        EXPECT_THAT(checked({program(kEvaluate, kReduce), program(kBarrier, kExtra)}), HasSubstr("rank 1")) << every;
+        EXPECT_THAT(checked({program(kEvaluate, kExtra), program(kBarrier, kReduce)}), HasSubstr("into augment"))
+            << every;
+    }
 }
 
 TEST(PaceCheck, LetsRanksEvaluatePauseWarmUpAndServePipelines) {
@@ -114,6 +130,7 @@ TEST(PaceCheck, TakesAFindingBackOnlyIfTheStepsShowThat) {
     ASSERT_TRUE(known.on_note(known.note_of(slow, {}).value(), {}));
     EXPECT_EQ(checked({stepping(kExtra, 4), stepping(kReduce, 4)}, {}, known), "");
     EXPECT_EQ(checked({stepping(kEvaluate, 10), stepping(kBarrier, 10)}, {}, known), "");
+    EXPECT_EQ(checked({stepping("", 10), stepping(kReduce, 4)}, {}, known), "") << "rank 0 cannot be read";
     EXPECT_EQ(checked({stepping(kReduce, 1), stepping(kReduce, 1)}, {}, known), "over");
 }
 
@@ -122,6 +139,10 @@ TEST(SampleRoles, TheInnermostTellingNameOutsideTheLoaderDecides) {
         return role_of(wire::parse_stack(stack).frames);
     };
     EXPECT_EQ(role("train_and_evaluate (a.py:1) < test_all (a.py:2)"), SampleRole::kStep);
+    EXPECT_EQ(role("runEval (a.py:1)"), SampleRole::kAside);
+    EXPECT_EQ(role("checkpoint (a.py:1)"), SampleRole::kStep);
+    EXPECT_EQ(role_of_section("Checkpointing"), SampleRole::kAside);
+    EXPECT_EQ(role_of_section("data_pipeline"), SampleRole::kStep);
     EXPECT_EQ(role("retrieval (a.py:1) < TestNet.forward (a.py:2)"), SampleRole::kStep);
     EXPECT_EQ(role("save_training_state (a.py:1) < train (a.py:2)"), SampleRole::kAside);
     EXPECT_EQ(role("_call_impl (m.py:1) < estimate (a.py:2) < decorate_context (c.py:3)"), SampleRole::kAside);
@@ -168,7 +189,7 @@ TEST(PaceSuspicion, NoticesNewWaitsSoonAndSteadyOnesRarely) {
                                .size();
     }
     EXPECT_GE(in_time, 95);
-    EXPECT_LE(in_steady_hours, 100U * 30);
+    EXPECT_LE(in_steady_hours, 100U * 40);
     EXPECT_THAT(checks_until(
                     3600, [](int) { return 0.0; }, 1),
                 ::testing::IsEmpty());
@@ -180,6 +201,8 @@ TEST(PaceSuspicion, NoticesAFallingSpeedWithinItsBudget) {
     EXPECT_TRUE(suspicion.is_check_due(1s, false, Instant(10s)));
     suspicion.on_check(Instant(10s));
     EXPECT_FALSE(suspicion.is_check_due(1s, false, Instant(60s)));
+    EXPECT_TRUE(suspicion.is_check_due(1s, false, Instant(70s))) << "the first check may have missed it";
+    EXPECT_FALSE(suspicion.is_check_due(1s, true, Instant(70s)));
     suspicion.set_speeds({std::nullopt, std::nullopt, 8});
     EXPECT_TRUE(suspicion.is_check_due(unspent_cpu_time(2900ms, 1h), false, Instant(60s)));
     EXPECT_FALSE(suspicion.is_check_due(unspent_cpu_time(3100ms, 1h), false, Instant(60s)));
