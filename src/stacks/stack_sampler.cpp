@@ -78,7 +78,8 @@ public:
     }
     // Looks for a Python interpreter in the process. That takes milliseconds, so it is repeated only while no stack can
     // be read, as after the process has executed another program, and unasked at growing intervals.
-    void open_if_due() {
+    // The opening runs in a thread of its own, whose CPU time is added to `opening_cpu_time`.
+    void open_if_due(Duration& opening_cpu_time) {
         constexpr int kMaxBackOff = 20;
         if (os::now() < open_at_) {
             return;
@@ -87,9 +88,13 @@ public:
             python_->forget_frames();
             openings_ = 0;
         } else {
-            auto opened = os::bounded_read(pid_, PythonProcess::open);
+            auto opened = os::bounded_read(pid_, [](pid_t pid) {
+                std::optional<PythonProcess> python = PythonProcess::open(pid);
+                return std::pair(std::move(python), os::thread_cpu_time());
+            });
             is_locked_ = !opened;
-            python_ = opened ? std::move(*opened) : std::nullopt;
+            python_ = opened ? std::move(opened->first) : std::nullopt;
+            opening_cpu_time += opened ? opened->second : Duration::zero();
             is_interpreter_ = is_python_interpreter(pid_);
             openings_ = std::min(openings_ + 1, kMaxBackOff);
         }
@@ -197,6 +202,7 @@ struct StackSampler::Shared : std::enable_shared_from_this<Shared> {
     NativeSampler native;
     SourceFiles sources;
     std::size_t turn = 0;
+    Duration other_threads_cpu_time{};  // of the earlier sampling threads, and of those that have opened processes
 
     [[nodiscard]] bool has_work() const {
         return !pids.empty() && (glances || os::now() < until);
@@ -208,7 +214,7 @@ struct StackSampler::Shared : std::enable_shared_from_this<Shared> {
         const auto first =
             std::next(processes.begin(), static_cast<std::ptrdiff_t>(is_glance ? ++turn % processes.size() : 0));
         const auto end = is_glance ? std::next(first) : processes.end();
-        std::for_each(first, end, [](auto& entry) { entry.second.open_if_due(); });
+        std::for_each(first, end, [this](auto& entry) { entry.second.open_if_due(other_threads_cpu_time); });
         const Duration before = os::thread_cpu_time() + native.cpu_time;
         for (auto entry = first; entry != end; ++entry) {
             if (std::optional<core::ThreadSample> sample = entry->second.sample(native, sources)) {
@@ -232,7 +238,7 @@ struct StackSampler::Shared : std::enable_shared_from_this<Shared> {
         Duration window_cost{};
         Duration glance_cost{};
         std::unique_lock lock(mutex);
-        const Duration earlier_cpu_time = cpu_time;
+        other_threads_cpu_time = cpu_time;
         while (has_work()) {
             std::erase_if(processes, is_gone);
             std::erase_if(histories, is_gone);
@@ -249,7 +255,7 @@ struct StackSampler::Shared : std::enable_shared_from_this<Shared> {
             // Randomize the pause, because a fixed interval could fall into step with the training loop.
             const Duration rest = pause * std::uniform_int_distribution(50, 150)(random) / 100;
             lock.lock();
-            cpu_time = earlier_cpu_time + os::thread_cpu_time();
+            cpu_time = other_threads_cpu_time + os::thread_cpu_time();
             has_news.wait_for(lock, rest,
                               [this, is_glance] { return !has_work() || (is_glance && os::now() < until); });
         }

@@ -29,7 +29,7 @@ public:
     ~StackSampler();
 
     // Sets the processes to sample. With `glances`, one of them after the other is sampled now and then outside windows
-    // too. `reader` is the socket to the stack reader process, if there is one. No function blocks.
+    // too. `reader` is the socket to the stack reader process, if there is one.
     void watch(std::vector<pid_t> pids, bool glances, std::shared_ptr<const os::Fd> reader = nullptr);
     // Starts or continues to sample all processes, for `window` from now and a little longer.
     void sample(Duration window);

@@ -40,7 +40,7 @@ struct Finding {
     Duration lost{};
 
     [[nodiscard]] UserMessage message() const {
-        return {.what = text, .why = place.empty() ? "" : "the time goes into " + place, .remedy = remedy};
+        return {.what = text, .why = place.empty() ? "" : "that time is spent in " + place, .remedy = remedy};
     }
 };
 

@@ -58,8 +58,8 @@ struct Profile {
     // No stack of the last samples, which span this time, has shown the thread outside a wait.
     Duration waiting_for{};
     std::vector<SampledPlace> places{};  // The place with the most samples comes first.
-    int aside = 0;                       // The samples in which the thread evaluated or saved, and did not wait.
-    // The part of `waiting` and `aside` that belongs to a few long pauses rather than to the steps.
+    int off_step = 0;                    // The samples in which the thread evaluated or saved, and did not wait.
+    // The part of `waiting` and `off_step` that belongs to a few long pauses rather than to the steps.
     int paused = 0;
     int loading = 0;      // The samples in which the thread waited for its data loader, apart from a few long pauses.
     int in_pipeline = 0;  // The samples in which the thread served a pipeline, whose stages wait by design.
@@ -233,7 +233,7 @@ void members(Archive& archive, Profile& v) {
     archive("still_for_s", v.still_for);
     archive("waiting_for_s", v.waiting_for);
     archive("places", v.places);
-    archive("aside", v.aside);
+    archive("off_step", v.off_step);
     archive("paused", v.paused);
     archive("loading", v.loading);
     archive("in_pipeline", v.in_pipeline);

@@ -77,21 +77,12 @@ Envelopes Inquiries::begin(Party asker, std::uint64_t id, const control::Request
     return envelopes;
 }
 
-Envelopes Inquiries::begin_examination(Party asker, Overview view, bool inspects, Instant now) {
+Envelopes Inquiries::begin_examination(Party asker, Overview view, control::ReportRanks report, Instant now) {
     Open& open = open_[++last_id_];
     open.answer.to = asker;
-    open.until = now + std::chrono::seconds(inspects ? 10 : 4);
+    open.until = now + std::chrono::seconds(report.inspects ? 10 : 4);
     open.stacks = true;
-    return ask_nodes(open, std::move(view), {.inspects = inspects});
-}
-
-Envelopes Inquiries::begin_pace_check(Party asker, Overview view, Duration window, bool fetches, Instant now) {
-    Open& open = open_[++last_id_];
-    open.answer.to = asker;
-    open.until = now + std::chrono::seconds(2);
-    open.stacks = true;
-    const control::ReportRanks report{
-        .window = window, .stack_bytes = fetches ? stack_bytes_in(view.status) : 0, .checks_pace = true};
+    report.stack_bytes = std::min(report.stack_bytes, stack_bytes_in(view.status));
     return ask_nodes(open, std::move(view), report);
 }
 

@@ -29,11 +29,9 @@ public:
     // `pass_on` is true, the coordinator runs on another node, and the request is forwarded to it.
     [[nodiscard]] Envelopes begin(Party asker, std::uint64_t id, const control::Request& request, Overview view,
                                   bool pass_on, Instant now);
-    // Starts the coordinator's own inquiry into whether the job hangs. The resulting status includes the ranks' source
-    // locations.
-    [[nodiscard]] Envelopes begin_examination(Party asker, Overview view, bool inspects, Instant now);
-    // Starts one of the coordinator's inquiries in a check of the job's pace (pace_check.hpp).
-    [[nodiscard]] Envelopes begin_pace_check(Party asker, Overview view, Duration window, bool fetches, Instant now);
+    // Starts the coordinator's own inquiry into whether the job hangs or is slow. The resulting status includes the
+    // ranks' source locations, whose size is limited as in any request.
+    [[nodiscard]] Envelopes begin_examination(Party asker, Overview view, control::ReportRanks report, Instant now);
     [[nodiscard]] Envelopes on_answer(Party from, control::Message answer);
     [[nodiscard]] Envelopes on_time(Instant now);
     [[nodiscard]] bool has_open_stop() const;

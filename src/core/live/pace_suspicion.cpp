@@ -45,20 +45,11 @@ void PaceSuspicion::add(bool begins_wait, Instant now) {
     }
 }
 
-void PaceSuspicion::set_speeds(const Speeds& speeds) {
-    speeds_ = speeds;
-    for (std::size_t i = 0; i < speeds.size(); ++i) {
-        usual_speeds_[i] += std::max(speeds[i].value_or(0) - usual_speeds_[i], 0.0) / 8;
-    }
-}
-
 void PaceSuspicion::on_check(Instant now) {
     was_for_change_ = has_changed(now);
     checked_at_ = now;
     std::erase_if(samples_, [now](const auto& sample) { return now - sample.first > kRecentSpan; });
-    for (std::size_t i = 0; i < speeds_.size(); ++i) {
-        usual_speeds_[i] = speeds_[i].value_or(usual_speeds_[i]);
-    }
+    checked_speed_ = speed_.value_or(0);
 }
 
 bool PaceSuspicion::has_changed(Instant now) const {
@@ -70,19 +61,15 @@ bool PaceSuspicion::has_changed(Instant now) const {
         tally.waits += begins_wait ? 1 : 0;
     }
     // Waits that no check has seen yet are news, however long they have gone on.
-    bool is_slower = recent.samples > 0 && waits_more(recent, checked_at_ ? earlier : WaitTally());
-    for (std::size_t i = 0; i < speeds_.size(); ++i) {
-        is_slower = is_slower || (speeds_[i] && *speeds_[i] < kNotableSlowdown * usual_speeds_[i]);
-    }
-    return is_slower;
+    return (recent.samples > 0 && waits_more(recent, checked_at_ ? earlier : WaitTally())) ||
+           (speed_ && std::min(*speed_, checked_speed_) < kNotableSlowdown * std::max(*speed_, checked_speed_));
 }
 
 // A check may miss the change that has called for it, so a second one follows if the first has found nothing.
 bool PaceSuspicion::is_check_due(Duration unspent, bool has_finding, Instant now) const {
     const Duration interval = was_for_change_ && !has_finding ? kSecondCheckDelay : kRoutineInterval;
     const auto waits = static_cast<double>(std::ranges::count(samples_, true, &std::pair<Instant, bool>::second));
-    const bool has_cause =
-        has_finding || waits > kNotableShare * static_cast<double>(samples_.size()) || speeds_.back();
+    const bool has_cause = has_finding || waits > kNotableShare * static_cast<double>(samples_.size()) || speed_;
     const bool is_routine_due = checked_at_ && now - *checked_at_ >= interval && has_cause;
     return (has_changed(now) && unspent > Duration::zero()) || (is_routine_due && unspent > kCpuReserve);
 }

@@ -63,7 +63,7 @@ double sample_share(const wire::RankStatus& rank, int samples) {
 
 // An evaluation or a save counts like the wait for it, so that it does not tell ranks apart.
 double work_share(const wire::RankStatus* rank) {
-    return 1 - sample_share(*rank, rank->profile->waiting + rank->profile->aside);
+    return 1 - sample_share(*rank, rank->profile->waiting + rank->profile->off_step);
 }
 
 bool is_pipeline_stage(const wire::RankStatus* rank) {
@@ -73,8 +73,8 @@ bool is_pipeline_stage(const wire::RankStatus* rank) {
            });
 }
 
-bool has_time_aside(const wire::RankStatus* rank) {
-    return sample_share(*rank, std::max(rank->profile->aside, rank->profile->paused)) >= kMinLostShare;
+bool has_time_off_step(const wire::RankStatus* rank) {
+    return sample_share(*rank, std::max(rank->profile->off_step, rank->profile->paused)) >= kMinLostShare;
 }
 
 RankList sampled_ranks(const wire::JobStatus& status, Duration window) {
@@ -116,7 +116,7 @@ public:
         for (const wire::SampledPlace& place : rank.profile->places) {
             const double share = sample_share(rank, place.samples);
             const double usual = (sums_.at(place.id) - share) / others_;
-            if (!place.waits && role_of(place.stack.frames) != SampleRole::kAside &&
+            if (!place.waits && role_of(place.stack.frames) != SampleRole::kOffStep &&
                 (most.place == nullptr || share - usual > most.share - most.usual)) {
                 most = {&place, share, usual};
             }
@@ -215,8 +215,9 @@ Finding find_slow_loader(RankList ranks, Certainty certainty) {
 // pauses, as far as work_share() has not done so because `rank` evaluated or saved meanwhile.
 double time_lost_to(const wire::RankStatus* rank, const wire::RankStatus* usual) {
     const double in_pauses = sample_share(*usual, usual->profile->paused) - sample_share(*rank, rank->profile->paused);
-    const double aside = sample_share(*rank, rank->profile->aside) - sample_share(*usual, usual->profile->aside);
-    const double lost = work_share(rank) - work_share(usual) - std::max(in_pauses - std::max(aside, 0.0), 0.0);
+    const double off_step =
+        sample_share(*rank, rank->profile->off_step) - sample_share(*usual, usual->profile->off_step);
+    const double lost = work_share(rank) - work_share(usual) - std::max(in_pauses - std::max(off_step, 0.0), 0.0);
     return std::min(lost, sample_share(*usual, usual->profile->waiting));
 }
 
@@ -284,7 +285,7 @@ Finding find_odd_rank(const RankList& ranks) {
     if (most < kMinExcess || !is_beyond_chance(excess.share, excess.usual, rank->profile->samples)) {
         return std::nullopt;
     }
-    if (std::ranges::any_of(ranks, has_time_aside) || std::ranges::any_of(ranks, is_pipeline_stage)) {
+    if (std::ranges::any_of(ranks, has_time_off_step) || std::ranges::any_of(ranks, is_pipeline_stage)) {
         return wire::Diagnosis{.text = "the ranks differ because of an evaluation, a save, a pause or a pipeline"};
     }
     if (ranks.size() < 3 || most < 1.5 * std::next(by_excess.begin())->first) {
@@ -341,7 +342,7 @@ Finding find_slow_section(const RankList& ranks, Duration window) {
     for (const wire::RankStatus* rank : ranks) {
         for (const wire::SectionTime& time : rank->sections) {
             const bool is_past = window > Duration::zero() && time.ended_ago > window;
-            if (time.count >= kMinSamples && !is_past && role_of_section(time.name) != SampleRole::kAside) {
+            if (time.count >= kMinSamples && !is_past && role_of_section(time.name) != SampleRole::kOffStep) {
                 sections[time.name].push_back({rank, &time});
             }
         }
@@ -421,10 +422,10 @@ wire::Diagnosis diagnose_pace(const wire::JobStatus& status, Duration window, Ce
 
 bool is_pace_hidden(const wire::JobStatus& status, Duration window) {
     const RankList sampled = sampled_ranks(status, window);
-    const auto is_aside = [](const wire::RankStatus* rank) {
-        return 3 * std::max(rank->profile->aside, rank->profile->paused) > rank->profile->samples;
+    const auto is_off_step = [](const wire::RankStatus* rank) {
+        return 3 * std::max(rank->profile->off_step, rank->profile->paused) > rank->profile->samples;
     };
-    return std::ssize(sampled) < status.world_size || std::ranges::any_of(sampled, is_aside);
+    return std::ssize(sampled) < status.world_size || std::ranges::any_of(sampled, is_off_step);
 }
 
 wire::Diagnosis diagnose(const wire::JobStatus& status, Duration window) {

@@ -74,10 +74,10 @@ bool SampleHistory::add(ThreadSample sample, Instant now, std::size_t kept) {
     entry.waits = sample.state != State::kStopped &&
                   (wait == Wait::kForOthers || (wait == Wait::kInBackward && !entry.runs) || sample.is_on_waiting_line);
     entry.role = sample.serves_pipeline ? SampleRole::kPipeline : role;
-    entry.stretch = entry.waits                   ? Stretch::kWait
-                    : role == SampleRole::kAside  ? Stretch::kAside
-                    : role == SampleRole::kLoader ? Stretch::kLoader
-                                                  : Stretch::kWork;
+    entry.stretch = entry.waits                    ? Stretch::kWait
+                    : role == SampleRole::kOffStep ? Stretch::kOffStep
+                    : role == SampleRole::kLoader  ? Stretch::kLoader
+                                                   : Stretch::kWork;
     const bool is_same = !entries_.empty() && entries_.back().stack == entry.stack;
     const bool has_woken = std::exchange(sleeps_, sample.sleeps) != sample.sleeps;
     if (has_woken || !is_same || (entry.runs && frames.empty())) {
@@ -126,7 +126,7 @@ wire::Profile SampleHistory::profile(Instant since, std::size_t stack_bytes) con
         profile.with_stack += shows_program(entry->stack->frames) ? 1 : 0;
         profile.waiting += entry->waits ? 1 : 0;
         profile.running += entry->runs ? 1 : 0;
-        profile.aside += entry->stretch == Stretch::kAside ? 1 : 0;
+        profile.off_step += entry->stretch == Stretch::kOffStep ? 1 : 0;
         profile.loading += entry->stretch == Stretch::kLoader ? 1 : 0;
         profile.in_pipeline += entry->role == SampleRole::kPipeline ? 1 : 0;
         profile.still_for = entries_.back().at - moved_at_;
@@ -137,7 +137,7 @@ wire::Profile SampleHistory::profile(Instant since, std::size_t stack_bytes) con
     }
     // A call that stands still for long, such as loss.item(), may be a wait that the stack does not show.
     const int standing = samples_in_pauses(Stretch::kWork, profile);
-    profile.aside += standing;
+    profile.off_step += standing;
     profile.paused = standing + samples_in_pauses(Stretch::kWait, profile);
     profile.loading -= samples_in_pauses(Stretch::kLoader, profile);
     add_places(profile, std::move(working), false);

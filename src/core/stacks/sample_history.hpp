@@ -39,7 +39,7 @@ public:
     [[nodiscard]] wire::Profile profile(Instant since, std::size_t stack_bytes) const;
 
 private:
-    enum class Stretch : std::uint8_t { kWork, kWait, kAside, kLoader };
+    enum class Stretch : std::uint8_t { kWork, kWait, kOffStep, kLoader };
     // Samples with the same stack mostly share one of these.
     struct KnownStack {
         wire::Frames frames;

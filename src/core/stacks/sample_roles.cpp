@@ -31,7 +31,7 @@ bool is_of_pipeline(const wire::Frame& frame) {
            is_among(frame.function, {"MPI_Send", "MPI_Recv", "PMPI_Send", "PMPI_Recv"});
 }
 
-bool is_of_library_aside(const wire::Frame& frame) {
+bool is_of_library_off_step(const wire::Frame& frame) {
     return starts_with_any(frame.module,
                            {"torch.serialization", "torch.distributed.checkpoint", "safetensors",
                             "torch._dynamo.convert_frame", "torch._inductor.compile_fx", "ddlaunch._snapshots"}) ||
@@ -59,7 +59,7 @@ std::optional<SampleRole> role_of_name(std::string_view name) {
         }
         if (starts_with_any(word, {"eval", "validat", "warm"}) ||
             is_among(word, {"val", "valid", "test", "save", "saving", "ckpt", "snapshot"})) {
-            return SampleRole::kAside;
+            return SampleRole::kOffStep;
         }
     }
     return std::nullopt;
@@ -71,7 +71,7 @@ std::optional<SampleRole> role_of_name(std::string_view name) {
 SampleRole role_of_section(std::string_view name) {
     const std::string words = words_of_name(name);
     return has_any_part(words, {"recv", "receive"}) ? SampleRole::kPipeline
-           : has_any_part(words, {"checkpoint"})    ? SampleRole::kAside
+           : has_any_part(words, {"checkpoint"})    ? SampleRole::kOffStep
                                                     : role_of_name(name).value_or(SampleRole::kStep);
 }
 
@@ -87,9 +87,9 @@ SampleRole role_of(const wire::Frames& frames) {
         const std::string_view function = bare_function(*frame);
         const std::optional<SampleRole> named = role_of_name(function);
         // The decorators torch.no_grad() and torch.inference_mode() run a function in decorate_context().
-        if (named == SampleRole::kAside || is_of_library_aside(*frame) ||
+        if (named == SampleRole::kOffStep || is_of_library_off_step(*frame) ||
             (calls_model && function == "decorate_context")) {
-            return SampleRole::kAside;
+            return SampleRole::kOffStep;
         }
         if (named == SampleRole::kStep) {
             break;
@@ -101,12 +101,14 @@ SampleRole role_of(const wire::Frames& frames) {
 
 // The calls are those of PyTorch's handles and of mpi4py, whose methods begin with a small or a capital letter.
 WaitingLines waiting_lines(std::string_view source) {
-    WaitingLines found{.serve_pipeline = has_any_part(source, {"isend(", "irecv(", "P2POp(", ".Recv(", ".Irecv("})};
+    WaitingLines found;
     std::int64_t number = 0;
     for (const std::string_view line : split(source, '\n')) {
+        const std::string_view code = line.substr(0, line.find('#'));
+        found.serve_pipeline |= has_any_part(code, {"isend(", "irecv(", "P2POp(", ".Recv(", ".Irecv("});
         ++number;
-        if (has_any_part(line.substr(0, line.find('#')), {".wait()", ".Wait()", ".Recv(", ".Barrier(", ".barrier(",
-                                                          "llreduce(", "llgather(", ".Bcast(", ".bcast("})) {
+        if (has_any_part(code, {".wait()", ".Wait()", ".Recv(", ".Barrier(", ".barrier(", "llreduce(", "llgather(",
+                                ".Bcast(", ".bcast("})) {
             found.lines.insert(number);
         }
     }

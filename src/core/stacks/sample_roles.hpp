@@ -13,8 +13,8 @@
 
 namespace ddl::core {
 
-// kAside stands for an evaluation, a save, a warm-up or a compilation.
-enum class SampleRole : std::uint8_t { kStep, kAside, kLoader, kPipeline };
+// kOffStep stands for an evaluation, a save, a warm-up or a compilation.
+enum class SampleRole : std::uint8_t { kStep, kOffStep, kLoader, kPipeline };
 
 [[nodiscard]] SampleRole role_of(const wire::Frames& frames);
 [[nodiscard]] SampleRole role_of_section(std::string_view name);

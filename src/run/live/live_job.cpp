@@ -57,7 +57,9 @@ PaceWatch::Parts LiveJob::pace_parts() {
     const auto ask_all_nodes = [this](const core::PaceCheck::Request& request, PaceWatch::Answered done) {
         const core::Party caller{Way::kLocal, PeerId{++last_local_}};
         own_questions_[caller.peer] = std::move(done);
-        deliver(inquiries_.begin_pace_check(caller, overview(), request.window, request.fetches, os::now()));
+        const control::ReportRanks report{
+            .window = request.window, .stack_bytes = request.fetches ? UINT32_MAX : 0, .checks_pace = true};
+        deliver(inquiries_.begin_examination(caller, overview(), report, os::now()));
     };
     return {parts_.loop,
             parts_.plan.node_name,
@@ -141,7 +143,7 @@ void LiveJob::examine_job(bool inspects) {
     own_questions_[caller.peer] = [this, peers = view.peers, inspects](const wire::JobStatus& status) {
         on_examined(status, peers, inspects);
     };
-    deliver(inquiries_.begin_examination(caller, std::move(view), inspects, os::now()));
+    deliver(inquiries_.begin_examination(caller, std::move(view), {.inspects = inspects}, os::now()));
 }
 
 void LiveJob::on_examined(const wire::JobStatus& status, const std::vector<PeerId>& peers, bool was_inspected) {
@@ -384,7 +386,7 @@ void LiveJob::send(core::Party to, control::Message message) {
         auto* const answer = std::get_if<wire::JobStatus>(&message.body);
         wire::JobStatus status = answer != nullptr ? std::move(*answer) : overview().status;
         for (wire::Finding& finding : status.findings) {
-            finding.place.clear();  // The status page shows no stacks, because anybody may open it.
+            finding.place.clear();  // The status page is among these askers, and anybody may open it.
         }
         question.mapped()(status);
     }

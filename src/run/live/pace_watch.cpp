@@ -16,11 +16,11 @@ namespace {
 constexpr Duration kPaceReadingInterval = std::chrono::seconds(5);
 constexpr Duration kTimedWaitsSpan = std::chrono::seconds(65);
 
-Duration time_in_sections_aside(const std::vector<wire::SectionTime>& sections) {
+Duration time_in_sections_off_step(const std::vector<wire::SectionTime>& sections) {
     constexpr std::int64_t kYearMs = std::int64_t{365} * 86'400'000;  // The worker may have written any count.
     Duration time{};
     for (const wire::SectionTime& section : sections) {
-        if (core::role_of_section(section.name) == core::SampleRole::kAside) {
+        if (core::role_of_section(section.name) == core::SampleRole::kOffStep) {
             const std::int64_t mean_ms = section.mean / std::chrono::milliseconds(1);
             time += std::chrono::milliseconds(
                 std::min(mean_ms * std::min<std::int64_t>(section.count, INT32_MAX), kYearMs));
@@ -61,7 +61,7 @@ void PaceWatch::read() {
     for (const bool begins_wait : sampler_.take_glances()) {
         round_->suspicion.add(begins_wait, now);
     }
-    round_->suspicion.set_speeds(read_speeds(ranks));
+    round_->suspicion.set_speed(read_speed(ranks));
     const Duration unspent = core::unspent_cpu_time(sampler_.cpu_time(), now - began_);
     const bool has_finding = round_->keeps_sampling && core::has_pace_finding(parts_.notes.findings());
     if (!ranks.empty() && now >= round_->checked_until && round_->suspicion.is_check_due(unspent, has_finding, now)) {
@@ -88,28 +88,22 @@ void PaceWatch::find_interpreters(const std::vector<wire::RankStatus>& ranks) {
     sampler_.watch(std::move(pids), round_->keeps_sampling);
 }
 
-core::PaceSuspicion::Speeds PaceWatch::read_speeds(std::vector<wire::RankStatus>& ranks) {
-    core::PaceSuspicion::Speeds speeds;
-    auto& [gpu, working, rate] = speeds;
-    const auto lower = [](std::optional<double>& speed, double own) {
-        speed = std::min(speed.value_or(own), own);
-    };
+// Returns the speed of the slowest rank: the product of its GPU's utilisation and, for a native rank, its steps per
+// second and its share of the time outside the library's waits, as far as these are known.
+std::optional<double> PaceWatch::read_speed(std::vector<wire::RankStatus>& ranks) {
+    std::optional<double> slowest;
     for (wire::RankStatus& rank : ranks) {
-        if (const std::optional<int> percent = round_->gpus.busy_percent(rank.local_rank)) {
-            lower(gpu, *percent);
+        std::optional<double> speed = round_->gpus.busy_percent(rank.local_rank);
+        if (!round_->interpreters.contains(rank.local_rank)) {
+            describe(rank, kTimedWaitsSpan / 3, 0);
         }
-        if (round_->interpreters.contains(rank.local_rank)) {
-            continue;
-        }
-        describe(rank, kTimedWaitsSpan / 3, 0);
         if (round_->keeps_sampling && rank.profile) {
-            lower(working, 100 - 100.0 * rank.profile->waiting / rank.profile->samples);
+            const double working = 1 - static_cast<double>(rank.profile->waiting) / rank.profile->samples;
+            speed = speed.value_or(1) * working * rank.steps_per_second.value_or(1);
         }
-        if (round_->keeps_sampling && rank.steps_per_second) {
-            lower(rate, *rank.steps_per_second);
-        }
+        slowest = speed ? std::min(*speed, slowest.value_or(*speed)) : slowest;
     }
-    return speeds;
+    return slowest;
 }
 
 // A native rank's stack cannot be read without stopping it. Its profile is made up from the times of the library's
@@ -128,7 +122,7 @@ void PaceWatch::describe(wire::RankStatus& rank, Duration window, std::size_t st
         rank.profile = sampler_.profile(python->second, window, stack_bytes);
     } else if (page != nullptr) {
         const std::chrono::microseconds waited(std::min<std::uint64_t>(page->waited, INT64_MAX / 1000));
-        const TimedWaits last{os::now(), waited, time_in_sections_aside(rank.sections)};
+        const TimedWaits last{os::now(), waited, time_in_sections_off_step(rank.sections)};
         std::deque<TimedWaits>& readings = round_->timed_waits[rank.local_rank];
         std::erase_if(readings, [&last](const TimedWaits& old) { return last.at - old.at > kTimedWaitsSpan; });
         readings.push_back(last);
@@ -143,7 +137,7 @@ void PaceWatch::describe(wire::RankStatus& rank, Duration window, std::size_t st
                             .with_stack = count(span),
                             .waiting = count(last.waited - first.waited),
                             .sampled_for = span,
-                            .aside = count(last.aside - first.aside)};
+                            .off_step = count(last.off_step - first.off_step)};
         }
     }
     add_gpu_use(rank);

@@ -49,7 +49,7 @@ private:
     struct TimedWaits {
         Instant at{};
         Duration waited{};
-        Duration aside{};
+        Duration off_step{};
     };
     struct Round {
         std::uint64_t generation = 0;
@@ -66,7 +66,7 @@ private:
 
     void read();
     void find_interpreters(const std::vector<wire::RankStatus>& ranks);
-    [[nodiscard]] core::PaceSuspicion::Speeds read_speeds(std::vector<wire::RankStatus>& ranks);
+    [[nodiscard]] std::optional<double> read_speed(std::vector<wire::RankStatus>& ranks);
     void describe(wire::RankStatus& rank, Duration window, std::size_t stack_bytes);
     void continue_check();
 

@@ -17,7 +17,7 @@ namespace ddl::run {
 // ...", followed by what the latest failures have in common. Lines with nothing to say are left out.
 [[nodiscard]] std::vector<std::string> account_lines(const wire::JobAccount& account);
 
-// Returns the time that each kind of finding has cost. Findings of one kind may overlap, so the dearest one counts.
+// Returns the time that each kind of finding has cost. Findings of one kind may overlap, so the most expensive counts.
 [[nodiscard]] std::map<wire::FindingKind, Duration> lost_by_kind(const std::vector<wire::Finding>& findings);
 // Returns a line such as "a slow rank has cost 48 % of the job's time (1m 02s)" for each kind of finding.
 [[nodiscard]] std::vector<std::string> cost_lines(const std::vector<wire::Finding>& findings, Duration total);

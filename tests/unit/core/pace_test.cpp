@@ -75,7 +75,7 @@ std::string checked(const std::vector<Program>& programs, const std::vector<int>
 
 TEST(PaceCheck, NamesARankForWhichTheOthersWaitForAFifth) {
     EXPECT_EQ(checked({stepping(kExtra, 2), stepping(kReduce, 2)}),
-              "rank 0 on h0 is slow, so that the other ranks wait for 20 % of the time: the time goes into augment "
+              "rank 0 on h0 is slow, so that the other ranks wait for 20 % of the time: that time is spent in augment "
               "(a.py:5); share the extra work among all ranks, or take it out of the step");
     EXPECT_EQ(checked({stepping(kExtra, 1), stepping(kReduce, 1)}), "");
     EXPECT_EQ(checked({stepping(kReduce, 5), stepping(kReduce, 5)}), "");
@@ -84,13 +84,13 @@ TEST(PaceCheck, NamesARankForWhichTheOthersWaitForAFifth) {
 
 TEST(PaceCheck, NamesASlowRankBetweenTheEvaluationsOfAnother) {
     for (const int every : {140, 200, 500}) {
-        const auto program = [every](const char* aside, const char* in_step) -> Program {
+        const auto program = [every](const char* off_step, const char* in_step) -> Program {
             return [=](int time) {
-                return time % every < every / 4 ? aside : stepping(in_step, 3)(time);
+                return time % every < every / 4 ? off_step : stepping(in_step, 3)(time);
             };
         };
         EXPECT_THAT(checked({program(kEvaluate, kReduce), program(kBarrier, kExtra)}), HasSubstr("rank 1")) << every;
-        EXPECT_THAT(checked({program(kEvaluate, kExtra), program(kBarrier, kReduce)}), HasSubstr("into augment"))
+        EXPECT_THAT(checked({program(kEvaluate, kExtra), program(kBarrier, kReduce)}), HasSubstr("in augment"))
             << every;
     }
 }
@@ -139,16 +139,16 @@ TEST(SampleRoles, TheInnermostTellingNameOutsideTheLoaderDecides) {
         return role_of(wire::parse_stack(stack).frames);
     };
     EXPECT_EQ(role("train_and_evaluate (a.py:1) < test_all (a.py:2)"), SampleRole::kStep);
-    EXPECT_EQ(role("runEval (a.py:1)"), SampleRole::kAside);
+    EXPECT_EQ(role("runEval (a.py:1)"), SampleRole::kOffStep);
     EXPECT_EQ(role("checkpoint (a.py:1)"), SampleRole::kStep);
-    EXPECT_EQ(role_of_section("Checkpointing"), SampleRole::kAside);
+    EXPECT_EQ(role_of_section("Checkpointing"), SampleRole::kOffStep);
     EXPECT_EQ(role_of_section("data_pipeline"), SampleRole::kStep);
     EXPECT_EQ(role("retrieval (a.py:1) < TestNet.forward (a.py:2)"), SampleRole::kStep);
-    EXPECT_EQ(role("save_training_state (a.py:1) < train (a.py:2)"), SampleRole::kAside);
-    EXPECT_EQ(role("_call_impl (m.py:1) < estimate (a.py:2) < decorate_context (c.py:3)"), SampleRole::kAside);
+    EXPECT_EQ(role("save_training_state (a.py:1) < train (a.py:2)"), SampleRole::kOffStep);
+    EXPECT_EQ(role("_call_impl (m.py:1) < estimate (a.py:2) < decorate_context (c.py:3)"), SampleRole::kOffStep);
     EXPECT_EQ(role(std::string("validate_image (a.py:1) < ") + kBatch), SampleRole::kLoader);
     EXPECT_EQ(role("__next__ (x/site-packages/torch/utils/data/dataloader.py:7) < validate (a.py:1)"),
-              SampleRole::kAside);
+              SampleRole::kOffStep);
 }
 
 TEST(SampleRoles, TheSourceShowsWaitsWithoutAFrame) {
@@ -156,6 +156,7 @@ TEST(SampleRoles, TheSourceShowsWaitsWithoutAFrame) {
         waiting_lines("work = start()\nwork.wait()\nsleep(1)  # not work.wait()\ncomm.Allreduce(a, b)");
     EXPECT_THAT(found.lines, ::testing::ElementsAre(2, 4));
     EXPECT_FALSE(found.serve_pipeline);
+    EXPECT_FALSE(waiting_lines("work.wait()  # not dist.isend(x)").serve_pipeline);
     EXPECT_TRUE(waiting_lines("dist.irecv(x, 0).wait()").serve_pipeline);
 }
 
@@ -197,13 +198,13 @@ TEST(PaceSuspicion, NoticesNewWaitsSoonAndSteadyOnesRarely) {
 
 TEST(PaceSuspicion, NoticesAFallingSpeedWithinItsBudget) {
     PaceSuspicion suspicion;
-    suspicion.set_speeds({std::nullopt, std::nullopt, 10});
+    suspicion.set_speed(10);
     EXPECT_TRUE(suspicion.is_check_due(1s, false, Instant(10s)));
     suspicion.on_check(Instant(10s));
     EXPECT_FALSE(suspicion.is_check_due(1s, false, Instant(60s)));
     EXPECT_TRUE(suspicion.is_check_due(1s, false, Instant(70s))) << "the first check may have missed it";
     EXPECT_FALSE(suspicion.is_check_due(1s, true, Instant(70s)));
-    suspicion.set_speeds({std::nullopt, std::nullopt, 8});
+    suspicion.set_speed(8);
     EXPECT_TRUE(suspicion.is_check_due(unspent_cpu_time(2900ms, 1h), false, Instant(60s)));
     EXPECT_FALSE(suspicion.is_check_due(unspent_cpu_time(3100ms, 1h), false, Instant(60s)));
 }
