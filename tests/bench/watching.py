@@ -24,8 +24,8 @@ METHOD = f"""One agent has {WORKERS} healthy workers that report no steps and pr
 break, or sleep for 0.5 s between all-reduces on Gloo. The figures are the CPU time of the agent and its helper
 processes over {SECONDS} s early in the job, as a share of one core. Release 0.5.0 did not watch for
 hangs, so the watch costs the difference to it. The rest goes mostly into noticing a dying worker early, and into
-looking for MPI during the first minutes. The thread that samples the job's pace is left out, because its budget is for a
-whole hour. The jobs ran once, side by side."""
+looking for MPI during the first minutes. The thread that samples the job's pace is left out, because its budget is
+for a whole hour. The jobs ran once, side by side."""
 
 GLOO = """
 import os, time

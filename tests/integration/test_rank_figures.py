@@ -145,7 +145,8 @@ def test_stacks_are_sampled_often_only_for_who_looks(start, status):
     job = start(STUCK)
 
     def wakeups():
-        tasks = [read(f"/proc/{job.popen.pid}/task/{task}/status") for task in os.listdir(f"/proc/{job.popen.pid}/task")]
+        folder = f"/proc/{job.popen.pid}/task"
+        tasks = [read(f"{folder}/{task}/status") for task in os.listdir(folder)]
         return sum(int(count) for task in tasks for count in re.findall(rb"\nvoluntary_ctxt_switches:\s+(\d+)", task))
 
     def is_calm():
