@@ -10,10 +10,10 @@
 // unless the vector is a shard. A View, Buffer or span is copied, so the memory that it points to must not move. For
 // memory that moves, pass a Resizable, a SaveAndLoad, or a function that returns the current View.
 //
-// The Training calls these callbacks in its constructor, and in step_done() and finish() around a snapshot. They must
-// not use the Training or wait for other ranks. A resume first loads the state that has no callbacks. It then calls the
-// `load` and `resize` callbacks in the order in which the state was listed, and last fills the Views that callbacks
-// return.
+// The Training calls these callbacks in its constructor, and in step_done() and finish() around a snapshot. It also
+// asks for the Views of weights a few times a minute. Callbacks must not use the Training or wait for other ranks. A
+// resume first loads the state that has no callbacks. It then calls the `load` and `resize` callbacks in the order in
+// which the state was listed, and last fills the Views that callbacks return.
 //
 // A pointer means nothing after a restart, so a type that holds one does not compile. Name its members instead. C++
 // cannot look into a union, a class with constructors or private members, or a struct with over 64 members and array

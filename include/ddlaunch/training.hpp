@@ -77,8 +77,8 @@ public:
     // Counts a completed step, and takes a snapshot if one is due. Call it after the step's last change to the state.
     // To check that a resume is exact, the two calls after a snapshot or a resume read a sample of the state, for which
     // they wait for the device. The second call after a resume waits for the other ranks. If the steps differ
-    // from the original run's, it may restart the job, or end it and throw CheckpointError. Other calls cost a few
-    // nanoseconds.
+    // from the original run's, it may restart the job, or end it and throw CheckpointError. A few calls a minute
+    // read a sample of the weights, and wait only if it looks wrong. Other calls cost a few nanoseconds.
     void step_done();
 
     // Optionally records an input of this step, such as the batch. If the steps after a resume differ from the original

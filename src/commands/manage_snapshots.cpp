@@ -110,8 +110,12 @@ std::vector<std::string> remarks_on(const wire::SnapshotId& id, const state::Tra
     if (is_abandoned(id, record)) {
         remarks.emplace_back("abandoned");
     }
-    if (std::ranges::count(files.others, wire::preserved_mark_name(id)) > 0) {
+    if (std::ranges::count(files.others, wire::preserved_mark_name(id)) > 0 ||
+        std::ranges::count(files.others, wire::last_finite_mark_name(id)) > 0) {
         remarks.emplace_back("preserved");
+    }
+    if (id.has(wire::SnapshotId::kNotFinite)) {
+        remarks.emplace_back("not finite");
     }
     if (is_marked_as_rejected(id, files)) {
         remarks.emplace_back("rejected");

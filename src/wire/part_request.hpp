@@ -80,6 +80,8 @@ enum class PartAction : std::uint8_t {
 inline constexpr std::uint64_t kFetchFailed = 1;
 // As the `number` of a kDrop request, this tells the agent to cancel a write that still needs the part.
 inline constexpr std::uint64_t kForcedDrop = 1;
+// As the `number` of a kPreserve request, this says that the snapshot is the last one whose weights are finite.
+inline constexpr std::uint64_t kLastFinite = 1;
 
 // As the `value` of the answer to kOpen, this says that the node already has an owner file for the training.
 inline constexpr std::uint64_t kSeriesIsOwned = 1;

@@ -106,6 +106,10 @@ std::string preserved_mark_name(const SnapshotId& id) {
     return to_text(id) + ".preserved";
 }
 
+std::string last_finite_mark_name(const SnapshotId& id) {
+    return to_text(id) + ".finite";
+}
+
 std::string training_name(TrainingKey key) {
     std::string name = "training-";
     for (int shift = 60; shift >= 0; shift -= 4) {

@@ -20,7 +20,13 @@ inline constexpr std::uint64_t kMaxSnapshotRanks = std::uint64_t{1} << 24U;
 
 // Identifies a snapshot. Ids are ordered so that the newer snapshot compares greater.
 struct SnapshotId {
-    enum Layout : std::uint8_t { kHasOwnParts = 1, kHasReplicatedPart = 2, kAnyWorldSize = 4, kHasPieces = 8 };
+    enum Layout : std::uint8_t {
+        kHasOwnParts = 1,
+        kHasReplicatedPart = 2,
+        kAnyWorldSize = 4,
+        kHasPieces = 8,
+        kNotFinite = 16,  // A weight that began finite no longer is. Only a planned stop commits such a snapshot.
+    };
 
     // Counts the resumes. It is greater than the `run` of every snapshot that the ranks saw when they resumed. The
     // value 0 means that the id names no snapshot.
@@ -78,6 +84,8 @@ inline constexpr std::uint64_t kMaxFailedLoads = 2;
 // Returns the name of the empty file that marks a snapshot as preserved, so that no job removes it. A snapshot is
 // preserved when the steps after resuming from it have differed from the earlier run.
 [[nodiscard]] std::string preserved_mark_name(const SnapshotId& id);
+// Returns the name of the empty file that preserves the last snapshot before the weights ceased to be finite.
+[[nodiscard]] std::string last_finite_mark_name(const SnapshotId& id);
 
 // Returns "training-KEY". The names of a training's record and owner files add one of the suffixes below to it.
 [[nodiscard]] std::string training_name(TrainingKey key);

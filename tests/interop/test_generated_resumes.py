@@ -53,7 +53,9 @@ def test_ranks_that_differ_in_their_state_and_their_updates_resume_exactly(run, 
     job = run(agent(ddlaunch, [script, first, str(seeds)], *flags, workers_here=2), env=env)
     cases = [json.loads(line) for line in job.expect(0, 60 + 4 * seeds).out.splitlines()]
     verdicts = re.findall(r"the resume from step \d+ (.*)", job.err)
-    assert len(cases) == len(verdicts) == seeds and "warning" not in job.err, job.err
+    assert len(cases) == len(verdicts) == seeds, job.err
+    # A rank that skips an update of a DDP model makes the replicas drift.
+    assert all("drifted" in line for line in job.err.splitlines() if "warning" in line), job.err
     for case, verdict in zip(cases, verdicts, strict=True):
         one, other = case["ranks"]
         assert one == other and one["taken"] == [one["start"]] and not one["differs"], case

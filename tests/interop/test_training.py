@@ -280,7 +280,9 @@ def test_ranks_that_update_at_different_steps_pass_a_rehearsal_and_a_stop(run, d
     second = start()
     (tmp_path / "enough").touch()
     reached = max(json.loads(line).get("step", 0) for line in first.out.splitlines())
-    assert min(told(second, "start")) >= reached - 1 and "warning" not in second.err, first.err + second.err
+    assert min(told(second, "start")) >= reached - 1, first.err + second.err
+    assert all("drifted" in line for line in second.err.splitlines() if "warning" in line), second.err
+    assert ("drifted" in first.err) == (wrapper == "ddp"), first.err
     assert "different steps" not in first.err and "failed" not in first.err, first.err
 
 

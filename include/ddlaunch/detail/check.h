@@ -62,8 +62,9 @@ DDL_API ddl_status ddl_check_conclude(ddl_snapshots* snapshots);
 DDL_API void ddl_check_describe(ddl_snapshots* snapshots, int is_library, const char* name, const char* content);
 /* Reports, before the resume, the step of a checkpoint that the program has loaded itself. */
 DDL_API void ddl_check_own_checkpoint(ddl_snapshots* snapshots, uint64_t step);
-/* Reports that `step` steps are done. Call it in every step. */
-DDL_API void ddl_check_step(ddl_snapshots* snapshots, uint64_t step);
+/* Reports that `step` steps are done. Call it in every step. If it returns 1, pass the weights with DDL_WEIGHTS_LOOK.
+ */
+DDL_API int ddl_check_step(ddl_snapshots* snapshots, uint64_t step);
 /* Reports how a loop knows its position. `has_own_position` says that it has begun without asking for it.
  * `may_count_from_zero` says that it has never asked, and that no named loader limits its steps. */
 DDL_API void ddl_check_loop(ddl_snapshots* snapshots, int has_own_position, int may_count_from_zero);
@@ -74,6 +75,46 @@ DDL_API ddl_status ddl_check_step_after_finish(ddl_snapshots* snapshots);
 /* Reports that the resumed loop is at a wrong position. If the training has a snapshot, the call ends the job and
  * fails, unless the user allows that. */
 DDL_API ddl_status ddl_check_wrong_position(ddl_snapshots* snapshots, const char* what, const char* remedy);
+
+/* The following calls serve the checks that the weights stay finite and that replicas stay equal. */
+typedef enum ddl_weights_occasion {
+    DDL_WEIGHTS_START = 0, /* The state is loaded, and no step has run yet. */
+    DDL_WEIGHTS_LOOK = 1,
+    DDL_WEIGHTS_SNAPSHOT = 2, /* A snapshot has begun. */
+    DDL_WEIGHTS_END = 3
+} ddl_weights_occasion;
+
+typedef enum ddl_drift_cause {
+    DDL_DRIFT_EXCUSED = 0, /* A difference is not reported. */
+    DDL_DRIFT_UNKNOWN = 1,
+    DDL_DRIFT_BYPASS = 2,
+    DDL_DRIFT_UNFROZEN = 3
+} ddl_drift_cause;
+
+typedef struct ddl_watched_tensor {
+    const char* name;
+    const char* type;
+    const char* piece; /* the tensor's name in the snapshot that is being taken */
+    const void* data;
+    uint64_t bytes;
+    uint64_t device_sum; /* a checksum of a large weight on a GPU, or 0 */
+    int is_weight;
+    int source;         /* the rank whose copy must equal this one, or -1 */
+    int cause;          /* a ddl_drift_cause */
+    int is_stored_once; /* whether the snapshot stores one copy for all ranks */
+} ddl_watched_tensor;
+
+typedef enum ddl_weights_fact {
+    DDL_WEIGHTS_ARE_APART = 0,   /* A snapshot that has begun must store each rank's replica. */
+    DDL_WEIGHTS_WANT_REPEAT = 1, /* The snapshot that was just done must be taken again. */
+    DDL_WEIGHTS_FOUND_LAST_FINITE =
+        2 /* The weights had ceased to be finite after the snapshot that the resume has found. */
+} ddl_weights_fact;
+
+/* `is_comparable` is 0 if a replica or its sum is missing. The call never waits for other ranks. */
+DDL_API ddl_status ddl_weights_read(ddl_snapshots* snapshots, ddl_weights_occasion occasion,
+                                    const ddl_watched_tensor* tensors, size_t count, int is_comparable);
+DDL_API int ddl_weights_holds(ddl_snapshots* snapshots, ddl_weights_fact fact);
 
 #ifdef __cplusplus
 }

@@ -23,7 +23,7 @@ struct DiskJob {
         kFlush,   // Removes snapshots older than `subject`, except `keep` and `older`, and then writes `parts`.
         kLast,    // Removes snapshots older than `keep`, except `older`, and then writes `parts`.
         kReject,  // Moves `subject` into wire::kRejectedFolder.
-        kRemove,  // Removes all snapshots of the training of `subject`, and records the training as finished.
+        kRemove,  // Removes the snapshots of the training of `subject` but `older`, and records it as finished.
         kNote,    // Writes only `small_files`.
         kMark,    // Writes `small_files`, and marks `subject` as the one preserved snapshot of its training.
         kFree,    // Frees the memory of `parts` in the job's process, as that is slow. It writes nothing.
@@ -67,6 +67,8 @@ struct DiskJob {
     std::uint64_t next_write_bytes = 0;
     // For kRemoveUnkept, a snapshot that is removed although it is newer than `keep`.
     wire::SnapshotId given_up{};
+    // For kMark, whether `subject` is the last finite snapshot. A training has one of those besides the other mark.
+    bool is_last_finite = false;
 
     [[nodiscard]] bool is_cleanup() const {
         return kind == Kind::kRemoveUnkept || kind == Kind::kRemoveCancelled || kind == Kind::kRemoveFragments;
@@ -84,7 +86,8 @@ struct DiskJob {
     const bool has_room = !job.older.empty();
     const bool may_be_furthest = file.run < own.run && file.step > job.complete_step && has_room;
     const bool is_kept = file == job.keep || may_be_furthest || std::ranges::count(job.older, file) > 0;
-    return job.kind == DiskJob::Kind::kRemove || (job.given_up && file == job.given_up) ||
+    const bool is_removed = job.kind == DiskJob::Kind::kRemove && std::ranges::count(job.older, file) == 0;
+    return is_removed || (job.given_up && file == job.given_up) ||
            (job.keep && !is_kept && file < own && file.step <= own.step);
 }
 

@@ -65,8 +65,8 @@ bool SnapshotKeeper::drop(const wire::PartName& name, bool is_forced, Instant no
         return false;
     }
     check_for_hang(now);
-    if (name.snapshot == preserved_ && found->second.queued) {
-        on_failed({.subject = preserved_}, "its buffer was reused before it was written");
+    if ((name.snapshot == preserved_ || name.snapshot == last_finite_) && found->second.queued) {
+        on_failed({.subject = name.snapshot}, "its buffer was reused before it was written");
     }
     unqueue(name.snapshot);
     found->second.parts.erase(name.index);
@@ -115,8 +115,8 @@ void SnapshotKeeper::rescue_what_is_not_replaced(const SnapshotId& before, bool 
     for (const auto& [id, held] : held_) {
         const bool may_count = id == before || id.run != successor.run;
         const bool is_bound_to_size = id.has(SnapshotId::kHasOwnParts) && !id.has(SnapshotId::kAnyWorldSize);
-        const bool is_replaced =
-            id.step <= successor.step && !is_less_safe && (id.world_size == successor.world_size || !is_bound_to_size);
+        const bool is_replaced = id.step <= successor.step && !is_less_safe && !successor.has(SnapshotId::kNotFinite) &&
+                                 (id.world_size == successor.world_size || !is_bound_to_size);
         if (id != successor && may_count && !is_replaced) {
             queue(id, Reason::kRescue);
             rescued_.insert(id);
@@ -146,6 +146,14 @@ void SnapshotKeeper::preserve(const SnapshotId& id) {
     }
 }
 
+void SnapshotKeeper::preserve_last_finite(const SnapshotId& id) {
+    if (std::exchange(last_finite_, id) != id) {
+        chores_.push_back(
+            {.kind = DiskJob::Kind::kMark, .directory = directory_, .subject = id, .is_last_finite = true});
+        queue(id, Reason::kRescue);
+    }
+}
+
 void SnapshotKeeper::keep_on_disk(const SnapshotId& newest, std::vector<SnapshotId> older) {
     // Schedule the removal of snapshots that are no longer kept. If `older` is empty, the ranks keep no series of older
     // snapshots from which one could have been dropped, so no removal is needed.
@@ -166,7 +174,8 @@ void SnapshotKeeper::make_room_for_final_save(std::uint64_t free_bytes) {
     }
     DiskJob job{.kind = DiskJob::Kind::kRemoveUnkept, .directory = directory_, .subject = complete, .keep = complete};
     job.first_rank = round_.first_rank;
-    if (last_periodic_ > complete && last_periodic_ != preserved_ && !rescued_.contains(last_periodic_) && !notice_) {
+    if (last_periodic_ > complete && last_periodic_ != preserved_ && last_periodic_ != last_finite_ &&
+        !rescued_.contains(last_periodic_) && !notice_) {
         job.given_up = last_periodic_;
         give_up_write(last_periodic_);
     }
@@ -271,12 +280,17 @@ void SnapshotKeeper::remove_all_and_end(const SnapshotId& finished) {
     is_ending_ = true;
     is_retiring_ = false;
     for (const auto& [id, held] : held_) {
-        if (id != preserved_) {
+        if (id != preserved_ && id != last_finite_) {
             unqueue(id);
         }
     }
     note_due_ = share_written_ = {};
     chores_.push_back({DiskJob::Kind::kRemove, directory_, finished, keep_});
+    // The training has ended without finite weights. It may have begun to diverge long before, so older snapshots stay.
+    if (last_finite_ && (committed_ == last_finite_ || committed_.has(SnapshotId::kNotFinite))) {
+        chores_.back().older = older_;
+        chores_.back().older.push_back(keep_);
+    }
 }
 
 void SnapshotKeeper::stop_writing() {
@@ -610,7 +624,8 @@ void SnapshotKeeper::on_written(const Running& write) {
     for (const DiskJob::Part& part : write.job.parts) {
         held.parts.at(part.name.index).is_written = true;
     }
-    const bool is_whole = has_whole_share(id);
+    // A snapshot that no launch resumes unasked does not count as saved work.
+    const bool is_whole = has_whole_share(id) && !id.has(SnapshotId::kNotFinite);
     if (is_whole && held.queued != Reason::kLeftover && id > share_written_) {
         share_written_ = id;
         share_written_at_ = write.started_at;
@@ -640,7 +655,7 @@ void SnapshotKeeper::on_failed(const DiskJob& job, const std::string& error) {
     if (is_ending_ || is_leaving_) {
         consequence = "the next launch may go back to an older state";
     }
-    if (job.subject == preserved_) {
+    if (job.subject == preserved_ || job.subject == last_finite_) {
         consequence = "it may not be preserved after all";
     }
     warnings_.push_back({concat({"cannot write ", snapshot_of_step(job.subject), " to ", printable(directory_), ": ",

@@ -16,7 +16,7 @@
 //   preserve                   adds that snapshot; a job marks it first
 //   finish on a full disk      removes a periodic write; a job removes all but the newest complete snapshot
 //   retire, end                adds the snapshots in memory; retiring then frees that memory
-//   end of a finished training removes all but the preserved snapshot; a job removes the files
+//   end of a finished training removes all but the preserved snapshots; a job removes the files
 //   stop writing               empties the queue for good
 //
 // Other jobs only remove files: the remains of a cancelled write, snapshots that are no longer kept, and incomplete
@@ -69,6 +69,8 @@ public:
     // Marks the snapshot to be kept on disk, because the steps after resuming from it differed from the original steps.
     // Only the first call in each round has an effect.
     void preserve(const wire::SnapshotId& id);
+    // Does the same for the last snapshot whose weights are finite, in place of an earlier such snapshot.
+    void preserve_last_finite(const wire::SnapshotId& id);
     // Records that `newest` is complete on disk. The next job removes all earlier snapshots except those in `older`.
     void keep_on_disk(const wire::SnapshotId& newest, std::vector<wire::SnapshotId> older);
     // Records that a rank has sent an observation of a step after the snapshot with the run and step of `id`.
@@ -241,6 +243,7 @@ private:
     std::set<wire::SnapshotId> rescued_;
     wire::SnapshotId preserved_;
     bool has_preserved_in_round_ = false;
+    wire::SnapshotId last_finite_;
     wire::SnapshotId share_written_;
     // The indexes of the parts of `share_written_` that this node has written, including copies of other nodes' parts.
     std::set<std::uint64_t> parts_written_;

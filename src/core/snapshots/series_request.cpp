@@ -73,7 +73,7 @@ SeriesRequest::Action decode_action(const wire::PartRequest& sent, std::optional
         case PartAction::kReject:
             return request::Reject{id};
         case PartAction::kPreserve:
-            return request::Preserve{id};
+            return request::Preserve{id, sent.number == wire::kLastFinite};
         case PartAction::kFinish:
             return request::Finish{id, sent.number == 0 ? std::nullopt : std::optional(sent.number - 1)};
         case PartAction::kEndedWell:

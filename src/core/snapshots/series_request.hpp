@@ -74,6 +74,7 @@ struct Reject {
 };
 struct Preserve {
     wire::SnapshotId snapshot;
+    bool is_last_finite = false;
 };
 struct Finish {
     wire::SnapshotId snapshot;

@@ -117,7 +117,7 @@ wire::PartAnswer SeriesTable::act(Series& series, const SeriesRequest::Action& a
         [&](const request::Outlook& /*outlook*/) { answer.text = wire::encode_fields(keeper.outlook(now)); },
         [&](const request::Commit& asked) { commit(series, asked); },
         [&](const request::Reject& asked) { keeper.reject(asked.snapshot); },
-        [&](const request::Preserve& asked) { answer = preserve(series, asked.snapshot); },
+        [&](const request::Preserve& asked) { answer = preserve(series, asked); },
         [&](const request::Finish& asked) { finish(series, asked); },
         [&](const request::Observe& asked) { observe(series, asked); },
         [&](const request::Observed& asked) { answer.text = series.observations.of(asked.part); },
@@ -220,11 +220,15 @@ void SeriesTable::tell_job_of(const Series& series) {
         series_effect::TellJob{{concat({kSeriesNotePrefix, std::to_string(named->first)}), text, round_.generation}});
 }
 
-wire::PartAnswer SeriesTable::preserve(Series& series, const wire::SnapshotId& id) const {
+wire::PartAnswer SeriesTable::preserve(Series& series, const request::Preserve& preserve) const {
     if (is_temporary(series.key.directory)) {
         return {PartCode::kRefused};
     }
-    series.keeper.preserve(id);
+    if (preserve.is_last_finite) {
+        series.keeper.preserve_last_finite(preserve.snapshot);
+    } else {
+        series.keeper.preserve(preserve.snapshot);
+    }
     return {.text = wire::to_text(series.keeper.preserved())};
 }
 

@@ -198,7 +198,7 @@ private:
     [[nodiscard]] wire::PartAnswer hold(Series& series, const request::Hold& hold);
     [[nodiscard]] wire::PartAnswer drop(Series& series, const request::Drop& drop, Instant now);
     [[nodiscard]] static wire::PartAnswer keep_on_disk(Series& series, const request::KeepOnDisk& keep, Instant now);
-    [[nodiscard]] wire::PartAnswer preserve(Series& series, const wire::SnapshotId& id) const;
+    [[nodiscard]] wire::PartAnswer preserve(Series& series, const request::Preserve& preserve) const;
     void own(Series& series, const request::Own& own);
     void finish(Series& series, const request::Finish& finish);
     void note_unsafe_ends(const std::vector<wire::JobNote>& notes);

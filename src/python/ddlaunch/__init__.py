@@ -4,7 +4,8 @@ death of a peer. Needs nothing but the standard library; docs/library/python.md 
 Times are in seconds. The library raises Error or its subclass Timeout, and ValueError or TypeError for a wrong
 argument. Without a launcher, a program runs as a single rank. `__version__` names the release.
 """
-from . import _interrupt, _program_files, _program_variables, _seed, _uncaught  # noqa: F401 (they watch the program)
+# These modules watch the program.
+from . import _ddp_wrappers, _interrupt, _program_files, _program_variables, _seed, _uncaught  # noqa: F401
 from ._collectives import all_gather, all_reduce, barrier, broadcast
 from ._elastic import Round, run_elastic
 from ._library import Error, Timeout, version

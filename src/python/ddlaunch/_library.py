@@ -49,6 +49,12 @@ class RawPiece(ctypes.Structure):
                 *((name, c_void_p) for name in ("global_shape", "shape", "offsets", "order")), ("position", c_uint64)]
 
 
+class RawWatchedTensor(ctypes.Structure):
+    _fields_ = [("name", c_char_p), ("type", c_char_p), ("piece", c_char_p), ("data", c_void_p), ("bytes", c_uint64),
+                ("device_sum", c_uint64), ("is_weight", c_int), ("source", c_int), ("cause", c_int),
+                ("is_stored_once", c_int)]
+
+
 class RawTrainingChoice(ctypes.Structure):
     _fields_ = [*((name, c_int) for name in ("is_finished", "is_new", "is_of_release_0_3",
                                              "is_directory_used_by_others", "goes_back")), ("remarks", c_char_p)]
@@ -134,10 +140,12 @@ _SIGNATURES = {
     "ddl_check_loss": (None, [c_void_p, c_char_p]),
     "ddl_check_describe": (None, [c_void_p, c_int, c_char_p, c_char_p]),
     "ddl_check_own_checkpoint": (None, [c_void_p, c_uint64]),
-    "ddl_check_step": (None, [c_void_p, c_uint64]),
+    "ddl_check_step": (c_int, [c_void_p, c_uint64]),
     "ddl_check_loop": (None, [c_void_p, c_int, c_int]),
     "ddl_check_loop_end": (c_int, [c_void_p, c_uint64]),
     "ddl_check_step_after_finish": (c_int, [c_void_p]),
+    "ddl_weights_read": (c_int, [c_void_p, c_int, c_void_p, c_size_t, c_int]),
+    "ddl_weights_holds": (c_int, [c_void_p, c_int]),
     "ddl_check_wrong_position": (c_int, [c_void_p, c_char_p, c_char_p]),
     "ddl_snapshots_delay_stop": (None, [c_void_p]),
     "ddl_snapshots_allow_stop": (c_int, [c_void_p]),

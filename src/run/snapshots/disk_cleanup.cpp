@@ -47,12 +47,8 @@ const std::vector<std::string>& files_of_training(const DiskJob& job, DiskWork& 
     return work.listings[job.directory][job.subject.key];
 }
 
-std::string preserved_mark_path(const DiskJob& job, const wire::SnapshotId& id) {
-    return concat({job.directory, "/", wire::preserved_mark_name(id)});
-}
-
 bool is_removable(const DiskJob& job, const wire::SnapshotId& id) {
-    return is_obsolete(job, id) && os::is_absent(preserved_mark_path(job, id));
+    return is_obsolete(job, id) && is_unpreserved(job, id);
 }
 
 static_assert(wire::StoredParts::kMark == os::kInPlaceMark);
@@ -126,8 +122,7 @@ void remove_fragments(const DiskJob& job, DiskWork& work) {
         const wire::SnapshotId id = wire::snapshot_in_name(name).value_or(wire::SnapshotId());
         const std::optional<wire::PartName> part = wire::parse_part_name(name);
         const bool is_finished = part ? finished.contains(*part) : !wire::is_unfinished_file(name);
-        if (fragments.contains(id) && (is_finished || id.run < job.subject.run) &&
-            os::is_absent(preserved_mark_path(job, id))) {
+        if (fragments.contains(id) && (is_finished || id.run < job.subject.run) && is_unpreserved(job, id)) {
             remove_with_marked_part(job, name, work);
         }
     }
@@ -180,16 +175,23 @@ void run_cleanup(const DiskJob& job, DiskWork& work) {
     }
 }
 
+bool is_unpreserved(const DiskJob& job, const wire::SnapshotId& id) {
+    return os::is_absent(concat({job.directory, "/", wire::preserved_mark_name(id)})) &&
+           os::is_absent(concat({job.directory, "/", wire::last_finite_mark_name(id)}));
+}
+
 // Creates the marker file that protects `job.subject` from removal, and removes that marker from the training's other
 // snapshots. The ranks choose a new snapshot to preserve only if their earlier choice is incomplete.
 Result<void> mark_as_preserved(const DiskJob& job, DiskWork& work) {
-    if (const int error = os::write_and_close(preserved_mark_path(job, job.subject), O_CREAT | O_EXCL, "")) {
+    const auto mark_name = job.is_last_finite ? wire::last_finite_mark_name : wire::preserved_mark_name;
+    if (const int error =
+            os::write_and_close(concat({job.directory, "/", mark_name(job.subject)}), O_CREAT | O_EXCL, "")) {
         return error == EEXIST ? Result<void>() : fail(std::strerror(error));
     }
     for (const std::string& name : files_of_training(job, work)) {
         if (const auto id = wire::snapshot_in_name(name);
-            id && id != job.subject && name == wire::preserved_mark_name(*id)) {
-            work.warn_unless_race(os::remove_file(preserved_mark_path(job, *id)), kRemoveOld, job);
+            id && name == mark_name(*id) && (job.is_last_finite ? *id < job.subject : *id != job.subject)) {
+            work.warn_unless_race(os::remove_file(concat({job.directory, "/", name})), kRemoveOld, job);
         }
     }
     return {};

@@ -54,6 +54,7 @@ void clear_directory(const DiskJob& job, const std::filesystem::path& rejected, 
 // Runs a job for which DiskJob::is_cleanup() holds.
 void run_cleanup(const DiskJob& job, DiskWork& work);
 
+[[nodiscard]] bool is_unpreserved(const DiskJob& job, const wire::SnapshotId& id);
 [[nodiscard]] Result<void> mark_as_preserved(const DiskJob& job, DiskWork& work);
 
 }  // namespace ddl::run

@@ -104,8 +104,7 @@ int move_record(const std::string& from, const std::string& to) {
 bool has_finished_elsewhere(const DiskJob& job) {
     const std::string stem = concat({job.directory, "/", wire::training_name(job.subject.key)});
     return os::is_absent(concat({stem, wire::kRecordSuffix})) &&
-           ::access(concat({stem, wire::kFinishedSuffix}).c_str(), F_OK) == 0 &&
-           os::is_absent(concat({job.directory, "/", wire::preserved_mark_name(job.subject)}));
+           ::access(concat({stem, wire::kFinishedSuffix}).c_str(), F_OK) == 0 && is_unpreserved(job, job.subject);
 }
 
 // Marks each job's training as finished by renaming its record file, and then removes its snapshots. If the record

@@ -68,8 +68,10 @@ void ddl_check_own_checkpoint(ddl_snapshots* snapshots, uint64_t step) {
     c::status_of(snapshots, [&] { snapshots->training->set_checkpoint_step(step); });
 }
 
-void ddl_check_step(ddl_snapshots* snapshots, uint64_t step) {
-    c::status_of(snapshots, [&] { snapshots->training->check().notes().on_step(step); });
+int ddl_check_step(ddl_snapshots* snapshots, uint64_t step) {
+    bool wants_look = false;
+    c::status_of(snapshots, [&] { wants_look = snapshots->training->on_step_done(step); });
+    return wants_look ? 1 : 0;
 }
 
 void ddl_check_loop(ddl_snapshots* snapshots, int has_own_position, int may_count_from_zero) {
@@ -90,6 +92,33 @@ ddl_status ddl_check_step_after_finish(ddl_snapshots* snapshots) {
 ddl_status ddl_check_wrong_position(ddl_snapshots* snapshots, const char* what, const char* remedy) {
     return c::status_of(snapshots,
                         [&] { snapshots->training->guard().on_wrong_position({.what = what, .remedy = remedy}); });
+}
+
+ddl_status ddl_weights_read(ddl_snapshots* snapshots, ddl_weights_occasion occasion, const ddl_watched_tensor* tensors,
+                            size_t count, int is_comparable) {
+    return c::status_of(snapshots, [&] {
+        std::vector<ddl::state::WatchedTensor> watched;
+        for (const ddl_watched_tensor& one : std::span(tensors, count)) {
+            const auto cause = static_cast<ddl::state::DriftCause>(one.cause);
+            watched.push_back(
+                {{one.name, one.type, one.piece, one.is_weight != 0, one.source, cause, one.is_stored_once != 0},
+                 {static_cast<const char*>(one.data), one.bytes},
+                 one.device_sum});
+        }
+        if (ddl::state::WeightWatch* const weights = snapshots->training->weights()) {
+            weights->read(static_cast<ddl::state::WeightOccasion>(occasion), watched, is_comparable != 0);
+        }
+    });
+}
+
+int ddl_weights_holds(ddl_snapshots* snapshots, ddl_weights_fact fact) {
+    if (snapshots == nullptr || snapshots->training->weights() == nullptr) {
+        return 0;
+    }
+    ddl::state::OpenTraining& training = *snapshots->training;
+    const std::array facts{training.weights()->are_apart(), training.must_repeat_snapshot(),
+                           training.has_found_last_finite()};
+    return facts[fact] ? 1 : 0;
 }
 
 }  // extern "C"

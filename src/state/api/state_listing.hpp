@@ -21,6 +21,7 @@ namespace ddl::state {
 
 inline constexpr std::string_view kResizedPrefix = ".resized.";
 inline constexpr std::string_view kLastSnapshotMark = ".finished";
+inline constexpr std::string_view kReplicasApartMark = ".apart";
 
 struct ListedPiece {
     ddlaunch::detail::StatePiece memory;  // the piece as the program has described it

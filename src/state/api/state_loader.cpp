@@ -50,6 +50,10 @@ public:
                 continue;
             }
             wanted_.push_back(piece.stored);
+            if (piece.stored.kind == PieceKind::kReplicated &&
+                contents_.shapes.contains(std::string(kReplicasApartMark))) {
+                wanted_.back().kind = PieceKind::kOwn;
+            }
             targets_.push_back(piece.memory.data);
         }
     }

@@ -1,10 +1,11 @@
 #include "state/api/state_writer.hpp"
 
 #include <algorithm>
+#include <iterator>
 #include <utility>
 
 #include "base/concat.hpp"
-#include "state/check/sample.hpp"
+#include "state/api/native_weights.hpp"
 
 namespace ddl::state {
 namespace {
@@ -19,12 +20,12 @@ ListedPiece resize_mark(const Piece& resized) {
     return mark;
 }
 
-// Returns the empty piece that marks a snapshot as the training's last. It goes into the replicated part if the
-// snapshot has one, and otherwise into the rank's own part, so that the marker does not create an extra part.
-ListedPiece last_snapshot_mark(const std::vector<ListedPiece>& pieces) {
+// Returns an empty piece that marks a snapshot. It goes into the replicated part if the snapshot has one, and otherwise
+// into the rank's own part, so that the marker does not create an extra part.
+ListedPiece snapshot_mark(std::string_view name, const std::vector<ListedPiece>& pieces) {
     const bool has_replicated_part =
         std::ranges::any_of(pieces, [](const ListedPiece& one) { return one.stored.kind == PieceKind::kReplicated; });
-    const Piece mark{.name = std::string(kLastSnapshotMark),
+    const Piece mark{.name = std::string(name),
                      .type = "U8",
                      .element_bytes = 1,
                      .kind = has_replicated_part ? PieceKind::kReplicated : PieceKind::kOwn,
@@ -34,22 +35,12 @@ ListedPiece last_snapshot_mark(const std::vector<ListedPiece>& pieces) {
     return {{}, mark, {}};
 }
 
-// Returns a digest of each replicated tensor, with which the ranks verify that their copies are equal. The samples of
-// the resume check cannot be reused here: their lengths depend on the rank's other state, which may differ by rank.
-ReplicaDigests digests_of_replicated(const std::vector<ListedPiece>& pieces) {
-    std::vector<CheckedTensor> tensors;
-    for (const ListedPiece& piece : pieces) {
-        if (piece.stored.kind == PieceKind::kReplicated && !piece.stored.name.starts_with('.')) {
-            tensors.push_back({{.name = piece.stored.name}, piece.bytes});
-        }
+// Makes each rank store its own copy of the replicated state.
+void keep_replicas_apart(std::vector<ListedPiece>& pieces) {
+    for (ListedPiece& piece : pieces) {
+        piece.stored.kind = piece.stored.kind == PieceKind::kReplicated ? PieceKind::kOwn : piece.stored.kind;
     }
-    ReplicaDigests digests;
-    DeviceMemory memory;
-    for (const Sample& sample : take_samples(tensors, memory)) {
-        digests[sample.label.name] =
-            checksum_of(concat({sample.label.name, std::to_string(sample.tensor_bytes), sample.bytes}));
-    }
-    return digests;
+    pieces.push_back(snapshot_mark(kReplicasApartMark, pieces));
 }
 
 // Lists the state, and converts any exception into std::invalid_argument, which fails only this snapshot. Listing may
@@ -101,7 +92,9 @@ StateWriter::StateWriter(std::span<const ddlaunch::NamedState> state, int rank) 
             refuse_named_state(one.name, "cannot be a name, which must not be empty or begin with a dot");
         }
     }
-    for (const ListedPiece& piece : list_state(state, rank).pieces) {
+    const StateListing listing = list_state(state, rank);
+    weights_ = names_of_weights(listing.pieces);
+    for (const ListedPiece& piece : listing.pieces) {
         if (!first_shapes_.emplace(piece.memory.name, piece.memory.shape).second) {
             refuse_named_state(piece.memory.name, "is named twice");
         }
@@ -113,14 +106,22 @@ void StateWriter::take(OpenTraining& training, std::uint64_t step, CopyTiming ti
     try {
         StateListing listing = list_for_snapshot(state_, rank_);
         note_changed_shapes(listing.pieces);
+        if (WeightWatch* const weights = training.weights()) {
+            std::vector<WatchedTensor> tensors = watched(listing.pieces, training.engine().session().world.world_size);
+            for (WatchedTensor& tensor : tensors) {
+                tensor.role.is_stored_once = tensor.role.is_weight && tensor.role.source == 0 && !weights->are_apart();
+            }
+            weights->read(WeightOccasion::kSnapshot, tensors);
+            if (weights->are_apart()) {
+                keep_replicas_apart(listing.pieces);
+                training.engine().explain_fixed_size("replicated weights that differ between the ranks");
+            }
+        }
         if (is_at_end_) {
-            listing.pieces.push_back(last_snapshot_mark(listing.pieces));
+            listing.pieces.push_back(snapshot_mark(kLastSnapshotMark, listing.pieces));
         }
         write_listed_part(training, SnapshotPart::kReplicated, listing.pieces, timing);
         write_listed_part(training, SnapshotPart::kOwn, listing.pieces, timing);
-        if (training.engine().enabled() && training.engine().session().world.world_size > 1) {
-            training.engine().compare_replicas(digests_of_replicated(listing.pieces));
-        }
     } catch (const std::invalid_argument& error) {
         training.engine().abandon(error.what());  // only the snapshot fails; the training continues
         return;
@@ -129,6 +130,44 @@ void StateWriter::take(OpenTraining& training, std::uint64_t step, CopyTiming ti
         return;
     }
     training.done();
+    if (training.must_repeat_snapshot()) {
+        take(training, step, timing);
+    }
+}
+
+// Objects without weights are not listed, so that their save functions run only for snapshots.
+void StateWriter::show_weights(OpenTraining& training, WeightOccasion occasion) const {
+    WeightWatch* const weights = training.weights();
+    if (weights == nullptr) {
+        return;
+    }
+    std::vector<ListedPiece> pieces;
+    for (const ddlaunch::NamedState& one : state_) {
+        const auto member = weights_.lower_bound(one.name + ".");
+        if (weights_.contains(one.name) || (member != weights_.end() && member->starts_with(one.name + "."))) {
+            try {
+                std::ranges::move(list_for_snapshot({&one, 1}, rank_).pieces, std::back_inserter(pieces));
+            } catch (const std::invalid_argument&) {  // NOLINT(bugprone-empty-catch): the next snapshot reports it
+            }
+        }
+    }
+    weights->read(occasion, watched(pieces, training.engine().session().world.world_size));
+}
+
+// A vector whose length has changed is a record of the training, such as a list of losses, and no weight.
+std::vector<WatchedTensor> StateWriter::watched(const std::vector<ListedPiece>& pieces, int world_size) const {
+    std::vector<WatchedTensor> tensors;
+    for (const auto& [memory, stored, bytes] : pieces) {
+        const bool is_weight = weights_.contains(memory.name) && first_shapes_.at(memory.name) == memory.shape;
+        const bool is_replica =
+            world_size > 1 && stored.kind == PieceKind::kReplicated && !stored.name.starts_with('.');
+        if (is_weight || is_replica) {
+            tensors.push_back({{stored.name, stored.type, stored.name, is_weight, is_replica ? 0 : -1,
+                                is_replica ? DriftCause::kDeclaration : DriftCause::kExcused},
+                               bytes});
+        }
+    }
+    return tensors;
 }
 
 void StateWriter::take_last(OpenTraining& training, std::uint64_t step) {

@@ -91,6 +91,7 @@ struct __attribute__((visibility("hidden"))) Training::State {
             load_named_state(named, *training, *newest, start);
             step = newest->step();
         }
+        writer.show_weights(*training, state::WeightOccasion::kStart);
         if (start.is_checked) {
             reach(state::SamplePoint::kResume);
         }
@@ -193,7 +194,9 @@ void Training::step_done() {
     ++state.step;
     state::count_first_step();
     state.report_position();
-    state.training->check().notes().on_step(state.step);
+    if (state.training->on_step_done(state.step)) {
+        state.writer.show_weights(*state.training, state::WeightOccasion::kLook);
+    }
     state.observed_in_last_step = std::exchange(state.observed_in_step, 0);
     state.reach(state::SamplePoint::kStep);
     state.training->allow_stop();
@@ -239,6 +242,7 @@ void Training::finish() {
     state.engine.wait_copied();
     state.training->allow_stop();
     state.training->conclude_check();
+    state.writer.show_weights(*state.training, state::WeightOccasion::kEnd);
     state.training->guard().set_step_unread(!state.has_read_step);
     state.training->guard().on_loop_end(state.step);
     if (state.training->lifecycle().wants_last_snapshot()) {

@@ -59,6 +59,35 @@ double FloatFormat::element(std::string_view elements, std::size_t index) const 
     return sign * std::ldexp(significand, std::max(exponent, 1) - exponent_bias(*this) - fraction_bits);
 }
 
+// All elements of a 64-bit word are tested at once. An element's magnitude is at least that of infinity if adding the
+// lowest bit of the exponent carries into the sign's place. It is NaN if adding one less than that carries too.
+Finiteness FloatFormat::finiteness(std::string_view elements) const {
+    std::uint64_t ones = 0;
+    for (std::size_t byte = 0; byte < sizeof ones; byte += bytes()) {
+        ones |= std::uint64_t{1} << (8 * byte);
+    }
+    const std::uint64_t signs = ones << (exponent_bits + fraction_bits);
+    const bool has_infinity = exponent_bits > 4;
+    const std::uint64_t to_infinity = has_infinity ? ones << fraction_bits : ones;
+    const std::uint64_t to_nan = has_infinity ? to_infinity - ones : ones;
+    const std::size_t whole = elements.size() - elements.size() % sizeof ones;
+    std::uint64_t last = 0;
+    elements.copy(reinterpret_cast<char*>(&last), sizeof last, whole);
+    std::uint64_t infinite = (last & ~signs) + to_infinity;
+    std::uint64_t nan = (last & ~signs) + to_nan;
+    const char* const start = elements.data();
+    for (std::size_t offset = 0; offset < whole; offset += sizeof ones) {
+        std::uint64_t word = 0;
+        std::memcpy(&word, start + offset, sizeof word);
+        infinite |= (word & ~signs) + to_infinity;
+        nan |= (word & ~signs) + to_nan;
+    }
+    if ((nan & signs) != 0) {
+        return Finiteness::kNan;
+    }
+    return (infinite & signs) != 0 ? Finiteness::kInfinite : Finiteness::kFinite;
+}
+
 double FloatFormat::ulp(double value) const {
     const double smallest_normal = std::ldexp(1.0, 1 - exponent_bias(*this));
     return std::ldexp(1.0, std::ilogb(std::max(std::abs(value), smallest_normal)) - fraction_bits);

@@ -12,7 +12,6 @@
 namespace ddl::state {
 namespace {
 
-constexpr std::size_t kBlockBytes = 32;
 constexpr std::size_t kBlocksOfAllTensors = 1024;
 constexpr std::size_t kMaxBlocksOnHost = 256;
 // Fewer blocks are sampled on a GPU, because copying each block takes a call to the driver.
@@ -38,10 +37,10 @@ std::vector<std::size_t> sampled_blocks(std::size_t blocks, std::size_t wanted) 
     return order;
 }
 
-// Copies up to `wanted` sampled blocks of the tensor into `to`. If the tensor's last block is short, it is padded with
-// zeros.
+}  // namespace
+
 void read_blocks(std::string& to, std::string_view tensor, std::size_t wanted, DeviceMemory& memory) {
-    const bool is_on_device = memory.await_work(tensor);
+    const bool is_on_device = memory.enter(tensor);
     wanted = std::clamp<std::size_t>(wanted, 1, is_on_device ? kMaxBlocksOnDevice : kMaxBlocksOnHost);
     const auto blocks = sampled_blocks((tensor.size() + kBlockBytes - 1) / kBlockBytes, wanted);
     to.resize(blocks.size() * kBlockBytes);
@@ -57,8 +56,6 @@ void read_blocks(std::string& to, std::string_view tensor, std::size_t wanted, D
     memory.finish_copies();
 }
 
-}  // namespace
-
 std::vector<Sample> take_samples(std::span<const CheckedTensor> tensors, DeviceMemory& memory) {
     std::vector<Sample> samples(std::min(tensors.size(), kMaxSampledTensors));
     for (std::size_t index = 0; index < samples.size(); ++index) {
@@ -68,6 +65,7 @@ std::vector<Sample> take_samples(std::span<const CheckedTensor> tensors, DeviceM
         if (label.type == kTextType) {
             sample.bytes = bytes.substr(0, kMaxTextBytes);
         } else {
+            memory.await_work(bytes);
             read_blocks(sample.bytes, bytes, kBlocksOfAllTensors / samples.size(), memory);
         }
     }

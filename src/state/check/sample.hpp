@@ -1,6 +1,6 @@
 // Takes small samples of tensors, and encodes them as the notes that an agent stores beside a snapshot.
 //
-// Only take_samples() touches the program's memory, and nothing else here does I/O. README.md has the format.
+// Only read_blocks() touches the program's memory, and nothing else here does I/O. README.md has the format.
 #pragma once
 
 #include <cstdint>
@@ -52,6 +52,11 @@ void fields(auto& archive, Sample& sample) {
                       sample.bytes);
 }
 
+inline constexpr std::size_t kBlockBytes = 32;
+
+// Copies up to `wanted` sampled blocks of the tensor into `to`, without waiting for a device's queued work. If the
+// tensor's last block is short, it is padded with zeros.
+void read_blocks(std::string& to, std::string_view tensor, std::size_t wanted, DeviceMemory& memory);
 // Samples the tensors, after waiting for the queued work of each device that holds one of them. Throws CheckpointError
 // if a device fails.
 [[nodiscard]] std::vector<Sample> take_samples(std::span<const CheckedTensor> tensors, DeviceMemory& memory);

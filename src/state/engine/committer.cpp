@@ -42,10 +42,9 @@ struct DraftVote {
     std::uint64_t taken_at = 0;
     VotedRange step;
     VotedRange replicated_checksum;
-    VotedRange replica_digest;
 };
 DDL_FIELDS(DraftVote, has_failed, has_own, has_replicated, stall_ns, stall_begin_ns, stall_end_ns, taken_at, step,
-           replicated_checksum, replica_digest)
+           replicated_checksum)
 
 struct HeldVote {
     bool has_failed = false;
@@ -109,17 +108,17 @@ Committer::Action Committer::on_draft(Draft draft, Instant now) {
     }
     phase_ = Phase::kDraftVote;
     const Duration stall = std::max(draft_.stall, Duration());
-    return vote_with(
-        DraftVote{.has_failed = !draft_.failure.empty(),
-                  .has_own = draft_.has_own,
-                  .has_replicated = draft_.has_replicated,
-                  .stall_ns = stall.count(),
-                  .stall_begin_ns = draft_.stalled_at.count(),
-                  .stall_end_ns = (draft_.stalled_at + stall).count(),
-                  .taken_at = draft_.taken_at,
-                  .step = VotedRange::of(draft_.step),
-                  .replicated_checksum = is_first_on_node() ? VotedRange::of(draft_.replicated_checksum) : VotedRange(),
-                  .replica_digest = VotedRange::of(draft_.replica_digest)});
+    const bool is_void = draft_.verdict.loses_replica || (!draft_.verdict.is_finite && !draft_.is_before_stop);
+    return vote_with(DraftVote{
+        .has_failed = !draft_.failure.empty() || is_void,
+        .has_own = draft_.has_own,
+        .has_replicated = draft_.has_replicated,
+        .stall_ns = stall.count(),
+        .stall_begin_ns = draft_.stalled_at.count(),
+        .stall_end_ns = (draft_.stalled_at + stall).count(),
+        .taken_at = draft_.taken_at,
+        .step = VotedRange::of(draft_.step),
+        .replicated_checksum = is_first_on_node() ? VotedRange::of(draft_.replicated_checksum) : VotedRange()});
 }
 
 Committer::Action Committer::on_voted(const Values& greatest) {
@@ -143,7 +142,8 @@ Committer::Action Committer::on_draft_vote(const Values& greatest) {
     candidate_.layout = (all.has_own || !all.has_replicated ? SnapshotId::kHasOwnParts : 0) |
                         (all.has_replicated ? SnapshotId::kHasReplicatedPart : 0) |
                         (place_.any_world_size && !draft_.has_fixed_size ? SnapshotId::kAnyWorldSize : 0) |
-                        (place_.uses_pieces ? SnapshotId::kHasPieces : 0);
+                        (place_.uses_pieces ? SnapshotId::kHasPieces : 0) |
+                        (draft_.verdict.is_finite ? 0 : SnapshotId::kNotFinite);
     if (place_.rank == 0 && !all.step.is_unanimous()) {
         warn_once("steps",
                   concat({"the ranks have taken one of different steps, from ", std::to_string(all.step.least()),
@@ -152,8 +152,7 @@ Committer::Action Committer::on_draft_vote(const Values& greatest) {
     if (all.has_failed || !all.step.is_unanimous()) {
         return fail();
     }
-    have_replicas_differed_ = have_replicas_differed_ || !all.replica_digest.is_unanimous();
-    if (place_.rank == 0 && !all.replicated_checksum.is_unanimous() && !have_replicas_differed_) {
+    if (place_.rank == 0 && !all.replicated_checksum.is_unanimous() && !draft_.verdict.is_difference_named) {
         warn_once("difference",
                   concat({"the nodes have written different replicated parts at step ", std::to_string(candidate_.step),
                           ", and a rank may resume from any of them: state "

@@ -5,7 +5,7 @@
 // action is Idle. In a vote, every rank contributes a list of numbers and receives the maximum of each over all ranks.
 //
 //   phase        action   then
-//   kDraftVote   Vote     kSealing; kIdle if a draft has failed or the steps differ
+//   kDraftVote   Vote     kSealing; kIdle if a draft has failed, its verdict is bad, or the steps differ
 //   kSealing     Seal     kCopying
 //   kCopying     Copy     kHeldVote, once the own part has a second holder or cannot get one
 //   kHeldVote    Vote     kDiskVote; kIdle if a rank could not seal its parts
@@ -33,6 +33,16 @@ namespace ddl::state {
 // The result of sending a part to another rank. kLeaving means that the receiver refused because its node is leaving.
 enum class CopyOutcome : std::uint8_t { kHeld, kLeaving, kFailed };
 
+// What the ranks have found in the weights of a draft. It is the same on all ranks.
+struct DraftVerdict {
+    // A draft whose weights are not finite counts only before a planned stop, and its name then marks it.
+    bool is_finite = true;
+    // Whether the draft stores a weight only once that differs between the ranks. Such a draft never counts.
+    bool loses_replica = false;
+    // Whether the user has been told of replicated state that differs.
+    bool is_difference_named = false;
+};
+
 class Committer {
 public:
     using Values = std::vector<std::uint64_t>;
@@ -59,8 +69,7 @@ public:
         // Whether the snapshot loads only at the current world size, even if Place::any_world_size is set. All ranks
         // must pass the same value.
         bool has_fixed_size = false;
-        // A digest of this rank's sample of the replicated state. The ranks compare their digests in the vote.
-        std::uint64_t replica_digest = 0;
+        DraftVerdict verdict{};
     };
     struct DiskState {
         bool is_due = false;
@@ -116,10 +125,6 @@ public:
     // Returns whether the last draft was committed as a snapshot.
     [[nodiscard]] bool counts() const {
         return newest_ == last_decided_;
-    }
-    // Returns whether the ranks' replicated state has differed in any draft so far. All ranks get the same answer.
-    [[nodiscard]] bool have_replicas_differed() const {
-        return have_replicas_differed_;
     }
     [[nodiscard]] std::uint64_t drafts() const {
         return drafts_;
@@ -198,7 +203,6 @@ private:
     wire::SnapshotId last_periodic_;
     wire::SnapshotId on_disk_;
     std::vector<wire::SnapshotId> older_on_disk_;
-    bool have_replicas_differed_ = false;
 
     std::set<std::string> warned_;
     std::vector<std::string> warnings_;

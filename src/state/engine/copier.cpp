@@ -34,14 +34,6 @@ bool has_data(const SnapshotDraft::Part& part) {
     return part.buffer && part.buffer->size() > 0;
 }
 
-std::uint64_t sum_of_first(std::uint64_t count, const ReplicaDigests& replicas) {
-    std::uint64_t sum = 0;
-    for (auto entry = replicas.begin(); entry != replicas.end() && count > 0; ++entry, --count) {
-        sum += entry->second;
-    }
-    return sum;
-}
-
 }  // namespace
 
 Copier::Copier(SnapshotSession& session, const ResumeTask& task, Exchange exchange)
@@ -127,6 +119,7 @@ bool Copier::is_unwanted(const wire::PartName& name) const {
 void Copier::process(SnapshotDraft& draft, Progress& progress) {
     progress.folder_bytes = pack_draft(draft);
     const auto& [own, replicated] = draft.parts;
+    const DraftVerdict verdict = session_.judge ? session_.judge(draft, exchange_) : DraftVerdict();
     const Committer::Draft facts{.step = draft.step,
                                  .taken_at = draft.taken_at,
                                  .has_own = has_data(own),
@@ -137,35 +130,17 @@ void Copier::process(SnapshotDraft& draft, Progress& progress) {
                                  .stalled_at = draft.stalled_at,
                                  .failure = draft.failure,
                                  .has_fixed_size = !draft.fixed_size_cause.empty(),
-                                 .replica_digest = sum_of_first(draft.replicas.size(), draft.replicas)};
+                                 .verdict = verdict};
     session_.size_notes.set_cause(draft.fixed_size_cause);
-    const bool has_warned = committer_.have_replicas_differed();
     carry_out(committer_.on_draft(facts, os::now()), &draft);
-    if (committer_.have_replicas_differed() && !has_warned) {
-        warn_of_differing(draft.replicas);
-    }
     progress.stall = session_.options.stall_budget > 0 ? stall_account_.add(committer_.longest_stall())
                                                        : recurring_cost_.add(committer_.job_stall());
+    // The next snapshot stores each rank's replica. It replaces this one, and so does not wait for a whole interval.
+    if (verdict.loses_replica) {
+        progress.stall = {};
+    }
     progress.counts = committer_.counts();
     progress.failures = progress.counts ? 0 : progress.failures + 1;
-}
-
-// Warns of the first replicated value that differs between the ranks. A vote carries only a few numbers, so the ranks
-// find that value by bisection over the digests.
-void Copier::warn_of_differing(const ReplicaDigests& replicas) {
-    std::uint64_t equal = 0;
-    for (std::uint64_t unequal = exchange_.greatest({replicas.size()}).front(); equal + 1 < unequal;) {
-        const std::uint64_t middle = (equal + unequal) / 2;
-        const std::uint64_t sum = sum_of_first(middle, replicas);
-        const Exchange::Values greatest = exchange_.greatest({sum, ~sum});
-        (greatest.front() == ~greatest.back() ? equal : unequal) = middle;
-    }
-    if (session_.world.rank == 0 && equal < replicas.size()) {
-        warn_of_snapshots(
-            concat({"`", std::next(replicas.begin(), static_cast<std::ptrdiff_t>(equal))->first,
-                    "` is named as replicated, but differs between the ranks, so a resume would give some of them "
-                    "another rank's value; name it as `own` state, or keep it equal on all ranks"}));
-    }
 }
 
 // Performs `action` and all that follow, until the Committer returns Idle. Only the actions Seal and Commit use
@@ -239,6 +214,12 @@ void Copier::commit(const Committer::Commit& order, std::uint64_t taken_at) cons
     agent.commit(order.id, order.terms);
     if (session_.on_commit) {
         session_.on_commit();
+    }
+    if (order.id.has(wire::SnapshotId::kNotFinite)) {
+        return;
+    }
+    if (session_.on_finite_commit) {
+        session_.on_finite_commit(order.id);
     }
     session_.size_notes.on_committed(order.id);
     publish_snapshot(order.id.step, taken_at);

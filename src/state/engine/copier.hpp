@@ -64,7 +64,6 @@ private:
     void run();
     [[nodiscard]] bool is_unwanted(const wire::PartName& name) const;
     void process(SnapshotDraft& draft, Progress& progress);
-    void warn_of_differing(const ReplicaDigests& replicas);
     void carry_out(Committer::Action action, SnapshotDraft* draft = nullptr);
     [[nodiscard]] std::string seal(const Committer::Seal& order, SnapshotDraft& draft);
     [[nodiscard]] Committer::Action copy(const Committer::Copy& order);

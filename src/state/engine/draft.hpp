@@ -8,7 +8,6 @@
 #include <atomic>
 #include <chrono>
 #include <cstdint>
-#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -21,9 +20,6 @@
 #include "state/memory/slice_loans.hpp"
 
 namespace ddl::state {
-
-// Maps the name of each value that the program has declared as replicated to a digest of that value.
-using ReplicaDigests = std::map<std::string, std::uint64_t>;
 
 struct SnapshotDraft {
     struct Part {
@@ -59,7 +55,6 @@ struct SnapshotDraft {
     // refuse_overlap() sets this flag to turn off background copies for later snapshots. The flag must outlive the
     // draft. The pointer may be null.
     std::atomic<bool>* is_overlap_unsafe = nullptr;
-    ReplicaDigests replicas{};
     // The part of the wait for the background copy that was due to allocating and pinning new pages.
     std::chrono::nanoseconds awaited_growth{};
 

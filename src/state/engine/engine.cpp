@@ -83,7 +83,7 @@ std::unique_ptr<LoadedSnapshot> SnapshotEngine::start(Resumed resumed, const std
     observed_snapshot_ = resumed.task.chosen;
     fetched_notes_ = std::move(resumed.fetched_notes);
     planned_stop_ = worker::planned_stop_reached();
-    Exchange for_pacer = exchange(connect(limit.timeout), "pacer");
+    Exchange for_pacer = exchange_for("pacer", limit);
     const wire::SnapshotId& chosen = resumed.task.chosen;
     const std::optional<Store> for_load = session_.uses_pieces && chosen ? store : std::nullopt;
     copier_.emplace(session_, resumed.task, exchange(round_ || for_load ? connect(limit.timeout) : store, "copier"));
@@ -106,6 +106,10 @@ std::unique_ptr<LoadedSnapshot> SnapshotEngine::start(Resumed resumed, const std
         session_.pool.expect(index_of(part), writes(part) ? snapshot->bytes(part).size() : 0);
     }
     return snapshot;
+}
+
+Exchange SnapshotEngine::exchange_for(const char* thread, const WaitLimit& limit) const {
+    return {prefixed(connect(limit.timeout), next_, thread), session_.world.rank, session_.world.world_size};
 }
 
 void SnapshotEngine::protect_loaded(bool is_on) noexcept {
@@ -333,10 +337,6 @@ std::string SnapshotEngine::observed() const {
 
 void SnapshotEngine::expect_sum(SnapshotPart part, const ExpectedSum& sum) {
     open_draft().parts[part == SnapshotPart::kOwn ? 0 : 1].expected.push_back(sum);
-}
-
-void SnapshotEngine::compare_replicas(ReplicaDigests digests) {
-    open_draft().replicas = std::move(digests);
 }
 
 void SnapshotEngine::use_pieces() {

@@ -63,6 +63,8 @@ public:
     // use `store` afterwards.
     [[nodiscard]] std::unique_ptr<LoadedSnapshot> start(Resumed resumed, const std::optional<ddlaunch::Store>& store,
                                                         const WaitLimit& limit);
+    // Opens an exchange for a further thread. Call it after start().
+    [[nodiscard]] Exchange exchange_for(const char* thread, const WaitLimit& limit) const;
     // Throws Misfit on all ranks if the snapshot does not fit the state of some rank. `misfit` describes this rank's
     // mismatch, and is empty if its state fits.
     void agree_on_fit(const std::string& misfit);
@@ -90,8 +92,6 @@ public:
     [[nodiscard]] std::string folder(ddlaunch::SnapshotPart part);
     void set_pieces(ddlaunch::SnapshotPart part, unsigned section, std::span<const Piece> pieces);
     void expect_sum(ddlaunch::SnapshotPart part, const ExpectedSum& sum);
-    // Attaches digests of the replicated state to the draft. The copier warns if they differ between the ranks.
-    void compare_replicas(ReplicaDigests digests);
     // Ends the writing of the snapshot. Returns true if it is the last snapshot before a planned stop.
     [[nodiscard]] bool done();
     void wait_copied();

@@ -286,7 +286,13 @@ private:
 
     [[nodiscard]] bool is_wanted(const SnapshotId& id) const {
         return rules_.exact_step ? id.step == *rules_.exact_step && id.step >= rules_.own_step()
-                                 : id.step >= rules_.at_least && !is_abandoned(id);
+                                 : id.step >= rules_.at_least && !is_abandoned(id) && !is_unasked_nan(id);
+    }
+
+    // Returns whether the snapshot's weights are not finite, and the user has not asked for it with --resume=STEP.
+    [[nodiscard]] bool is_unasked_nan(const SnapshotId& id) const {
+        const bool was_asked_for = id.run == rules_.went_back_run && id.step == rules_.went_back_to;
+        return id.has(SnapshotId::kNotFinite) && id.step != rules_.exact_step && !was_asked_for;
     }
 
     [[nodiscard]] bool fits(const SnapshotId& id) const {
@@ -367,6 +373,10 @@ private:
             const bool is_further = id.step > chosen.step && !has_gone_back(chosen, id);
             if ((id > chosen || is_further) && is_wanted(id) && !can_load(id, copies)) {
                 pass_over(id, copies);
+            } else if (id > chosen && is_unasked_nan(id) && !is_abandoned(id)) {
+                say({"not using ", snapshot_text(id),
+                     ", whose weights are not finite; to continue from it regardless, ",
+                     "pass --resume=", std::to_string(id.step)});
             }
         }
         if (const auto step = step_of_other_start(candidates); step && *step < chosen.step) {
@@ -390,8 +400,8 @@ private:
     void choose_kept_on_disk() {
         std::vector<SnapshotId> whole;
         for (const auto& [id, copies] : catalogue_) {
-            if (id.lineage == common_.next.lineage && !is_abandoned(id) && !rejected_.contains(id) &&
-                !missing_part(id, copies.on_disk)) {
+            if (id.lineage == common_.next.lineage && !is_abandoned(id) && !is_unasked_nan(id) &&
+                !rejected_.contains(id) && !missing_part(id, copies.on_disk)) {
                 whole.push_back(id);
             }
         }
@@ -584,7 +594,7 @@ private:
         for (const auto& [id, copies] : catalogue_) {
             if (has_gone_back(common_.chosen, id) || is_abandoned(id) || can_load(id, copies)) {
                 const bool is_whole = !rejected_.contains(id) && !missing_part(id, copies.in_memory, copies.on_disk);
-                furthest = is_whole ? std::max(furthest, id.step) : furthest;
+                furthest = is_whole && !is_unasked_nan(id) ? std::max(furthest, id.step) : furthest;
             }
         }
         if (furthest > start && job_.training == 0 && !rules_.exact_step) {

@@ -26,6 +26,10 @@ void warn_of_snapshots(std::string_view what);
 // Returns the value of DDLAUNCH_DEBUG_SNAPSHOT. Unless it is empty, nothing may be written to a training's directory.
 [[nodiscard]] std::string debug_snapshot();
 
+class Exchange;
+struct DraftVerdict;
+struct SnapshotDraft;
+
 struct SnapshotSession {
     // `directory` is the snapshot directory exactly as the program has given it, so it may be a relative path.
     SnapshotSession(ddlaunch::World own_world, const std::string& directory, ddlaunch::SnapshotOptions own_options);
@@ -52,6 +56,11 @@ struct SnapshotSession {
     bool uses_pieces = false;
     // The copier calls this function whenever a snapshot is committed. It is set before the threads start.
     std::function<void()> on_commit;
+    // The copier calls the first function for every draft, even a failed one, before the ranks vote on it. It calls the
+    // second for a snapshot with finite weights, before the previous one is dropped. Both are set before the threads
+    // start if the state has named pieces.
+    std::function<DraftVerdict(SnapshotDraft&, Exchange&)> judge;
+    std::function<void(const wire::SnapshotId&)> on_finite_commit;
     // Whether this node sees the same directory as rank 0. Only the first ranks of the other nodes detect that, and
     // only at a restart.
     bool shares_directory = false;

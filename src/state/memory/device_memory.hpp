@@ -33,6 +33,8 @@ public:
     explicit DeviceMemory(Ways ways = Ways::kFastOrPlain);
     ~DeviceMemory();
 
+    // Makes the buffer's CUDA context current, without waiting for the device. Returns false for host memory.
+    bool enter(std::string_view buffer);
     // Returns whether the buffer is on a device. If so, it first waits for the work that is queued on that device. An
     // object waits only once for each device.
     bool await_work(std::string_view buffer);
@@ -62,8 +64,6 @@ private:
         std::string_view from;
     };
 
-    // Makes the buffer's CUDA context current. Returns false if the buffer is host memory.
-    bool enter(std::string_view buffer);
     void on_fast_way_failed(const CopyFailed& error);
     [[nodiscard]] std::shared_ptr<void> pin(std::span<char> pages);
 

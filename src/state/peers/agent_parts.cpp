@@ -80,8 +80,8 @@ void AgentParts::commit(const wire::SnapshotId& id, const wire::CommitTerms& ter
     ask(wire::PartAction::kCommit, wire::to_text(id), -1, wire::to_number(terms));
 }
 
-std::optional<wire::SnapshotId> AgentParts::preserve(const wire::SnapshotId& id) const {
-    const auto answer = exchange(request_for(wire::PartAction::kPreserve, wire::to_text(id), 0), -1);
+std::optional<wire::SnapshotId> AgentParts::preserve(const wire::SnapshotId& id, std::uint64_t number) const {
+    const auto answer = exchange(request_for(wire::PartAction::kPreserve, wire::to_text(id), number), -1);
     if (!answer || answer->code != wire::PartAnswer::Code::kDone) {
         return std::nullopt;
     }

@@ -58,8 +58,8 @@ public:
     }
 
     // Asks the agent to keep the snapshot `id` on disk. Returns the snapshot that the agent now preserves, or nullopt
-    // if it cannot preserve any. An empty `id` only queries, and changes nothing.
-    std::optional<wire::SnapshotId> preserve(const wire::SnapshotId& id) const;
+    // if it cannot preserve any. An empty `id` only queries, and changes nothing. `number` may be wire::kLastFinite.
+    std::optional<wire::SnapshotId> preserve(const wire::SnapshotId& id, std::uint64_t number = 0) const;
 
 private:
     [[nodiscard]] wire::PartRequest request_for(wire::PartAction action, std::string name, std::uint64_t number) const;

@@ -92,6 +92,27 @@ std::optional<Exchange::Values> Exchange::greatest_within(const Values& own, std
     return result == kGivenUp ? std::nullopt : std::optional(greatest_in(result, own.size()));
 }
 
+std::vector<std::string> Exchange::texts_of(const std::vector<int>& sources, const std::string& own) {
+    std::vector<std::string> texts(sources.size(), own);
+    if (!store_) {
+        return texts;
+    }
+    const auto key_of = [](int rank) {
+        return "text" + std::to_string(rank);
+    };
+    if (!own.empty()) {
+        store_->set(key_of(rank_), own);
+    }
+    static_cast<void>(greatest({0}));
+    std::ranges::transform(sources, texts.begin(),
+                           [this, &key_of](int rank) { return store_->try_get(key_of(rank)).value_or(""); });
+    static_cast<void>(greatest({0}));
+    if (!own.empty()) {
+        store_->delete_key(key_of(rank_));
+    }
+    return texts;
+}
+
 // Marks the next call as given up, and also the current one, which may still be open if it ended with an exception.
 void Exchange::leave() noexcept try {
     for (const std::uint64_t call : {calls_, calls_ + 1}) {

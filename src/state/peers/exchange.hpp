@@ -30,6 +30,8 @@ public:
     [[nodiscard]] Values greatest(const Values& own);
     // Works like greatest(), but returns nullopt on all ranks if any rank has waited for longer than `limit`.
     [[nodiscard]] std::optional<Values> greatest_within(const Values& own, std::chrono::milliseconds limit);
+    // Offers the text `own`, which may be empty, and returns the texts of the ranks in `sources`.
+    [[nodiscard]] std::vector<std::string> texts_of(const std::vector<int>& sources, const std::string& own);
     // Withdraws this rank, so that the other ranks' next call fails instead of waiting for it.
     void leave() noexcept;
     // Interrupts a call that is blocked. Any thread may call this method.

@@ -1,8 +1,11 @@
 #include "state/training/open_training.hpp"
 
+#include <unistd.h>
+
 #include <algorithm>
 #include <array>
 #include <cstdlib>
+#include <functional>
 #include <stdexcept>
 #include <utility>
 
@@ -27,6 +30,12 @@ void describe_program(const ChoiceRequest& call, const ProgramFacts& program, Sn
     for (const Variable& variable : call.origin.variables) {
         add("variable " + variable.name, std::to_string(variable.value_digest));
     }
+}
+
+// Only the first nodes look for the mark, to spare a shared file system.
+bool is_marked_as_last_finite(const SnapshotSession& session, const wire::SnapshotId& id) {
+    const std::string mark = session.agent.directory() + "/" + wire::last_finite_mark_name(id);
+    return is_first_on_node(session.world) && session.world.node < 2 && ::access(mark.c_str(), F_OK) == 0;
 }
 
 }  // namespace
@@ -101,8 +110,14 @@ std::unique_ptr<LoadedSnapshot> OpenTraining::resume(std::uint64_t at_least, ddl
     start_->commit(resumed.task, resume_store_);
     const wire::SnapshotId found = resumed.task.chosen;
     const wire::SnapshotId next = resumed.task.next;
+    const auto judge = std::make_shared<WeightJudge>(engine_.session(), found);
+    if (engine_.session().uses_pieces) {
+        engine_.session().judge = std::bind_front(&WeightJudge::judge, judge);
+        engine_.session().on_finite_commit = std::bind_front(&WeightJudge::on_commit, judge);
+    }
     auto snapshot = engine_.start(std::move(resumed), std::exchange(resume_store_, std::nullopt), limit);
     if (engine_.session().uses_pieces) {
+        weights_.emplace(judge, found, engine_.exchange_for("weights", limit), engine_.session().world.world_size);
         prepare_check(found, next);
     }
     if (!settle_resume(found) && snapshot) {
@@ -133,12 +148,17 @@ bool OpenTraining::settle_resume(const wire::SnapshotId& found) {
     if (found && engine_.session().uses_pieces) {
         const StepsNote& steps = check_.notes().found_steps();
         const bool is_ahead = engine_.session().world.rank == 0 && checkpoint_step_ > found.step;
-        const std::array<std::uint64_t, 3> own{is_ahead ? checkpoint_step_ - found.step : 0, steps.interval,
-                                               steps.has_own_position ? 0U : steps.steps_made};
-        const auto [ahead, interval, steps_with_our_position] = ddlaunch::all_reduce(own, ddlaunch::Reduction::kMax);
+        const std::array<std::uint64_t, 4> own{is_ahead ? checkpoint_step_ - found.step : 0, steps.interval,
+                                               steps.has_own_position ? 0U : steps.steps_made,
+                                               is_marked_as_last_finite(engine_.session(), found)};
+        const auto [ahead, interval, steps_with_our_position, is_last_finite] =
+            ddlaunch::all_reduce(own, ddlaunch::Reduction::kMax);
         checkpoint_lead = std::min<std::uint64_t>(ahead, INT64_MAX);
+        // The checkpoints after the last finite snapshot hold the weights that went wrong, so none of them wins.
+        has_found_last_finite_ = is_last_finite != 0;
+        const std::uint64_t tolerated = has_found_last_finite_ ? UINT64_MAX : interval;
         // A loop that takes its position from its own checkpoint would skip steps after an older snapshot.
-        resume.interval = steps_with_our_position > 0 ? interval : 0;
+        resume.interval = steps_with_our_position > 0 ? tolerated : 0;
     }
     lifecycle_.on_resumed(resume);
     return !lifecycle_.prefer_checkpoint(static_cast<std::int64_t>(checkpoint_lead));
@@ -160,6 +180,11 @@ void OpenTraining::on_step() {
     if (lifecycle_.on_step() && chosen() != nullptr) {
         guard_.on_step_after_finish();
     }
+}
+
+bool OpenTraining::on_step_done(std::uint64_t step) {
+    check_.notes().on_step(step);
+    return weights_ && weights_->on_step(step) && !engine_.is_in_forked_child();
 }
 
 void OpenTraining::reach(SamplePoint point, std::span<const CheckedTensor> state) {
@@ -196,17 +221,27 @@ void OpenTraining::report(const Verdict& verdict) {
 }
 
 void OpenTraining::begin(std::uint64_t step) {
+    must_repeat_snapshot_ = false;
     engine_.begin(step, [this, step] {
         if (TrainingStart* const start = chosen(); start != nullptr) {
             start->on_snapshot_begun(step);
         }
         check_.on_snapshot_begun(step);
         guard_.on_snapshot_begun(step);
+        if (weights_) {
+            weights_->on_snapshot_begun(step);
+        }
     });
 }
 
 void OpenTraining::done() {
+    const bool has_shared_replicas = weights_ && !weights_->are_apart();
     const bool is_before_stop = engine_.done();
+    must_repeat_snapshot_ =
+        has_shared_replicas && (is_before_stop || weights_->has_ended()) && !engine_.wait() && weights_->are_apart();
+    if (must_repeat_snapshot_) {
+        return;
+    }
     check_.send_notes();
     if (lifecycle_.stops_after_snapshot(is_before_stop)) {
         engine_.await_stop();

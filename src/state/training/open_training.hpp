@@ -11,6 +11,7 @@
 #include <string>
 
 #include "state/check/resume_guard.hpp"
+#include "state/check/weight_watch.hpp"
 #include "state/engine/engine.hpp"
 #include "state/training/lifecycle.hpp"
 #include "state/training/start.hpp"
@@ -43,6 +44,19 @@ public:
     [[nodiscard]] ResumeGuard& guard() {
         return guard_;
     }
+    // Returns null before the resume, without an agent, in a forked child, and if the state has no named pieces.
+    [[nodiscard]] WeightWatch* weights() {
+        return weights_ && !engine_.is_in_forked_child() ? &*weights_ : nullptr;
+    }
+    // Whether the resume has found the last snapshot before weights that were not finite.
+    [[nodiscard]] bool has_found_last_finite() const {
+        return has_found_last_finite_;
+    }
+    // Whether the last done() was for a stop or the end, and has found that the replicas differ. The caller must then
+    // take the snapshot again, with each rank's replica.
+    [[nodiscard]] bool must_repeat_snapshot() const {
+        return must_repeat_snapshot_;
+    }
     // Returns the facts about the program, which the caller must fill in before choose().
     [[nodiscard]] ProgramFacts& program() {
         return program_;
@@ -61,6 +75,8 @@ public:
     [[nodiscard]] std::unique_ptr<LoadedSnapshot> resume(std::uint64_t at_least, ddlaunch::Store::Timeout timeout);
     [[nodiscard]] Lifecycle::Start start(const Lifecycle::SnapshotFacts& snapshot);
     void on_step();
+    // Reports that `step` steps are done. If it returns true, the caller must let weights() look at the weights.
+    [[nodiscard]] bool on_step_done(std::uint64_t step);
     // reach() passes the state to the resume check, and calls conclude_check() once enough steps have been repeated.
     // conclude_check() reports the verdict. It may restart the job, or end it and throw CheckpointError.
     void reach(SamplePoint point, std::span<const CheckedTensor> state);
@@ -83,6 +99,8 @@ private:
 
     const bool is_in_process_;  // Whether the program runs under run_elastic, which restarts it within the process.
     std::uint64_t checkpoint_step_ = 0;
+    bool has_found_last_finite_ = false;
+    bool must_repeat_snapshot_ = false;
     Lifecycle lifecycle_;
     ProgramFacts program_;
     // This is declared before `engine_` so that it is destroyed later, because the engine's copying thread calls into
@@ -92,6 +110,7 @@ private:
     SnapshotEngine engine_;
     ResumeCheck check_{engine_};
     ResumeGuard guard_{engine_, check_};
+    std::optional<WeightWatch> weights_;
 };
 
 }  // namespace ddl::state

@@ -19,7 +19,7 @@ from ddlaunch._buffers import Sink
 from ddlaunch._library import RawLifecycleOrder
 from ddlaunch.pytorch import check as _check
 from ddlaunch.pytorch import refusal
-from ddlaunch.pytorch.state import copy_errors, named
+from ddlaunch.pytorch.state import copy_errors, named, weights
 from ddlaunch.pytorch.stored_formats import resumable_loops
 from ddlaunch.pytorch.training import session, timing
 from ddlaunch.pytorch.training import loop as named_loop
@@ -99,6 +99,7 @@ class Library:
 
     tables = {}  # by part and section
     ddl_snapshots_use_pieces = ddl_snapshots_explain_fixed_size = ddl_snapshot_check = lambda *_: 0
+    ddl_weights_read = ddl_weights_holds = lambda *_: 0
 
     def ddl_snapshots_agree_on_fit(_handle, misfit):  # noqa: N805
         assert misfit is None, misfit.decode()
@@ -303,5 +304,5 @@ def main():
     for module in (named_loop, resumable_loops, timing):
         module.all_reduce = lambda values, *_: values
     named.all_reduce = named.broadcast = lambda value, _how: value
-    _lines.library = _pieces.library = copy_errors.library = refusal.library = Library
+    _lines.library = _pieces.library = copy_errors.library = refusal.library = weights.library = Library
     print(json.dumps({function.__name__: outcome(function) for function in CASES}))

@@ -205,6 +205,21 @@ TEST_F(Keeper, APreservedSnapshotIsMarkedFirstAndWrittenEvenIfTheJobSucceeds) {
     EXPECT_EQ(run_jobs(), "1.1 1.0 ");
 }
 
+TEST_F(Keeper, ATrainingThatEndsWithoutFiniteWeightsKeepsItsWaysBack) {
+    keeper_.keep_on_disk(at(2), {at(1)});
+    commit(at(3));
+    keeper_.preserve_last_finite(at(3));
+    keeper_.remove_all_and_end(at(4));
+    start();
+    EXPECT_TRUE(job_.kind == DiskJob::Kind::kMark && job_.is_last_finite);
+    end();
+    start();
+    EXPECT_EQ(job_.kind, DiskJob::Kind::kRemove);
+    EXPECT_FALSE(is_obsolete(job_, at(1)) || is_obsolete(job_, at(2)));
+    end();
+    EXPECT_EQ(run_jobs(), "3.1 3.0 ");
+}
+
 TEST_F(Keeper, AFailureToPreserveIsToldAndTheNextRoundTriesAgain) {
     commit(at(1));
     keeper_.preserve(at(1));

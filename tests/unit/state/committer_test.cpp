@@ -61,6 +61,21 @@ protected:
     wire::CommitTerms terms_;
 };
 
+TEST_F(Committing, BadWeightsReplaceNoSnapshotExceptMarkedBeforeAStop) {
+    take(1);
+    const wire::PartName first = sealed_;
+    const auto take_with = [this](DraftVerdict verdict, bool is_before_stop) {
+        return run(committer_.on_draft(
+            {.step = 2, .has_own = true, .is_before_stop = is_before_stop, .verdict = verdict}, now_));
+    };
+    EXPECT_EQ(take_with({.is_finite = false}, false), "vote ");
+    EXPECT_EQ(take_with({.loses_replica = true}, true), "vote ");
+    EXPECT_FALSE(committer_.is_unwanted(first) || first.snapshot.has(wire::SnapshotId::kNotFinite));
+    EXPECT_TRUE(committer_.take_warnings().empty());
+    take_with({.is_finite = false}, true);
+    EXPECT_TRUE(committer_.counts() && sealed_.snapshot.has(wire::SnapshotId::kNotFinite));
+}
+
 TEST_F(Committing, OnlyASnapshotThatCountsReplacesTheOneBefore) {
     EXPECT_EQ(take(1), "vote seal 1>2 vote vote commit");
     const wire::PartName first = sealed_;

@@ -154,6 +154,18 @@ TEST(ResumePlan, ANodeThatSharesTheListingOfRankZeroReadsItsOwnDisk) {
     EXPECT_TRUE(plan_resume(offers, {})[2].needs_listings);
 }
 
+TEST(ResumePlan, ASnapshotThatIsNotFiniteIsResumedOnlyByItsStep) {
+    auto offers = nodes_of(2);
+    put_on_shared_disk(offers, snapshot_of(20, 2));
+    put_on_shared_disk(offers, snapshot_of(30, 2, SnapshotId::kHasOwnParts | SnapshotId::kNotFinite));
+    const ResumeTask unasked = first_task(offers);
+    EXPECT_EQ(unasked.chosen.step, 20U);
+    EXPECT_EQ(unasked.on_disk.step, 20U);
+    EXPECT_THAT(unasked.warnings, ElementsAre(AllOf(HasSubstr("not finite"), HasSubstr("--resume=30"))));
+    EXPECT_EQ(plan_resume(offers, {.exact_step = 30}).front().chosen.step, 30U);
+    EXPECT_EQ(plan_resume(offers, {.went_back_run = 1, .went_back_to = 30}).front().chosen.step, 30U);
+}
+
 TEST(ResumePlan, TheFirstCompleteSnapshotThatAnyNodeHasMarkedIsPreserved) {
     auto offers = nodes_of(2);
     offers.front().on_disk = {{snapshot_of(10, 2), 0, 1}};

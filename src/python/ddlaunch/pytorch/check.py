@@ -27,6 +27,7 @@ from .state.flattening import FlatState
 from .state.holder import Holder
 from .state.records import type_name
 from .state.tensors import await_work
+from .state.weights import Occasion
 
 CHECKED_STEPS = 2  # The check compares this many steps after a snapshot.
 _MAX_INPUTS = 4  # The check compares at most this many tensors of each batch.
@@ -102,7 +103,8 @@ class ResumeCheck:
 
     def on_step(self, step: int) -> None:
         """Reports that `step` steps are done. Call it in every step."""
-        library.ddl_check_step(self._snapshots._handle, step)
+        if library.ddl_check_step(self._snapshots._handle, step) and self._state:
+            self._state.weights.show(Occasion.LOOK)
 
     def set_loop(self, has_own_position: bool, may_count_from_zero: bool) -> None:
         library.ddl_check_loop(self._snapshots._handle, has_own_position, may_count_from_zero)
@@ -128,6 +130,7 @@ class ResumeCheck:
         self._next_point = Point.RESUME
         attributes, self._last_update, doubts = saved.get("(check)", ((), 0, ()))
         self._attributes = set(attributes)
+        self._state.weights.replicas.has_local_updates |= saved.get("(local updates)", False)
         for clause in doubts:
             self.doubt(clause)
 
@@ -152,6 +155,8 @@ class ResumeCheck:
     def between_steps(self) -> None:
         point, self._next_point = self._next_point, Point.STEP
         updates, self._updates = self._updates, 0
+        if self._state:
+            self._state.weights.between_steps(has_seen_update=updates > 0)
         if point is Point.RESUME:
             for clause in self._losses():
                 self.doubt(clause)
@@ -190,7 +195,8 @@ class ResumeCheck:
                 doubts.append(f"only the state_dict() of `{state.holder.name}` shows its tensors")
         self._steps_left = CHECKED_STEPS
         self._reach(Point.SNAPSHOT)
-        return {"(check)": (sorted(self._attributes), self._last_update, doubts)}
+        return {"(check)": (sorted(self._attributes), self._last_update, doubts),
+                "(local updates)": self._state.weights.replicas.has_local_updates}
 
     def on_update(self) -> None:
         """Counts an optimizer update. Call it after each optimizer.step().
@@ -198,6 +204,7 @@ class ResumeCheck:
         A planned stop that delay_stop() has postponed happens in this call, before the program logs the step.
         """
         self._updates += 1
+        self._state.weights.replicas.on_update()
         if not self._steps_left:
             return
         self._observe_step()
@@ -227,6 +234,8 @@ class ResumeCheck:
             self.between_steps()
         self._snapshots._allow_stop()
         self._is_concluded = True
+        if self._state:
+            self._state.weights.show(Occasion.END)
         _check(library.ddl_check_conclude(self._snapshots._handle))
 
     def _losses(self) -> list[str]:

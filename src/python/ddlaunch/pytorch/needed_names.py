@@ -31,7 +31,7 @@ LOADERS = {
 STATE = {
     "torch.Tensor": "_version _values _backward_hooks _post_accumulate_grad_hooks",
     "torch.nn.Module": "_parameters _buffers _modules _non_persistent_buffers_set _load_from_state_dict _metadata",
-    "torch.nn.parallel.DistributedDataParallel": "_join_config",
+    "torch.nn.parallel.DistributedDataParallel": "_join_config _get_ddp_logging_data",
     "torch.optim.Optimizer": "_optimizer_step_post_hooks",
     "torch._dynamo": "OptimizedModule._orig_mod",
     "torch.distributed.tensor.DTensor": "_local_tensor _spec",

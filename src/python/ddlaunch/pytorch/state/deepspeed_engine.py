@@ -94,6 +94,17 @@ class Engine(Holder):
                 tensors.update({f"{key}.{number}": one for key, one in state.items()})
         return tensors
 
+    def weights(self) -> dict[str, Any]:
+        steady = self.steady_tensors().items()
+        return {key: one for key, one in steady if key in self._parameters or key.startswith("master.")}
+
+    def copies(self) -> Collection[Any]:
+        """Returns the parameters that DeepSpeed keeps equal on all ranks."""
+        return self._parameters.values() if self._is_replicated else ()
+
+    def stop_being_copy(self) -> None:
+        self.replicated = ()
+
     def trained_tensors(self) -> dict[str, Any]:
         """Returns this rank's weights and optimizer state, which the resume check compares with the original run."""
         tensors, optimizer = {**self.steady_tensors(), **self._frozen_shards()}, self.value.optimizer

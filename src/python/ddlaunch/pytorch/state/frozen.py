@@ -80,6 +80,9 @@ class FrozenWeights:
             raise failure
         return {name: self.checksums[name] for name in self._unchanged}
 
+    def is_left_out(self, name: str) -> bool:
+        return name in self._unchanged
+
     def accept(self, saved: dict[str, int]) -> list[str]:
         """Lets a load succeed although frozen weights differ from the `saved` checksums, and returns their names.
 

@@ -137,6 +137,10 @@ class Holder:
         """
         return {}
 
+    def weights(self) -> dict[str, Any]:
+        """Returns the tensors that must stay finite."""
+        return self.steady_tensors()
+
     def trained_tensors(self) -> dict[str, Any]:
         """Returns the tensors that the resume check compares, for kinds of objects that live.py cannot inspect."""
         return {}
@@ -187,6 +191,9 @@ class Holder:
 
     def stop_assuming(self) -> None:
         """Called when the entries in `assumed` turn out to differ between ranks. Each rank then saves its own copy."""
+
+    def stop_being_copy(self) -> None:
+        """Called when the entries in `replicated` turn out to differ between ranks."""
 
     def parameter_of(self, _name: str) -> Any:
         """Returns the parameter whose device and mesh a load uses when it allocates the tensor of this name, or None.

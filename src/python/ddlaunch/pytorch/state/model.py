@@ -100,7 +100,7 @@ class Model(Holder):
             # of their tensors except the offset, which is added here.
             if getattr(parameter.quant_state, "nested", False):
                 entries[f"{key}.nested_offset"] = parameter.quant_state.offset
-        ddp = self._ddp and (self._buckets.order, self._ddp.require_forward_param_sync)
+        ddp = self._ddp and (self._buckets.order, bool(self._ddp.require_forward_param_sync))
         entries[LAYOUT] = (*get_modes(self.value), ddp)
         return entries
 

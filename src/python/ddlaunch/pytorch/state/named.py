@@ -37,6 +37,7 @@ from .size_check import SizeCheck, cause_in
 from .targets import Targets, empty_like
 from .tensors import await_work, shape_of
 from .unpickling import unpickle
+from .weights import Fact, Occasion, Weights, holds
 from .writer import Rules, StateWriter
 
 # The key under which a snapshot stores DummySteps.idle of each holder, next to the caller's values from take().
@@ -138,6 +139,7 @@ class NamedState:
         states, ranks = (self._inspect(), self._world_size) if snapshots.enabled or is_debugging() else ([], 1)
         checked = self._choose_checked(states) if callable(self._choose_checked) else ()
         self._frozen = FrozenWeights(states, checked, ranks)
+        self.weights = Weights(snapshots, self.holders, self._frozen.is_left_out)
         self._size_check = SizeCheck(states, self.fixed_size_cause, self._rank, ranks if snapshots.enabled else 1)
         self._pass_on_cause()
         self._overlap.watch(self._steady_tensors, self.optimizers)
@@ -150,6 +152,8 @@ class NamedState:
             return False
         for objects in (self.models, self.optimizers):
             objects[:] = [value if one is earlier else one for one in objects]
+        if isinstance(holder, Model):
+            self.weights.find_replicas()
         if isinstance(holder, Optimizer):
             self._overlap.close()
             self._overlap.watch(self._steady_tensors, self.optimizers)
@@ -164,14 +168,13 @@ class NamedState:
     def keep_copies_apart(self) -> None:
         """Makes each rank save its own copy of the DDP models from now on, instead of one copy for all ranks.
 
-        All ranks must call this method once their optimizer updates are found to differ.
+        All ranks must call this method once their weights or their optimizer updates are found to differ.
         """
         if not self.do_copies_differ:
             self.do_copies_differ = True
             self._size_check.compare_again()
-            for holder in self.holders:
-                if isinstance(holder, Model):
-                    holder.stop_being_copy()
+        for holder in self.holders:
+            holder.stop_being_copy()
 
     def settle(self) -> None:
         """Waits for the last snapshot's background copy. Call it before each is_due()."""
@@ -204,6 +207,8 @@ class NamedState:
             if isinstance(holder, Container):
                 holder.follow_replacements(self.holders)
         with contextlib.suppress(CopyFailed), self._overlap.taking(step, at_once) as writer:
+            if holds(self._snapshots, Fact.ARE_APART):
+                self.keep_copies_apart()
             try:
                 values = own()  # `own` runs first, since it may change the named objects
             finally:  # The checks below are collective calls, so a rank must make them even if its `own` has raised.
@@ -215,11 +220,14 @@ class NamedState:
                 rules = Rules(self._frozen.left_out(states), smallest_mesh, self.device)
             if on_captured:
                 values = {**values, **on_captured(states)}
+            self.weights.show(Occasion.SNAPSHOT, states)
             idle = {one.name: one.dummy_steps.idle for one in self.holders if one.dummy_steps.idle}
             states.append(FlatState(self._own, {"": values, _IDLE: idle}))
             self._writer.write(writer, states, rules)
             for state in states:
                 _warn_of_what_will_not_load(state)
+        if holds(self._snapshots, Fact.WANT_REPEAT):
+            self.take(step, own, at_once, on_captured)
 
     def own_values(self, snapshot: Snapshot, rank: int | None = None) -> Any:
         """Returns the values that the `own` function of take() supplied on `rank`, which defaults to this rank.

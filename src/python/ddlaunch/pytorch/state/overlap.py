@@ -282,6 +282,12 @@ def _memory_of(value: Any) -> tuple[int, int] | None:
     return None if (address | offset) % _WORD_BYTES else (address, size)
 
 
+def sums_on_gpu(tensors: list[torch.Tensor]) -> list[int]:
+    """Returns the sum of the 64-bit words of each large tensor on a GPU, and 0 for any other tensor."""
+    sums = [_sum_of_words(one.detach()) if one.is_cuda and _memory_of(one) else None for one in tensors]
+    return [0 if one is None else one.item() % 2**64 for one in sums]
+
+
 def _sums_of(watched: list[_Watched]) -> list[int]:
     """Returns the sum of each tensor's 64-bit words, modulo 2**64.
 

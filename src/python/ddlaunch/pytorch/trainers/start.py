@@ -18,6 +18,7 @@ from ..._snapshots import Fact, Snapshot
 from .. import stored_formats
 from ..check import ResumeCheck
 from ..fresh_state import of_global_generators
+from ..state import weights
 from ..state.permits import Permits
 from ..state.tensors import shape_of
 from ..training.session import ARRIVAL_SECONDS
@@ -84,7 +85,7 @@ class Opening:
         self._remarks: Remarks | None = None  # This is None on all ranks but rank 0.
         # The training's record in the format of ddlaunch 0.3, if it has one. Only rank 0 reads it.
         self._legacy: stored_formats.OldRecord | None = None
-        self._list_checkpoints, choice = call.list_checkpoints, None
+        self._list_checkpoints, self._inspect, choice = call.list_checkpoints, call.inspect, None
         if own_rank() == 0:
             start = self._choose_start(call, named)
             choice = self._remarks and self._remarks.notes, start.checkpoint, start.step
@@ -102,6 +103,12 @@ class Opening:
         snapshot = self.snapshots.resume(at_least)
         if not snapshot and self.checkpoint and self.is_continued:
             say(f"resuming from {self.checkpoint}; a resume from a checkpoint cannot be checked")
+        if snapshot and self._remarks and weights.holds(self.snapshots, weights.Fact.FOUND_LAST_FINITE):
+            # No later restart may prefer a checkpoint of the weights that went wrong.
+            for path, time in self._list_checkpoints(self.notes).items():
+                if (found := self._inspect(path, self._remarks)) and found.step > snapshot.step:
+                    self._remarks.abandoned[path] = time
+            self.note()
         self.stop = self.notes.get("stop") if "ended_at" in self.notes else None
         # Without a snapshot the call trains and writes checkpoints again, so it no longer counts as ended.
         if not snapshot and self.notes.pop("ended_at", None) is not None:
