@@ -191,7 +191,7 @@ core::ResumeWait::Outcome await_resume(const JobAddress& job, const control::Req
         }
         if (const auto outcome =
                 resumes ? wait.on_resumes(std::get<control::Resumes>(*resumes), os::now()) : wait.on_time(os::now())) {
-            ask_for(job, request, control::GetResumes{old_generation, true});
+            (void)ask_for(job, request, control::GetResumes{old_generation, true});
             return *outcome;
         }
         std::this_thread::sleep_for(std::chrono::milliseconds(500));
@@ -212,7 +212,7 @@ std::string await_drain(const JobAddress& job, const control::Request& request, 
         }
         if (const auto* const news = answer ? &std::get<control::Resumes>(*answer) : nullptr;
             news != nullptr && (news->drain_outcome || news->exit_code)) {
-            ask_for(job, request, control::GetResumes{done.generation, true});
+            (void)ask_for(job, request, control::GetResumes{done.generation, true});
             return news->drain_outcome.value_or(news->exit_code == 0 ? "" : "the agent that was asked has ended first");
         }
         // A short drain is reported promptly, and a long one costs the agent little.

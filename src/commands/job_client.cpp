@@ -232,7 +232,10 @@ Result<std::vector<JobAddress>> find_jobs(const plan::AskJob& wish, bool of_all_
         return fail_with_remedy("no job " + (wanted.empty() ? "" : wanted + " ") + "of this user runs on this machine",
                                 "for a remote job, pass its endpoint (HOST:PORT)");
     }
-    return found.empty() ? std::vector<JobAddress>{{"", endpoints, job}} : found;
+    if (found.empty()) {
+        return std::vector<JobAddress>{{"", endpoints, job}};
+    }
+    return found;
 }
 
 JobAnswer ask_job(const JobAddress& address, const control::Request& request) {

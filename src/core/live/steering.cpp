@@ -121,7 +121,10 @@ Envelopes Steering::standing_orders(PeerId node, std::optional<int> size) const 
     if (!stop_.empty()) {
         return {{to, {control::Leave{stop_, true}}}};
     }
-    return size ? Envelopes{{to, {control::SetSize{*size}}}} : Envelopes{};
+    if (size) {
+        return {{to, {control::SetSize{*size}}}};
+    }
+    return {};
 }
 
 }  // namespace ddl::core

@@ -76,7 +76,7 @@ void WorkerInspection::read_processes(std::size_t first) {
         }
         // If the read timed out, the process's memory is locked. Only a driver or a file system holds that lock for
         // long, so the process is recorded as waiting for a file.
-        rank.push_back(process ? std::move(*process) : core::ProcessSnapshot{{{facts.pid, "", wire::WaitKind::kFile}}});
+        rank.push_back(std::move(process).value_or(core::ProcessSnapshot{{{facts.pid, "", wire::WaitKind::kFile}}}));
         rank.back().has_own_handler = has_own_handler(facts.pid, order_.library_signals);
         if (matters && snapshots_.size() == kSnapshots) {
             has_nccl_ = has_nccl_ || has_nccl_communicator(facts.pid);

@@ -247,7 +247,7 @@ TEST_F(HangAlarmTest, WithoutStepsDoubtEndsNothing) {
 // The kinds of hangs and healthy pauses that were seen in real jobs. A healthy pause lasts 150 s.
 TEST_F(HangAlarmTest, RealHangsEndWithinSixMinutesAndRealPausesAreSpared) {
     using enum JobWork;
-    struct Row {
+    struct Case {
         const char* job;
         JobWork state;
         bool has_steps;
@@ -255,7 +255,7 @@ TEST_F(HangAlarmTest, RealHangsEndWithinSixMinutesAndRealPausesAreSpared) {
         Duration lasts;
         int ended_after;
     };
-    const std::vector<Row> rows{
+    const std::vector<Case> rows{
         {"Trainer, Lightning or DDP with a collective or a save on rank 0 only", kDeadlocked, true, false, 24h, 90},
         {"a loader's worker, a pool's tasks or two mutexes deadlock", kDeadlocked, true, false, 24h, 90},
         {"a rank cannot exit, or waits for a child whose pipe is full", kDeadlocked, true, false, 24h, 90},
@@ -270,7 +270,7 @@ TEST_F(HangAlarmTest, RealHangsEndWithinSixMinutesAndRealPausesAreSpared) {
         {"the whole job is suspended or frozen", kUnknown, true, false, 150s, -1},
         {"a container's client relays the steps of a daemon", kWaitsOutside, false, true, 24h, -1},
     };
-    for (const Row& row : rows) {
+    for (const Case& row : rows) {
         start(true);
         has_steps_ = row.has_steps;
         output_changes_ = row.output_changes;
