@@ -22,10 +22,10 @@ def launch(run, ddlaunch, trainer_python):
 
 
 def test_only_the_sick_trainings_have_findings(launch, tmp_path):
-    job = launch("healthy", "local_sgd", "bypass", "dropped_wrapper", "one_nan").expect(0, 180)
+    job = launch("healthy", "local_sgd", "bypass", "assigned_wrapper", "dropped_wrapper", "one_nan").expect(0, 180)
     assert "warning" not in job.err.partition("case bypass")[0], job.err
     findings = json.loads((tmp_path / "result").read_text())["findings"]
-    assert sorted(one["kind"] for one in findings) == ["drift", "drift", "not_finite"], job.err
+    assert sorted(one["kind"] for one in findings) == [*["drift"] * 3, "not_finite"], job.err
     assert job.err.count("bypasses") >= 2 and "`model.0.weight`" in job.err and "rank 1 at step 3" in job.err
     assert "--resume=2" in job.err
 

@@ -32,7 +32,7 @@ std::vector<std::string> words_of_name(std::string_view name) {
 }
 
 bool is_among(std::string_view list, const std::string& word) {
-    return std::ranges::count(split(list, ' '), word) > 0;
+    return std::ranges::contains(split(list, ' '), word);
 }
 
 }  // namespace
@@ -47,8 +47,10 @@ std::set<std::string> names_of_weights(std::span<const ListedPiece> pieces) {
             continue;
         }
         const std::vector<std::string> words = words_of_name(memory.name);
-        const bool is_array =
-            !memory.shape.empty() && std::ranges::none_of(words, std::bind_front(is_among, kMetricWords));
+        if (std::ranges::any_of(words, std::bind_front(is_among, kMetricWords))) {
+            continue;
+        }
+        const bool is_array = !memory.shape.empty();
         if (is_among(kWeightWords, words.back()) || (is_array && piece.stored.kind != PieceKind::kOwn)) {
             weights.insert(memory.name);
         } else if (is_array) {

@@ -18,6 +18,8 @@ void WeightJudge::expect(WeightReading reading) {
 DraftVerdict WeightJudge::judge(SnapshotDraft& draft, Exchange& exchange) {
     std::unique_lock lock(mutex_);
     WeightReading reading = std::exchange(of_draft_, {});
+    // A draft that cannot be checked must not take the place of the last finite snapshot.
+    reading.is_presumed_not_finite = !reading.is_comparable && not_finite_step_;
     lock.unlock();
     // The memory may hold the garbage of an aborted collective if the draft has failed.
     if (!draft.failure.empty()) {
@@ -61,6 +63,7 @@ WeightJudge::Outcome WeightJudge::agree(const WeightReading& reading, Exchange& 
     }
     enum Slot : std::uint8_t {
         kNotFinite,
+        kPresumed,
         kUnsynchronized,
         kNotComparable,
         kMatters,
@@ -70,15 +73,18 @@ WeightJudge::Outcome WeightJudge::agree(const WeightReading& reading, Exchange& 
         kDigest,
         kNotDigest
     };
-    const Exchange::Values all =
-        exchange.greatest({vote_for_lowest(!not_finite.empty()), reading.is_unsynchronized, !reading.is_comparable,
-                           matters, has_groups, reading.step, ~reading.step, digest, ~digest});
+    const Exchange::Values all = exchange.greatest(
+        {vote_for_lowest(!not_finite.empty()), reading.is_presumed_not_finite, reading.is_unsynchronized,
+         !reading.is_comparable, matters, has_groups, reading.step, ~reading.step, digest, ~digest});
     if (all[kNotFinite] != 0 && all[kUnsynchronized] != 0) {
         const std::lock_guard lock(mutex_);
         return {.is_suspicion = !not_finite_step_};
     }
     if (all[kNotFinite] != 0) {
         on_not_finite(all[kNotFinite] == vote_for_lowest(true) ? not_finite : "", all[kStep]);
+        return {.verdict = {.is_finite = false}};
+    }
+    if (all[kPresumed] != 0) {
         return {.verdict = {.is_finite = false}};
     }
     const bool may_differ = all[kDigest] != ~all[kNotDigest] || all[kGroups] != 0;
@@ -95,7 +101,7 @@ WeightJudge::Outcome WeightJudge::compare(const WeightReading& reading, Exchange
     std::vector<int> sources;
     for (const TensorReading& tensor : reading.tensors) {
         if (const int source = tensor.role.source;
-            source >= 0 && source != rank && std::ranges::count(sources, source) == 0) {
+            source >= 0 && source != rank && !std::ranges::contains(sources, source)) {
             sources.push_back(source);
         }
     }
@@ -172,7 +178,7 @@ void WeightJudge::keep_last_finite() {
     const std::string step = std::to_string(last_finite_.step);
     const std::string remedy =
         is_kept ? "to go back to the last finite snapshot, end the job, remove the cause, and add --resume=" + step
-                : "no snapshot from before can be kept, so end the job, remove the cause, and add --resume=never";
+                : "no snapshot has finite weights, so end the job, remove the cause, and add --resume=never";
     if (!not_finite_.empty()) {
         report(wire::FindingKind::kNotFinite, {.what = not_finite_, .remedy = remedy + " to its command"}, step);
     }

@@ -23,7 +23,7 @@ class WeightJudge {
 public:
     // `resumed` is the snapshot that this round has found, if any.
     WeightJudge(const SnapshotSession& session, const wire::SnapshotId& resumed)
-        : session_(session), last_finite_(resumed) {
+        : session_(session), last_finite_(resumed.has(wire::SnapshotId::kNotFinite) ? wire::SnapshotId() : resumed) {
     }
 
     // Stores the reading that belongs to the draft which is being written. judge() adds a scan of the whole copy.
@@ -35,7 +35,7 @@ public:
     [[nodiscard]] bool judge_look(const WeightReading& reading, Exchange& exchange);
     // Judges whether a reading is finite, without the other ranks.
     void judge_alone(const WeightReading& reading);
-    // Records that the resumed snapshot is no way back, because the state that was loaded had diverged already.
+    // Records that the resumed snapshot must not be offered as the last finite one, because its state had diverged.
     void distrust_resumed();
 
     // Whether snapshots must store each rank's replica. It changes only while the copier is busy.

@@ -25,7 +25,7 @@ struct TensorRole {
     std::string type{};
     std::string piece{};     // The tensor's name in the snapshot that is being taken.
     bool is_weight = false;  // Other tensors need not stay finite, and are compared only by samples.
-    int source = -1;         // The rank whose copy must equal this one, or -1. That rank names itself.
+    int source = -1;         // The rank whose copy must equal this one, or -1. On that rank, it is its own.
     DriftCause cause = DriftCause::kExcused;
     // Whether the snapshot stores one copy for all ranks, and must be taken anew if the copies differ.
     bool is_stored_once = false;
@@ -51,6 +51,8 @@ struct WeightReading {
     bool is_comparable = false;
     // Whether a GPU was read without a wait for its queued work. The values may then be of several steps.
     bool is_unsynchronized = false;
+    // Whether the reading is incomplete, and the last complete one was not finite.
+    bool is_presumed_not_finite = false;
 };
 
 class WeightReader {

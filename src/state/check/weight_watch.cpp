@@ -54,10 +54,13 @@ bool WeightWatch::on_step(std::uint64_t step) {
 
 void WeightWatch::read(WeightOccasion occasion, std::span<const WatchedTensor> tensors, bool is_comparable) {
     using Depth = WeightReader::Depth;
-    const bool has_diverged = reader_.note_initial(tensors);
+    // The weights of lazy modules are first seen after the start.
+    const bool has_diverged = reader_.note_initial(tensors) && !was_nan_asked_for_;
+    if (has_diverged) {
+        reader_.forget_nan();
+    }
     if (occasion == WeightOccasion::kStart) {
-        if (has_diverged && !was_nan_asked_for_) {
-            reader_.forget_nan();
+        if (has_diverged) {
             judge_->distrust_resumed();
         }
         return;

@@ -15,10 +15,12 @@ from torch import nn
 from torch.nn.parallel import DistributedDataParallel
 
 
-def train(model, step_of, named=None):
+def train(model, step_of, named=None, assigned=None):
     _snapshots.Snapshots.due = lambda *_: True
     optimizer = torch.optim.SGD(model.parameters(), 0.01, momentum=0.9)
     training = ddlaunch.Training(case, identity=case, model=named or model, optimizer=optimizer)
+    if assigned:
+        training.model = assigned
     for step in range(4):
         optimizer.zero_grad()
         step_of(step, torch.full((2, 4), 1.0 + rank))
@@ -58,6 +60,13 @@ def bypass():
         backward(model.module, batch)
 
     train(model, step_of, named=model.module)
+
+
+def assigned_wrapper():
+    """The program gives the training a new wrapper, and then bypasses that."""
+    layer = nn.Linear(4, 2)
+    train(DistributedDataParallel(layer), lambda _, batch: backward(layer, batch),
+          assigned=DistributedDataParallel(layer))
 
 
 def dropped_wrapper():

@@ -115,7 +115,7 @@ TEST(NativeWeights, MetricsCountersAndOwnBuffersAreNone) {
     EXPECT_THAT(
         weights_in({replicated("w", array), replicated("state.bestLoss", array), replicated("weight_grads", array),
                     replicated("retrieval", array), replicated("rate", number), replicated("bias", number),
-                    replicated("ids", integers), own("batch", array)}),
+                    replicated("ids", integers), own("batch", array), own("grads.weight", array)}),
         ElementsAre("bias", "retrieval", "w"));
     EXPECT_THAT(weights_in({own("w", array), own("best", array)}), ElementsAre("w"));
 }

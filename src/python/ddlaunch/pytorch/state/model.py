@@ -80,6 +80,7 @@ class Model(Holder):
         kept = self.permits, self.first_tensors, self.is_trained
         Model.__init__(self, self.name, value, self._world_size)
         self.permits, self.first_tensors, self.is_trained = kept
+        self.parameters = {key: one for key, one in self.value.named_parameters() if not is_lazy(one)}
         return True
 
     def capture(self) -> dict[str, Any]:

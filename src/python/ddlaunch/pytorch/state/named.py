@@ -153,7 +153,7 @@ class NamedState:
         for objects in (self.models, self.optimizers):
             objects[:] = [value if one is earlier else one for one in objects]
         if isinstance(holder, Model):
-            self.weights.find_replicas()
+            self.weights.on_model_replaced()
         if isinstance(holder, Optimizer):
             self._overlap.close()
             self._overlap.watch(self._steady_tensors, self.optimizers)

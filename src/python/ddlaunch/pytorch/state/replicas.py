@@ -115,7 +115,7 @@ def _note_calls_of_no_sync() -> None:
     @contextlib.contextmanager
     @functools.wraps(plain)
     def no_sync(self: Any) -> Iterator[None]:
-        # To DDP, 0 means the same as False. It assigns False only if a forward pass goes through it.
+        # DDP treats 0 like False. So if the flag is False afterwards, a forward pass has run under no_sync().
         self.require_forward_param_sync = self.require_forward_param_sync or 0
         with plain(self):
             yield

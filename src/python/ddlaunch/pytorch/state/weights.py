@@ -51,16 +51,19 @@ class Weights:
 
     def __init__(self, snapshots: Snapshots, holders: list[Holder], is_left_out: Callable[[str], bool]) -> None:
         self._snapshots, self._is_left_out = snapshots, is_left_out
-        # A weight that is in several objects takes its name from the first. A replica needs the same on all ranks.
+        # A weight takes its name from the first object that has it. So a replica has the same name on all ranks.
         self._holders = sorted(holders, key=lambda holder: not holder.replicated)
         self._has_other_ranks = int(os.environ.get("WORLD_SIZE", "1")) > 1
         self._has_started = False
-        self.find_replicas()
+        self.replicas = self._find_replicas()
 
-    def find_replicas(self) -> None:
-        """Call this again when the program has replaced a model."""
+    def on_model_replaced(self) -> None:
+        earlier, self.replicas = self.replicas, self._find_replicas()
+        self.replicas.has_local_updates = earlier.has_local_updates
+
+    def _find_replicas(self) -> Replicas:
         models = [one.outermost for one in self._holders if isinstance(one, Model)]
-        self.replicas = Replicas(models, {id(one) for holder in self._holders for _, one in _weights_of(holder)})
+        return Replicas(models, {id(one) for holder in self._holders for _, one in _weights_of(holder)})
 
     def between_steps(self, has_seen_update: bool) -> None:
         if not self._has_started:
