@@ -65,7 +65,7 @@ std::vector<wire::FindingNote> GpuHistory::add(const std::vector<GpuLoad>& readi
             finding.text = concat({finding.topic, " is throttled, because ", reason->text});
             finding.remedy = concat({"check its ", reason->part_to_check, " (nvidia-smi -q -i ", index,
                                      "), or take the node out with ddlaunch drain ", node});
-            finding.percent = lost_percent / static_cast<int>(gpu.loads.size());
+            finding.percent = lost_percent / throttled;
             findings.push_back(finding);
         } else if (throttled == 0 && !std::exchange(gpu.reported_reason, "").empty()) {
             findings.push_back(finding);

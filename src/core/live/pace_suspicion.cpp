@@ -45,11 +45,18 @@ void PaceSuspicion::add(bool begins_wait, Instant now) {
     }
 }
 
+void PaceSuspicion::set_speed(std::optional<double> speed) {
+    speed_ = speed;
+    if (top_speed_) {
+        top_speed_ = std::max(top_speed_, speed);
+    }
+}
+
 void PaceSuspicion::on_check(Instant now) {
     was_for_change_ = has_changed(now);
     checked_at_ = now;
     std::erase_if(samples_, [now](const auto& sample) { return now - sample.first > kRecentSpan; });
-    checked_speed_ = speed_.value_or(0);
+    top_speed_ = speed_;
 }
 
 bool PaceSuspicion::has_changed(Instant now) const {
@@ -60,9 +67,9 @@ bool PaceSuspicion::has_changed(Instant now) const {
         tally.samples += 1;
         tally.waits += begins_wait ? 1 : 0;
     }
-    // Waits that no check has seen yet are news, however long they have gone on.
+    // Until a check has seen them, any waits and any speed count as a change.
     return (recent.samples > 0 && waits_more(recent, checked_at_ ? earlier : WaitTally())) ||
-           (speed_ && std::min(*speed_, checked_speed_) < kNotableSlowdown * std::max(*speed_, checked_speed_));
+           (speed_ && (!top_speed_ || *speed_ < kNotableSlowdown * *top_speed_));
 }
 
 // A check may miss the change that has called for it, so a second one follows if the first has found nothing.

@@ -211,8 +211,8 @@ Finding find_slow_loader(RankList ranks, Certainty certainty) {
     return found;
 }
 
-// Returns the share of the time in which `usual` waits for the steps of `rank`. That leaves out its waits in long
-// pauses, as far as work_share() has not done so because `rank` evaluated or saved meanwhile.
+// Returns the share of the time in which `usual` waits for the steps of `rank`. Its waits in long pauses are
+// subtracted, except those that the evaluations and saves of `rank` already explain.
 double time_lost_to(const wire::RankStatus* rank, const wire::RankStatus* usual) {
     const double in_pauses = sample_share(*usual, usual->profile->paused) - sample_share(*rank, rank->profile->paused);
     const double off_step =
@@ -336,6 +336,12 @@ double runs_per_second(const RankInSection& one) {
            std::max(static_cast<double>(steps), 1.0);
 }
 
+// Other ranks do not wait for a rank that they have left behind, or whose GPU has enough work.
+bool holds_up(const RankInSection& one, const wire::SectionTime& usual) {
+    const bool is_in_lockstep = one.time->count + 2 >= usual.count - usual.count / 10;
+    return is_in_lockstep && !(one.rank->profile && one.rank->profile->gpu_percent >= kBusyGpuPercent);
+}
+
 // If `window` is above zero, a section that has not run within it is ignored.
 Finding find_slow_section(const RankList& ranks, Duration window) {
     std::map<std::string_view, std::vector<RankInSection>> sections;
@@ -366,7 +372,7 @@ Finding find_slow_section(const RankList& ranks, Duration window) {
             worst_excess = excess;
             worst = naming(wire::Pace::kSlow, slow);
             worst->section = name;
-            worst->lost_percent = percent_of(excess * runs_per_second(all.back()));
+            worst->lost_percent = holds_up(all.back(), usual) ? percent_of(excess * runs_per_second(all.back())) : 0;
             worst->text = "section '" + worst->section + "' takes " + milliseconds_text(slowest) + " on " +
                           named_ranks(*worst) + " and " + milliseconds_text(usual.mean) + " on the other ranks";
         }

@@ -64,8 +64,8 @@ std::shared_ptr<const SampleHistory::KnownStack> SampleHistory::known_stack(wire
     return std::make_shared<const KnownStack>(KnownStack{std::move(frames), wait, role});
 }
 
-// A stretch is one wait, one evaluation, or one call that does work. A thread that waits nearly always is never seen
-// between two waits, so its waking up ends a stretch too, unless a DataLoader's timeout of 5 s may be the reason.
+// A stretch is a run of samples in one wait, one evaluation, or one call that does work. A wake-up also begins a new
+// wait, because short steps fall between the samples. Wake-ups that are over 4 s apart are a DataLoader's polling.
 bool SampleHistory::add(ThreadSample sample, Instant now, std::size_t kept) {
     using State = ThreadSample::State;
     Entry entry{now, known_stack(std::move(sample.stack))};
@@ -87,8 +87,9 @@ bool SampleHistory::add(ThreadSample sample, Instant now, std::size_t kept) {
     const bool was_served = wakes_often && (entry.waits ? wakes_when_served(frames) : polls_its_loader(frames));
     entry.begins_stretch = entries_.empty() || entries_.back().stretch != entry.stretch ||
                            (entry.stretch == Stretch::kWork ? has_woken || !is_same : was_served);
-    const bool begins_wait = entry.begins_stretch && entry.stretch != Stretch::kWork &&
-                             (entry.role == SampleRole::kStep || entry.role == SampleRole::kLoader);
+    const bool begins_wait =
+        entry.role == SampleRole::kLoader ||
+        (entry.begins_stretch && entry.stretch != Stretch::kWork && entry.role == SampleRole::kStep);
     entries_.push_back(std::move(entry));
     while (entries_.size() > kept) {
         entries_.pop_front();

@@ -33,7 +33,8 @@ class SampleHistory {
 public:
     static constexpr std::size_t kMaxSamples = 1024;
 
-    // Adds a sample, and keeps the last `kept`. Returns whether it shows a new wait for other ranks or the data loader.
+    // Adds a sample, and keeps the last `kept`. Returns whether it shows the data loader, or a new wait for other
+    // ranks.
     bool add(ThreadSample sample, Instant now, std::size_t kept = kMaxSamples);
     // Returns the profile of the samples taken at or after `since`. Its stacks take at most `stack_bytes` in total.
     [[nodiscard]] wire::Profile profile(Instant since, std::size_t stack_bytes) const;

@@ -133,11 +133,13 @@ void PaceWatch::describe(wire::RankStatus& rank, Duration window, std::size_t st
             return static_cast<int>(std::clamp(time, Duration::zero(), span) / kSample);
         };
         if (count(span) > 0) {
+            // Waits within an evaluation or a save must not count twice.
+            const Duration off_step = last.off_step - first.off_step;
             rank.profile = {.samples = count(span),
                             .with_stack = count(span),
-                            .waiting = count(last.waited - first.waited),
+                            .waiting = count(last.waited - first.waited - off_step),
                             .sampled_for = span,
-                            .off_step = count(last.off_step - first.off_step)};
+                            .off_step = count(off_step)};
         }
     }
     add_gpu_use(rank);
@@ -168,7 +170,7 @@ void PaceWatch::complete(std::vector<wire::RankStatus>& ranks, const control::Re
     }
 }
 
-// All nodes pay for a check, and the node that asks for it may have spent less than this one.
+// The coordinator tests its own CPU budget too, because every node samples in a check.
 void PaceWatch::check_job(std::uint64_t generation) {
     if (!check_.request() && core::unspent_cpu_time(sampler_.cpu_time(), os::now() - began_) > Duration::zero()) {
         check_.begin(generation);

@@ -7,6 +7,7 @@
 #include "core/live/gpu_history.hpp"
 #include "core/live/pace_check.hpp"
 #include "core/live/pace_suspicion.hpp"
+#include "core/stacks/diagnosis.hpp"
 #include "core/stacks/sample_history.hpp"
 #include "support/stack_text.hpp"
 
@@ -124,6 +125,23 @@ TEST(PaceCheck, TellsFromTheGpusWhoWaitsInAnUnknownCall) {
     EXPECT_EQ(checked({pausing(kItem, 200, 450), pausing(kExtra, 200, 450)}, {99, 60}), "");
 }
 
+TEST(PaceCheck, BlamesALongSectionOnlyIfOtherRanksWaitForIt) {
+    const auto lost_percent = [](std::int64_t steps, int gpu_percent) {
+        wire::JobStatus status{.state = wire::JobState::kRunning, .world_size = 2, .nodes = {{.name = "h0"}}};
+        for (const int rank : {0, 1}) {
+            wire::RankStatus one{.rank = rank, .state = wire::RankState::kRunning};
+            one.sections = {{.name = "log", .count = rank == 0 ? steps : 100, .mean = rank == 0 ? 31ms : 1ms}};
+            one.steps_per_second = 10;
+            one.profile.emplace().gpu_percent = gpu_percent;
+            status.nodes[0].ranks.push_back(one);
+        }
+        return diagnose_pace(status, 1min, Certainty::kSure).lost_percent;
+    };
+    EXPECT_EQ(lost_percent(99, 50), 30);
+    EXPECT_EQ(lost_percent(99, 99), 0);
+    EXPECT_EQ(lost_percent(70, 50), 0) << "the ranks are not in lockstep";
+}
+
 TEST(PaceCheck, TakesAFindingBackOnlyIfTheStepsShowThat) {
     JobFindings known;
     const wire::FindingNote slow{.kind = wire::FindingKind::kSlowRank, .subject = "0", .text = "slow"};
@@ -204,7 +222,9 @@ TEST(PaceSuspicion, NoticesAFallingSpeedWithinItsBudget) {
     EXPECT_FALSE(suspicion.is_check_due(1s, false, Instant(60s)));
     EXPECT_TRUE(suspicion.is_check_due(1s, false, Instant(70s))) << "the first check may have missed it";
     EXPECT_FALSE(suspicion.is_check_due(1s, true, Instant(70s)));
-    suspicion.set_speed(8);
+    suspicion.set_speed(20);
+    EXPECT_FALSE(suspicion.is_check_due(1s, false, Instant(60s))) << "a rise is no cause";
+    suspicion.set_speed(16);
     EXPECT_TRUE(suspicion.is_check_due(unspent_cpu_time(2900ms, 1h), false, Instant(60s)));
     EXPECT_FALSE(suspicion.is_check_due(unspent_cpu_time(3100ms, 1h), false, Instant(60s)));
 }
