@@ -296,9 +296,10 @@ private:
         } else if (event.event == EventKind::kNodeLeft) {
             jobs_.back().note_left(event.host);
         }
-        const std::string subject = event.event == EventKind::kRestart                    ? ""
-                                    : event.event == EventKind::kSteered || event.finding ? event.text
-                                                                                          : event.host;
+        const bool is_known_by_text = event.event == EventKind::kSteered || event.event == EventKind::kFinding;
+        const std::string subject = event.event == EventKind::kRestart ? ""
+                                    : is_known_by_text                 ? event.text
+                                                                       : event.host;
         // Every node reports the same incident, so keep only the first report.
         if (!note(event.name, round, subject, at)) {
             return;
