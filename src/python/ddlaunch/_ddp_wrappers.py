@@ -4,7 +4,6 @@ This module does not import PyTorch, and keeps no model or wrapper alive.
 """
 from __future__ import annotations
 
-import os
 import sys
 import weakref
 from typing import Any
@@ -28,5 +27,4 @@ def _install_hook(_name: str) -> None:
         register(_on_submodule)
 
 
-if "DDLAUNCH_GENERATION" in os.environ and os.environ.get("WORLD_SIZE", "1") != "1":
-    after_import([_DDP_MODULE], _install_hook)
+after_import([_DDP_MODULE], _install_hook)
