@@ -2,6 +2,8 @@
 #include <dwarf.h>
 #include <elfutils/libdwfl.h>
 
+#include <algorithm>
+#include <array>
 #include <cstdio>
 #include <cstdlib>
 #include <cstring>
@@ -47,19 +49,19 @@ int find_elf(Dwfl_Module* module, void** user, const char* name, Dwarf_Addr base
     return target.pid > 0 ? dwfl_linux_proc_find_elf(module, user, name, base, path, elf) : -1;
 }
 
-// libdw calls this to find a module's separate debug information. The C and C++ runtimes are skipped, because their
-// source lines tell a user nothing, and take a tenth of a second to decompress.
+// The source lines of the C and C++ runtimes tell a user nothing, and take a tenth of a second to read.
+bool wants_lines(const Session& session, std::string_view module) {
+    constexpr std::array kRuntimes{"/libc.so", "/libc-2.", "/libpthread", "/ld-linux", "/libstdc++", "/libgcc_s"};
+    return session.target.with_lines &&
+           std::ranges::none_of(kRuntimes, [module](const char* runtime) { return module.contains(runtime); });
+}
+
+// libdw calls this to find a module's separate debug information.
 int find_debuginfo(Dwfl_Module* module, void** user, const char* name, Dwarf_Addr base, const char* path,
                    const char* link, GElf_Word checksum, char** found) {
-    const std::string_view file = name;
-    for (const std::string_view runtime : {"/libc.so", "/libc-2.", "/libpthread", "/ld-linux", "/libstdc++"}) {
-        if (file.find(runtime) != std::string_view::npos) {
-            return -1;
-        }
-    }
-    return !static_cast<Session*>(*user)->target.with_lines
-               ? -1
-               : dwfl_standard_find_debuginfo(module, user, name, base, path, link, checksum, found);
+    return wants_lines(*static_cast<Session*>(*user), name)
+               ? dwfl_standard_find_debuginfo(module, user, name, base, path, link, checksum, found)
+               : -1;
 }
 
 // ---- unwinding --------------------------------------------------------------------------------------------------
@@ -288,7 +290,7 @@ void describe(void* session, std::uint64_t address, void (*add)(void*, const Cod
     place.module = dwfl_module_info(module, nullptr, &bias, nullptr, nullptr, nullptr, nullptr, nullptr);
     dwfl_module_getelf(module, &bias);
     place.offset = address - bias;
-    const bool with_lines = static_cast<Session*>(session)->target.with_lines;
+    const bool with_lines = wants_lines(*static_cast<Session*>(session), place.module);
     const std::string build_id = build_id_of(module);
     place.build_id = build_id.c_str();
     std::vector<SourcePlace>& places = by_build_id[{build_id + (with_lines ? "" : "-"), place.offset}];

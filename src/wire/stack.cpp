@@ -48,7 +48,8 @@ bool is_native(const Frames& frames) {
 bool is_in_cpp_library(const Frame& frame) {
     if (frame.file.find('/') != std::string::npos) {
         // Debian keeps some headers in /usr/include/x86_64-linux-gnu/c++/.
-        return frame.file.find("/c++/", frame.file.find("/include/")) != std::string::npos;
+        return frame.file.find("/c++/", frame.file.find("/include/")) != std::string::npos ||
+               frame.file.contains("/libstdc++-v3/");
     }
     return starts_with_any(frame.module, {"libstdc++", "libc++", "libgcc_s"}) ||
            starts_with_any(frame.function, {"std::", "__gnu_cxx::", "__cxxabiv1::", "__cxa_", "_Unwind_"});
