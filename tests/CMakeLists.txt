@@ -1,5 +1,8 @@
 include(${PROJECT_SOURCE_DIR}/cmake/Tests.cmake)
 
+# Tests choose a version of NCCL with LD_LIBRARY_PATH, which goes before a RUNPATH but not before an RPATH.
+add_link_options(LINKER:--enable-new-dtags)
+
 add_subdirectory(support/simulated_gpu)
 add_subdirectory(support/stand_in_nvml)
 set(kinds unit scenario sim integration interop fuzz bench gpu lint model docs packages)

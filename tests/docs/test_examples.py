@@ -71,6 +71,10 @@ def on_hosts(block, ddlaunch, tmp_path):
     programs = tmp_path / "bin"
     programs.mkdir()
     (programs / "ddlaunch").symlink_to(Path(ddlaunch).absolute())
+    # The mount below would hide the build tools that are installed in /usr/local/bin.
+    for name in ("cc", "c++", "cmake"):
+        tool = Path(shutil.which(name)).resolve()
+        (shutil.copy if tool.parent == Path("/usr/local/bin") else os.symlink)(tool, programs / name)
 
     def prepare(hosts, **variables):
         for host in hosts:

@@ -59,7 +59,8 @@ def test_other_compilers(command, launch, build_native):
     assert DECODE in launch([build_native(SOURCE, command), "segfault"]).expect(SEGFAULT).err
 
 
-def test_stripped_code_can_be_looked_up(launch, probe, tmp_path):
+def test_stripped_code_can_be_looked_up(launch, build_native, tmp_path):
+    probe = build_native(SOURCE, f"{OPTIMISED} -Wl,--build-id")
     subprocess.run(["strip", "-o", tmp_path / "train", probe], check=True)
     launch(["./train", "segfault"], "--result-file=result").expect(SEGFAULT)
     stack = json.loads((tmp_path / "result").read_text())["deaths"][0]["stack"]

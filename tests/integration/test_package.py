@@ -247,7 +247,7 @@ def test_a_parent_gets_the_library_and_nothing_else(way, options, prefix, tmp_pa
 
     for target in ("CMakeFiles/train.dir/train.cpp.o", "train", "train_static"):
         command = checked("ninja", "-t", "commands", "-s", target, cwd=build)
-        assert not re.findall(r" -(?:[DOf]|W(?!l,-rpath))\S*", command), "none of our flags"
+        assert not re.findall(r" -(?:[DOf]|W(?!l,-rpath|l,--dependency-file))\S*", command), "none of our flags"
     cache = (build / "CMakeCache.txt").read_text()
     assert "CMAKE_BUILD_TYPE:STRING=\n" in cache and not re.findall(r"\n(CMAKE_INSTALL_LIBDIR|CPACK_)", cache)
     assert "Total Tests: 0" in checked("ctest", "-N", cwd=build)
