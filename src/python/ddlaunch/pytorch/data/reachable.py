@@ -124,7 +124,7 @@ def _used_by(function: Any) -> Iterator[tuple[str, Any]]:
         yield f".{name}", cell.cell_contents
 
 
-@functools.lru_cache(maxsize=1024)
+@functools.lru_cache(maxsize=32768)  # A cache that is smaller than one search never hits.
 def _globals_in(code: types.CodeType) -> list[str]:
     names = [one.argval for one in dis.get_instructions(code) if one.opname == "LOAD_GLOBAL"]
     names += [name for one in code.co_consts if isinstance(one, types.CodeType) for name in _globals_in(one)]
@@ -136,4 +136,4 @@ def _is_of_program(module: str) -> bool:
     """Whether a module is the program's own, and not part of Python or of an installed package."""
     file = getattr(sys.modules.get(module), "__file__", None) or ""
     is_installed = "-packages" in file or file.startswith(os.path.dirname(os.__file__))
-    return module == "__main__" or (bool(file) and not is_installed)
+    return module == "__main__" or (bool(file) and not is_installed and not module.startswith("ddlaunch."))
