@@ -139,12 +139,22 @@ def _without_shards(value: Any, shards: list[Any]) -> Any:
         shards.append(value)
         return _REMOVED
     if isinstance(value, dict) and value:
+        _clear_padding(value)
         members = {key: _without_shards(one, shards) for key, one in value.items()}
         return {key: one for key, one in members.items() if one is not _REMOVED} or _REMOVED
     if isinstance(value, list) and value:
         items = [_without_shards(one, shards) for one in value]
         return [one for one in items if one is not _REMOVED] or _REMOVED
     return _REMOVED if isinstance(value, mapping.LocalNonpersistentObject) else value
+
+
+def _clear_padding(state: dict[Any, Any]) -> None:
+    """Megatron stores uninitialised tensors between a bucket's weights. Their contents must not be taken for NaN."""
+    flag = state.get("padding")
+    if isinstance(flag, mapping.LocalNonpersistentObject) and flag.unwrap() is True:
+        for shard in state.values():
+            if isinstance(shard, mapping.ShardedTensor):
+                shard.data.zero_()
 
 
 def _block_of(shard: Any) -> Block:
