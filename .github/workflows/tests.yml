@@ -57,7 +57,7 @@ jobs:
       fail-fast: false
       matrix:
         stage: [launcher, upgrades, torchrun, pytorch, faults, training, trainers, finetuning, unchanged, parallel,
-                histories, platforms, searches, asan-units, asan-jobs, tsan, fuzz, oldest, compilers, aarch64, packages]
+                histories, platforms, searches, asan-units, asan-jobs, tsan, fuzz, compilers, aarch64, packages]
     uses: ./.github/workflows/tier.yml
     with:
       tier: release

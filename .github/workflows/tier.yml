@@ -52,7 +52,7 @@ jobs:
         run: find /unused -mindepth 2 -delete && df -h .
       - name: Let crashes leave core files, which Ubuntu would pipe to a program
         run: echo core >/proc/sys/kernel/core_pattern
-      - name: Install git and the compiler
+      - name: Install git, and clang if it is the compiler
         run: |
           apt-get -qq update
           apt-get -qq install -y --no-install-recommends ca-certificates git zstd
@@ -61,6 +61,8 @@ jobs:
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0 # some checks compare with earlier releases
+      - name: Install GCC 16 and CMake 4.4
+        run: tests/setup/install_toolchain
       - id: cache
         uses: actions/cache/restore@v4
         with:
