@@ -9,9 +9,7 @@
 #include <optional>
 #include <span>
 
-#include <CLI/App.hpp>
-#include <CLI/Config.hpp>
-#include <CLI/Formatter.hpp>
+#include <CLI/CLI.hpp>
 
 #include "base/message.hpp"
 #include "base/small_file.hpp"
