@@ -28,7 +28,7 @@ COMMIT_FILE = Path("cmake/commit.txt")
 SOURCES = ["CMakeLists.txt", "LICENSE", "*.md", "cmake/**/*", "docs/**/*", "examples/**/*", "include/**/*",
            "src/**/*"]
 DEBIAN_PACKAGES = {
-    "span": "g++", "CLI/CLI.hpp": "libcli11-dev", "asio.hpp": "libasio-dev", "nlohmann/json.hpp": "nlohmann-json3-dev",
+    "CLI/CLI.hpp": "libcli11-dev", "asio.hpp": "libasio-dev", "nlohmann/json.hpp": "nlohmann-json3-dev",
     "spdlog/spdlog.h": "libspdlog-dev", "curl/curl.h": "libcurl4-openssl-dev", "openssl/ssl.h": "libssl-dev",
     "hwloc.h": "libhwloc-dev", "yaml-cpp/yaml.h": "libyaml-cpp-dev", "elfutils/libdwfl.h": "libdw-dev",
 }
@@ -47,7 +47,7 @@ def is_portable() -> bool:
 def host_has(header: str) -> bool:
     compiler = shlex.split(os.environ.get("CXX") or "c++") + shlex.split(os.environ.get("CXXFLAGS", ""))
     try:
-        return subprocess.run([*compiler, "-std=c++20", "-E", "-x", "c++", "-"], capture_output=True, text=True,
+        return subprocess.run([*compiler, "-E", "-x", "c++", "-"], capture_output=True, text=True,
                               input=f"#if !__has_include(<{header}>)\n#error\n#endif\n").returncode == 0
     except OSError:
         return False
@@ -59,9 +59,9 @@ def missing_packages() -> str:
 
 def get_requires_for_build_wheel(config_settings: Settings | None = None) -> list[str]:
     if is_portable():
-        return ["py-rattler==0.25.*"] if toolchain.SUBDIR else []  # the last for Python 3.8 and 3.9
+        return ["py-rattler>=0.25,<0.31"] if toolchain.SUBDIR else []  # 0.25 is the last for Python 3.8 and 3.9
     if missing := missing_packages():
-        sys.exit(f"ddlaunch: this host lacks what a build needs; on Debian: apt-get install {missing}")
+        sys.exit(f"ddlaunch: this host lacks g++ 16 or some libraries; on Debian: apt-get install {missing}")
     return scikit.get_requires_for_build_wheel(config_settings)
 
 
@@ -121,7 +121,7 @@ def enter_toolchain(folder: Path) -> None:
     except toolchain.Unavailable as error:
         missing = missing_packages()
         sys.exit(f"ddlaunch: cannot fetch a compiler ({error}); name a mirror of conda-forge in "
-                 "DDLAUNCH_CONDA_CHANNEL, or set DDLAUNCH_TOOLCHAIN=system" +
+                 "DDLAUNCH_CONDA_CHANNEL, or use your own g++ 16 with DDLAUNCH_TOOLCHAIN=system" +
                  (f" after: apt-get install {missing}" if missing else ""))
     for name in filter(FOR_THE_HOSTS_COMPILER.fullmatch, list(os.environ)):
         del os.environ[name]

@@ -1,9 +1,16 @@
-// Two functions that the packages' compiler calls, and that libstdc++ has only since g++ 9 and g++ 11.
+// Functions that the packages' compiler calls, and that an older libstdc++ lacks.
 //
-// The packages' libddlaunch_bootstrap.a contains them, so that the g++ 8 of RHEL 8 can link it. They do what
-// libstdc++'s own do, and are weak and hidden, so they disturb no program that has a newer libstdc++.
+// The packages' worker libraries contain them, so that g++ 8 can link ddlaunch::bootstrap, and g++ 12 can link
+// ddlaunch::worker_static. They do what libstdc++'s own do, and are weak, so they disturb no program that has a newer
+// libstdc++.
+#include <cxxabi.h>
+
+#include <exception>
 #include <new>
 #include <stdexcept>
+#include <string>
+
+template void std::string::_M_replace_cold(char*, std::size_t, const char*, std::size_t, std::size_t);
 
 namespace ddl {
 
@@ -14,6 +21,10 @@ namespace ddl {
 [[gnu::weak, gnu::visibility("hidden")]] void move_runtime_error(void* place, const std::runtime_error& error) noexcept
     asm("_ZNSt13runtime_errorC2EOS_");
 
+// The compiler calls this function when an exception leaves a noexcept function.
+[[noreturn, gnu::weak, gnu::visibility("hidden")]] void call_terminate(void* exception) noexcept
+    asm("__cxa_call_terminate");
+
 void throw_bad_array_new_length() {
     throw std::bad_array_new_length();
 }
@@ -21,6 +32,14 @@ void throw_bad_array_new_length() {
 // A copy shares the text, as a move does.
 void move_runtime_error(void* place, const std::runtime_error& error) noexcept {
     new (place) std::runtime_error(error);
+}
+
+// The exception counts as caught, so that the terminate handler can print it.
+void call_terminate(void* exception) noexcept {
+    if (exception != nullptr) {
+        abi::__cxa_begin_catch(exception);
+    }
+    std::terminate();
 }
 
 }  // namespace ddl

@@ -17,9 +17,10 @@ from pathlib import Path
 GLIBC = "2.28"
 MACHINE = platform.machine()
 SUBDIR = {"x86_64": "linux-64", "aarch64": "linux-aarch64"}.get(MACHINE)
-COMPILED_IN = ["asio 1.22.*", "cli11 2.3.*", "nlohmann_json 3.11.*", "spdlog 1.10.*", "yaml-cpp-static 0.8.*"]
+COMPILED_IN = ["asio 1.36.*", "cli11 2.7.*", "fmt 12.*", "nlohmann_json 3.12.*", "spdlog 1.17.*",
+               "yaml-cpp-static 0.8.*"]
 ENVIRONMENTS = {
-    "tools": [f"gxx_impl_{SUBDIR} 12.*", f"sysroot_{SUBDIR} {GLIBC}.*", "cmake 3.31.*", "ninja"],
+    "tools": [f"gxx_impl_{SUBDIR} 16.*", f"sysroot_{SUBDIR} {GLIBC}.*", "cmake 4.4.*", "ninja"],
     "libraries": [*COMPILED_IN, "libcurl 8.*", "openssl 3.*", "libhwloc 2.* default*", "elfutils >=0.186"],
     # The newest libstdc++ that manylinux_2_28 lets a wheel expect.
     "runtime": ["libstdcxx-ng 7.*"],
@@ -60,7 +61,8 @@ async def fetch(folder: Path) -> None:
     channel = os.environ.get("DDLAUNCH_CONDA_CHANNEL") or "conda-forge"
     client = rattler.Client([rattler.networking.RetryMiddleware()])
     gateway = rattler.Gateway(cache_dir=folder / "downloads" / "index", client=client)
-    oldest_host = [rattler.GenericVirtualPackage(rattler.PackageName(name), rattler.Version(version), "0")
+    build = getattr(rattler, "BuildString", str)("0")  # py-rattler 0.25 takes a plain string
+    oldest_host = [rattler.GenericVirtualPackage(rattler.PackageName(name), rattler.Version(version), build)
                    for name, version in (("__glibc", GLIBC), ("__linux", "4.18"), ("__unix", "0"))]
     for name, specs in ENVIRONMENTS.items():
         print(f"fetching {', '.join(specs)}", flush=True)
@@ -96,7 +98,7 @@ def bundle_licences(folder: Path, libraries: set[str]) -> None:
     """The licence of everything that is bundled or compiled in, and a list with versions and sources."""
     target = folder / "bundle" / "licenses"
     compiled_in = {spec.split()[0] for spec in COMPILED_IN}
-    lines = ["libstdc++ and libgcc of GCC 12 (GPL-3.0-only WITH GCC-exception-3.1): compiled in"]
+    lines = ["libstdc++ and libgcc of GCC 16 (GPL-3.0-only WITH GCC-exception-3.1): compiled in"]
     shutil.copytree(folder / "libraries/share/licenses/libstdc++", target / "libstdc++")
     for file in sorted(folder.glob("libraries/conda-meta/*.json")):
         package = json.loads(file.read_text())

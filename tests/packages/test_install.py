@@ -151,7 +151,7 @@ def test_pip_installs_and_uninstalls_a_clone_and_a_git_url(builder):
                                       "XDG_CACHE_HOME=/tmp/empty DDLAUNCH_CONDA_CHANNEL=file:///proc/absent"])
 def test_without_a_compiler_one_line_says_what_to_install(builder, settings):
     output = builder.shell(f"{ACTIVATE} {settings} pip install . && exit 1; test $? = 1")
-    assert len(re.findall(r"ddlaunch: .*apt-get install g\+\+ .*libhwloc-dev", output)) == 1, output
+    assert len(re.findall(r"ddlaunch: .*g\+\+ 16.*apt-get install .*libhwloc-dev", output)) == 1, output
     assert "Traceback" not in output
 
 
@@ -318,6 +318,14 @@ def test_the_small_library_links_with_the_oldest_libstdcxx(tarball, oldest):
     assert output.count("mean loss 1.5") == 4
 
 
+def test_all_of_the_static_library_links_with_the_libstdcxx_of_debian_12(tarball):
+    prefix = tarball / "root/.local"
+    checked("cc", REPOSITORY / "examples/plain_c/mean.c", f"-I{prefix}/include", "-Wl,--whole-archive",
+            prefix / "lib/libddlaunch_worker.a", "-Wl,--no-whole-archive",
+            *tarball.path.glob("usr/lib/*/libstdc++.so.6"), "-lm", "-o", tarball / "mean")
+    assert tarball.shell("~/.local/bin/ddlaunch --standalone --nproc_per_node=4 /mean").count("mean loss 1.5") == 4
+
+
 def test_the_tarball_upgrades_under_a_running_job_and_leaves_only_records_when_removed(node, with_python, run):
     root = node(with_python, "tarball-python")
     job = run(root.script(install_page("tarball") + TRAIN_AFTER_UPGRADE))
@@ -366,11 +374,12 @@ def test_the_deb_upgrades_under_a_running_job_and_leaves_nothing_when_removed(no
 def test_a_clone_trains_and_installs_with_cmake(folder, bare):
     root = bare.copy(folder / "copies/clone")
     root.take_sources()
+    root.shell("tests/setup/install_toolchain")
     seconds_to_train("examples/run", root, manual("clone", page="docs/internals/testing.md"))
     root.shell(manual("cmake", page="docs/internals/testing.md") + IMPORT)
     modules = {file.stem for file in (root / "usr/local/lib/ddlaunch").glob("ddlaunch-*.so")}
     assert modules == {"ddlaunch-etcd", "ddlaunch-hook", "ddlaunch-shim", "ddlaunch-topology", "ddlaunch-training",
                        "ddlaunch-unwind", "ddlaunch-yaml"}
     root.shell(f"{TOKEN} {IMPORT}")
-    root.shell("rm -r /usr/local/{bin,lib}; cmake --install build --prefix ~/.local")
+    root.shell("rm -r /usr/local/{bin/ddlaunch,lib}; cmake --install build --prefix ~/.local")
     root.shell("PATH=~/.local/bin:$PATH\n" + IMPORT)
