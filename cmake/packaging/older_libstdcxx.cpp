@@ -5,6 +5,7 @@
 // libstdc++.
 #include <cxxabi.h>
 
+#include <cstdlib>
 #include <exception>
 #include <new>
 #include <stdexcept>
@@ -25,6 +26,11 @@ namespace ddl {
 [[noreturn, gnu::weak, gnu::visibility("hidden")]] void call_terminate(void* exception) noexcept
     asm("__cxa_call_terminate");
 
+// The shared library takes exception_ptr from the compiler's archive, and that code calls this function. The archive's
+// own would bring a second std::set_terminate along, whose handler the program's libstdc++ would never call.
+[[noreturn, gnu::weak, gnu::visibility("hidden")]] void terminate_with(std::terminate_handler handler) noexcept
+    asm("_ZN10__cxxabiv111__terminateEPFvvE");
+
 void throw_bad_array_new_length() {
     throw std::bad_array_new_length();
 }
@@ -40,6 +46,11 @@ void call_terminate(void* exception) noexcept {
         abi::__cxa_begin_catch(exception);
     }
     std::terminate();
+}
+
+void terminate_with(std::terminate_handler handler) noexcept {
+    handler();
+    std::abort();
 }
 
 }  // namespace ddl

@@ -223,6 +223,12 @@ def test_the_packaged_programs_are_hardened(wheel, tarball):
         assert weaknesses(file) <= {"packed relocations"}, file  # those take glibc 2.36
 
 
+def test_the_shared_library_sets_the_terminate_handler_of_the_program(tarball):
+    """With a private copy of std::set_terminate, an uncaught refusal would abort the worker."""
+    imported = checked("nm", "--dynamic", "--undefined-only", "--demangle", tarball / "root/.local/lib" / SONAME)
+    assert "std::set_terminate" in imported
+
+
 def test_every_package_has_the_man_page_and_completion(wheel, tarball, dist):
     deb = checked("dpkg-deb", "--contents", *dist.glob("*.deb"))
     for name in ("man/man1/ddlaunch.1", "bash-completion/completions/ddlaunch", "zsh/vendor-completions/_ddlaunch",
