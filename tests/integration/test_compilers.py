@@ -21,12 +21,13 @@ GCC = "bin/x86_64-conda-linux-gnu-"
 WARNINGS = ["-Wall", "-Wextra", "-Werror"]
 # conda's compilers bring a glibc of their own. A compiler on a cluster uses the machine's, as the library does.
 MACHINES_GLIBC = ["--sysroot=/", "-idirafter", "/usr/include/x86_64-linux-gnu", "-B/usr/lib/x86_64-linux-gnu"]
+NVCC_HOST = "g++-12"  # nvcc refuses g++ 16
 RANKS = 2
 
 
 @dataclass(frozen=True)
 class Toolchain:
-    """A folder of .venvs/compilers. nvcc compiles all examples as CUDA, and the machine's g++ is its host compiler."""
+    """A folder of .venvs/compilers. nvcc compiles all examples as CUDA, with NVCC_HOST as its host compiler."""
     name: str
     cxx: str
     cc: str = ""
@@ -139,7 +140,7 @@ def cmake_variables(toolchain):
     if toolchain.is_nvcc:
         # The simulated GPUs replace the functions of the shared runtime.
         return {"CMAKE_CUDA_COMPILER": toolchain.path(toolchain.cxx), "CMAKE_CUDA_ARCHITECTURES": "80",
-                "CMAKE_CUDA_RUNTIME_LIBRARY": "Shared"}
+                "CMAKE_CUDA_HOST_COMPILER": NVCC_HOST, "CMAKE_CUDA_RUNTIME_LIBRARY": "Shared"}
     variables = {"CMAKE_CXX_COMPILER": toolchain.path(toolchain.cxx), "CMAKE_CXX_FLAGS": " ".join(MACHINES_GLIBC),
                  "CMAKE_C_COMPILER": toolchain.path(toolchain.cc), "CMAKE_C_FLAGS": " ".join(MACHINES_GLIBC),
                  "CMAKE_EXE_LINKER_FLAGS": "-Wl,-rpath-link,/usr/lib/x86_64-linux-gnu",
@@ -220,7 +221,7 @@ def test_the_headers_compile_without_a_warning(toolchain, prefix, nccl_root, tmp
     headers = [path for path in installed if not path.name.startswith(("c10d", "libtorch"))]
     folders = [f"-I{prefix}/include", "-isystem", nccl_root / "include"]
     if toolchain.is_nvcc:
-        flags = [*folders, *warning_flags(toolchain), "-arch=sm_80", "-x", "cu", "-c"]
+        flags = [*folders, *warning_flags(toolchain), f"-ccbin={NVCC_HOST}", "-arch=sm_80", "-x", "cu", "-c"]
     else:
         flags = [*folders, "-isystem", of_the_build("NCCL_CUDA_INCLUDE_DIR"), *MACHINES_GLIBC, *WARNINGS, "-Wpedantic",
                  "-fsyntax-only"]

@@ -166,7 +166,7 @@ fill_kubernetes() {
 # The tools that docs/guide/questions.md has recipes for. conda-forge has nsys only as a part of Nsight Compute.
 fill_recipes() {
     local install=("$venvs/recipes/bin/python" tests/setup/conda_install.py)
-    pip_into recipes 'py-rattler==0.25.*' debugpy==1.8.23 uv==0.14.0 &&
+    pip_into recipes 'py-rattler==0.30.*' debugpy==1.8.23 uv==0.14.0 &&
         "${install[@]}" "$venvs/recipes/apptainer" 'apptainer 1.4.*' &&
         "${install[@]}" "$venvs/recipes/nsight" 'nsight-compute 2026.1.*'
 }
@@ -177,18 +177,11 @@ fill_gridengine() {
         libjemalloc2
 }
 
-# CMake and libraries in the versions of Ubuntu 22.04. conda-forge lacks its asio and CLI11.
-fill_oldest() {
-    pip_into oldest cmake==3.22.1 'py-rattler==0.25.*' &&
-        "$venvs/oldest/bin/python" tests/setup/conda_install.py "$venvs/oldest/conda" 'spdlog 1.9.2.*' \
-            'nlohmann_json 3.10.5.*' 'gtest 1.11.*' 'gmock 1.11.*' 'libhwloc 2.7.*' 'yaml-cpp 0.7.*' 'elfutils 0.186.*'
-}
-
 # The compilers of tests/integration/test_compilers.py, each in a folder of its own. g++ 7 and 8 come with the
 # libstdc++ of their time, and with the glibc of RHEL 8.
 fill_compilers() {
     local install=("$venvs/compilers/bin/python" tests/setup/conda_install.py) folder=$venvs/compilers
-    pip_into compilers 'py-rattler==0.25.*' &&
+    pip_into compilers 'py-rattler==0.30.*' &&
         "${install[@]}" "$folder/gcc8" 'gxx_impl_linux-64 8.5.*' 'libstdcxx-ng 8.5.*' 'sysroot_linux-64 2.28.*' &&
         "${install[@]}" "$folder/nvcc12" 'cuda-nvcc-impl 12.9.*' &&
         "${install[@]}" "$folder/nvcc13" 'cuda-nvcc-impl 13.2.*' &&
@@ -222,6 +215,11 @@ fill_aarch64() {
         cmake g++ openssl python3-numpy python3-pytest \
         libasio-dev libcli11-dev libcurl4-openssl-dev libdw-dev libgmock-dev libhwloc-dev libspdlog-dev libssl-dev \
         libyaml-cpp-dev nlohmann-json3-dev || return
+    # The libstdc++ of GCC 16 replaces Debian's, whose g++ only compiles the tests' small programs.
+    pip_into aarch64 'py-rattler==0.30.*' &&
+        "$venvs/aarch64/bin/python" tests/setup/conda_install.py "$venvs/aarch64/conda" \
+            'libstdcxx-devel_linux-aarch64 16.*' 'libgcc-devel_linux-aarch64 16.*' &&
+        cp -a "$venvs"/aarch64/conda/lib/gcc/*/16.*/libstdc++.so.6* "$root/usr/lib/aarch64-linux-gnu" || return
     # The rest is what the packages' own scripts would do. Python's bytecode is the same on each processor.
     kernel=$(ls "$root/lib/modules")
     ln -s gcc "$root/usr/bin/cc" && ln -s g++ "$root/usr/bin/c++" &&

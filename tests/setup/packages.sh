@@ -1,7 +1,8 @@
-# Sourced by tests/run: the Debian packages of each tier, and their installation.
+# Sourced by tests/run: the Debian packages of each tier, and their installation. GCC 16 and CMake 4.4 must be there
+# already; install_toolchain gives them to a container.
 
 packages_of() { # TIER
-    echo g++ cmake ninja-build ccache pkg-config iproute2
+    echo ninja-build ccache pkg-config iproute2
     echo python3 python3-pytest python3-numpy python3-prometheus-client python3-pyte
     echo libcli11-dev libasio-dev nlohmann-json3-dev libspdlog-dev libgtest-dev libgmock-dev libgloo-dev
     echo libcurl4-openssl-dev libssl-dev openssl libhwloc-dev libyaml-cpp-dev libdw-dev
@@ -10,8 +11,8 @@ packages_of() { # TIER
     echo etcd-server slurm-wlm munge openssh-client openssh-server pdsh openmpi-bin mpich
     echo libmpich-dev libopenmpi-dev libpmix-dev python3-mpi4py make libfuse3-dev zsh fish tcsh man-db
     [ "$1" = full ] && return
-    echo libexpected-dev debootstrap slurmdbd mariadb-server-core chromium fonts-dejavu-core clang libclang-rt-dev
-    echo g++-11 gdb libc6-dbg runsc g++-aarch64-linux-gnu qemu-system-arm cpio kmod e2fsprogs
+    echo debootstrap slurmdbd mariadb-server-core chromium fonts-dejavu-core clang clang-22 libclang-rt-22-dev
+    echo g++-12 gdb libc6-dbg runsc binutils-aarch64-linux-gnu qemu-system-arm cpio kmod e2fsprogs
     echo strace numactl valgrind
 }
 
