@@ -86,9 +86,11 @@ SampleRole role_of(const wire::Frames& frames) {
     for (auto frame = outside_loader; frame != frames.end(); ++frame) {
         const std::string_view function = bare_function(*frame);
         const std::optional<SampleRole> named = role_of_name(function);
-        // The decorators torch.no_grad() and torch.inference_mode() run a function in decorate_context().
+        // The decorators torch.no_grad() and torch.inference_mode() run a function in decorate_context(). Newer
+        // releases of PyTorch name that frame after the decorator.
         if (named == SampleRole::kOffStep || is_of_library_off_step(*frame) ||
-            (calls_model && function == "decorate_context")) {
+            (calls_model &&
+             (function == "decorate_context" || function == "no_grad" || function == "inference_mode"))) {
             return SampleRole::kOffStep;
         }
         if (named == SampleRole::kStep) {

@@ -164,6 +164,7 @@ TEST(SampleRoles, TheInnermostTellingNameOutsideTheLoaderDecides) {
     EXPECT_EQ(role("retrieval (a.py:1) < TestNet.forward (a.py:2)"), SampleRole::kStep);
     EXPECT_EQ(role("save_training_state (a.py:1) < train (a.py:2)"), SampleRole::kOffStep);
     EXPECT_EQ(role("_call_impl (m.py:1) < estimate (a.py:2) < decorate_context (c.py:3)"), SampleRole::kOffStep);
+    EXPECT_EQ(role("_call_impl (m.py:1) < estimate (a.py:2) < no_grad (c.py:3)"), SampleRole::kOffStep);
     EXPECT_EQ(role(std::string("validate_image (a.py:1) < ") + kBatch), SampleRole::kLoader);
     EXPECT_EQ(role("__next__ (x/site-packages/torch/utils/data/dataloader.py:7) < validate (a.py:1)"),
               SampleRole::kOffStep);
