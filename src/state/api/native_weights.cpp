@@ -10,7 +10,7 @@
 namespace ddl::state {
 namespace {
 
-constexpr std::string_view kWeightWords = "weight weights bias biases params parameters";
+constexpr std::string_view kWeightWords = "weight weights params parameters";
 constexpr std::string_view kMetricWords =
     "loss losses metric metrics acc accuracy accuracies scores best history stats grad grads gradient gradients";
 
@@ -37,27 +37,31 @@ bool is_among(std::string_view list, const std::string& word) {
 
 }  // namespace
 
+// A metric may have any name, so other arrays count only in a program that calls nothing its weights.
 std::set<std::string> names_of_weights(std::span<const ListedPiece> pieces) {
-    std::set<std::string> weights;
+    std::set<std::string> named;
+    std::set<std::string> biases;
+    std::set<std::string> shared_arrays;
     std::set<std::string> own_arrays;
     for (const ListedPiece& piece : pieces) {
         const ddlaunch::detail::StatePiece& memory = piece.memory;
-        if (!FloatFormat::of(memory.type) || memory.is_module_buffer || memory.is_made_on_load ||
-            memory.name.starts_with('.')) {
-            continue;
-        }
         const std::vector<std::string> words = words_of_name(memory.name);
-        if (std::ranges::any_of(words, std::bind_front(is_among, kMetricWords))) {
+        if (!FloatFormat::of(memory.type) || memory.is_module_buffer || memory.is_made_on_load ||
+            memory.name.starts_with('.') || std::ranges::any_of(words, std::bind_front(is_among, kMetricWords))) {
             continue;
         }
-        const bool is_array = !memory.shape.empty();
-        if (is_among(kWeightWords, words.back()) || (is_array && piece.stored.kind != PieceKind::kOwn)) {
-            weights.insert(memory.name);
-        } else if (is_array) {
-            own_arrays.insert(memory.name);
+        if (is_among(kWeightWords, words.back())) {
+            named.insert(memory.name);
+        } else if (is_among("bias biases", words.back())) {
+            biases.insert(memory.name);
+        } else if (!memory.shape.empty()) {
+            (piece.stored.kind == PieceKind::kOwn ? own_arrays : shared_arrays).insert(memory.name);
         }
     }
-    return weights.empty() ? own_arrays : weights;
+    const std::set<std::string>& arrays = shared_arrays.empty() ? own_arrays : shared_arrays;
+    std::set<std::string> weights = named.empty() ? arrays : named;
+    weights.merge(biases);
+    return weights;
 }
 
 }  // namespace ddl::state

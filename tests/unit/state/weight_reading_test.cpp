@@ -117,6 +117,8 @@ TEST(NativeWeights, MetricsCountersAndOwnBuffersAreNone) {
                     replicated("retrieval", array), replicated("rate", number), replicated("bias", number),
                     replicated("ids", integers), own("batch", array), own("grads.weight", array)}),
         ElementsAre("bias", "retrieval", "w"));
+    EXPECT_THAT(weights_in({replicated("weights", array), replicated("class_precision", array)}),
+                ElementsAre("weights"));
     EXPECT_THAT(weights_in({own("w", array), own("best", array)}), ElementsAre("w"));
 }
 
