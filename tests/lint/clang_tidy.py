@@ -35,9 +35,12 @@ def output_of(*command: str | Path) -> str:
 def configure(top: Path) -> Path:
     """Returns a build folder with a command for each file or batch."""
     build = top / "build-lint"
+    # By itself, clang-tidy would take the system's libstdc++, which may be older than that of the chosen g++.
+    gcc_folder = Path(output_of("g++", "-print-libgcc-file-name").strip()).resolve().parent
     output_of("cmake", "-S", top, "-B", build, "-G", "Ninja", "-DCMAKE_BUILD_TYPE=Debug",
               "-DCMAKE_EXPORT_COMPILE_COMMANDS=ON", f"-DCMAKE_CXX_COMPILER=clang++-{VERSION}",
-              "-DCMAKE_CXX_COMPILER_LAUNCHER=", f"-DDDLAUNCH_UNITY={IN_BATCHES}")
+              f"-DCMAKE_CXX_FLAGS=--gcc-install-dir={gcc_folder}", "-DCMAKE_CXX_COMPILER_LAUNCHER=",
+              f"-DDDLAUNCH_UNITY={IN_BATCHES}")
     return build
 
 
