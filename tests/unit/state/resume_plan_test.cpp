@@ -162,8 +162,9 @@ TEST(ResumePlan, ASnapshotThatIsNotFiniteIsResumedOnlyByItsStep) {
     EXPECT_EQ(unasked.chosen.step, 20U);
     EXPECT_EQ(unasked.on_disk.step, 20U);
     EXPECT_THAT(unasked.warnings, ElementsAre(AllOf(HasSubstr("not finite"), HasSubstr("--resume=30"))));
-    EXPECT_EQ(plan_resume(offers, {.exact_step = 30}).front().chosen.step, 30U);
-    EXPECT_EQ(plan_resume(offers, {.went_back_run = 1, .went_back_to = 30}).front().chosen.step, 30U);
+    EXPECT_EQ(plan_resume(offers, {.directory = "/dir", .exact_step = 30}).front().chosen.step, 30U);
+    EXPECT_EQ(plan_resume(offers, {.directory = "/dir", .went_back_run = 1, .went_back_to = 30}).front().chosen.step,
+              30U);
 }
 
 TEST(ResumePlan, TheFirstCompleteSnapshotThatAnyNodeHasMarkedIsPreserved) {
