@@ -79,7 +79,7 @@ def one_nan():
 
     def step_of(step, batch):
         model(batch.long()).sum().backward()
-        model.weight.data[1234, 5] = math.nan if step == 2 and rank == 1 else model.weight[1234, 5].item()
+        model.weight.grad[1234, 5] = math.nan if step == 2 and rank == 1 else 0
 
     train(model, step_of)
 
