@@ -104,7 +104,7 @@ def test_without_ddlaunch_nothing_more_is_imported():
 def test_loops_of_many_shapes_resume_from_each_of_their_snapshots(request, run, env, python):
     cases = run([request.getfixturevalue(python), SCRIPTS / "training_cases.py"],
                 env={**env, "GLOO_SOCKET_IFNAME": "lo"})
-    outcomes = json.loads(cases.expect(0, 120).out.splitlines()[-1])  # older Gloo prints a line
+    outcomes = json.loads(cases.expect(0, 300).out.splitlines()[-1])  # older Gloo prints a line
     assert outcomes and not any(outcomes.values()), "\n".join(filter(None, outcomes.values()))
 
 

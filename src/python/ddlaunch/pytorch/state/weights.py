@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
 import torch
+from torch.nn.parameter import is_lazy
 
 from ..._library import RawWatchedTensor, library
 from ..._snapshots import Snapshots
@@ -94,7 +95,7 @@ class Weights:
         named: dict[int, tuple[str, Any]] = {}
         for holder in self._holders:
             for name, weight in _weights_of(holder):
-                if not self._is_left_out(name):
+                if not self._is_left_out(name) and not is_lazy(weight):
                     named.setdefault(id(weight), (name, weight))
         if not named:  # A program without parameters updates its tensors or arrays by hand.
             bare = [one for one in self._holders if isinstance(one, BareTensor) and one.value.ndim]
