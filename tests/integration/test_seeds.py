@@ -53,7 +53,7 @@ def all_differ(*rows):
 
 @pytest.mark.parametrize("first_lines, flags", [
     ("", ["--snapshots"]), pytest.param("import ddlaunch", [], marks=pytest.mark.tier("release")),
-    ("import random, numpy.random, ddlaunch", [])], ids=str)
+    ("import random, numpy.random; random.getrandbits(24); import ddlaunch", [])], ids=str)
 def test_a_fork_draws_what_the_first_worker_of_its_rank_drew(script, first_lines, flags):
     job = script(f"import torch\n{first_lines}{DRAWS}{FAILS_ONCE}")
     job.restarted(*flags).expect(0)
@@ -130,6 +130,16 @@ def test_a_node_that_takes_over_a_rank_draws_its_values(script, cluster):
     agents[0].expect(0)
     (first, again), (other, other_again) = results(job)
     assert (again, other_again) == (first, other) and all_differ(first, other)
+
+
+def test_the_draws_of_imports_are_undone(monkeypatch):
+    monkeypatch.syspath_prepend(python_package())
+    seed = importlib.import_module("ddlaunch._seed")
+    monkeypatch.setattr(seed, "own_modules", dict)
+    for generator in map(random.Random, range(20)):
+        unused = generator.getstate()[1]
+        generator.getrandbits(100)
+        assert seed._before_draws_of_imports(generator.getstate()[1]) == unused
 
 
 def test_only_a_generator_that_the_system_has_seeded_is_taken_for_unseeded(monkeypatch):

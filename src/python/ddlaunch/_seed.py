@@ -27,6 +27,9 @@ _SETS_NOTE = "warned-of-sets"
 _MASK_32, _MASK_64 = (1 << 32) - 1, (1 << 64) - 1
 _TWISTER_WORDS = 624  # All three generators are Mersenne Twisters.
 _TWISTER_FIRST_WORD = 1 << 31  # A twister that was seeded from an array begins with this word.
+_MAX_WORDS_OF_IMPORTS = 16
+# A source that matches this may seed Python's generator.
+SEEDS_PYTHON = re.compile(r"random\.seed(?<![\w.]random\.seed)|from random import|import random as")
 
 
 class _ProcessSeed:
@@ -120,13 +123,47 @@ def _warn_of_sets() -> None:
 
 
 def _start_random(random: Any, seed: _ProcessSeed) -> Callable[[], bool] | None:
-    if not _is_seeded_by_system(random.getstate()[1]):
+    if not _is_seeded_by_system(_before_draws_of_imports(random.getstate()[1])):
         return None
     random.seed(seed.of_rank())
     # gauss() keeps a second value for its next call. That value serves as a mark, since seed() removes it.
     random.gauss(0, 1)
-    first = random.getstate()
-    return lambda: random.getstate()[2] == first[2] and random.getstate() != first
+    _, (*first_words, first_position), mark = random.getstate()
+    first_position -= _words_drawn_by_rich()
+
+    def has_drawn() -> bool:
+        _, words, own_mark = random.getstate()
+        return bool(own_mark == mark and words != (*first_words, first_position + _words_drawn_by_rich()))
+
+    return has_drawn
+
+
+def _words_drawn_by_rich() -> int:
+    """Rich, which Lightning and many other packages import, draws one word as it loads. No data depends on that."""
+    return int(hasattr(sys.modules.get("rich.style"), "_id_generator"))
+
+
+def _before_draws_of_imports(state: tuple[int, ...]) -> tuple[int, ...]:
+    """Undoes the few draws that imports may have made before this module was loaded.
+
+    The first draw has twisted all words. A seeded generator that has been twisted twice would then pass for one that
+    the system has seeded, so nothing is undone if the program shows any sign of having seeded it.
+    """
+    *words, position = state
+    seed_of_torch = getattr(sys.modules.get("torch"), "initial_seed", None)
+    if position > _MAX_WORDS_OF_IMPORTS or (seed_of_torch and not seed_of_torch() >> 32):
+        return state
+    if any(SEEDS_PYTHON.search(source_of(path)) for path in own_modules().values()):
+        return state
+
+    def joined(index: int) -> int:
+        """Returns the old word's upper bit, with the lower bits of the old word after it."""
+        mixed = words[index] ^ words[(index + 397) % _TWISTER_WORDS]
+        return ((mixed ^ 0x9908B0DF) << 1 | 1 if mixed >> 31 else mixed << 1) & _MASK_32
+
+    for index in reversed(range(_TWISTER_WORDS)):
+        words[index] = joined(index) & _TWISTER_FIRST_WORD | (joined(index - 1) & _MASK_32 >> 1 if index else 0)
+    return *words, _TWISTER_WORDS
 
 
 def _is_seeded_by_system(state: tuple[int, ...]) -> bool:

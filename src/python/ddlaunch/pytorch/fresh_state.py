@@ -8,19 +8,17 @@ from __future__ import annotations
 
 import hashlib
 import pickle
-import re
 import sys
 from typing import Any
 
 import torch
 
-from .. import _program_files
+from .. import _program_files, _seed
 from .data import random_state
 from .data.loader import Loader
 from .state import NamedState
 from .traits import of_each_tensor, of_settings
 
-_SEEDS_PYTHON = re.compile(r"random\.seed(?<![\w.]random\.seed)|from random import|import random as")
 # A seed below this limit was probably set by the program. PyTorch's random default seed is almost always larger.
 _MAX_USUAL_SEED = 1 << 32
 
@@ -43,7 +41,7 @@ def of_global_generators() -> str:
     """
     sources = list(map(_program_files.source_of, _program_files.own_modules().values()))
     numpy_generator = getattr(getattr(sys.modules.get("numpy.random.mtrand"), "_rand", None), "_bit_generator", None)
-    is_seeded = {"python": any(map(_SEEDS_PYTHON.search, sources)),
+    is_seeded = {"python": any(map(_seed.SEEDS_PYTHON.search, sources)),
                  # numpy.random.seed() sets _seed_seq to None.
                  "numpy": getattr(numpy_generator, "_seed_seq", None) is None}
     seeds_torch = torch.initial_seed() < _MAX_USUAL_SEED or any("torch.manual_seed" in one for one in sources)
