@@ -56,10 +56,11 @@ def test_the_ported_loop_ends_with_the_bits_of_an_unbroken_run(launch, recorded,
 
 
 @pytest.mark.tier("release")
-@pytest.mark.parametrize("release", [RELEASE_0_3, RELEASE_0_6])
-def test_a_launch_without_the_flag_says_how_to_continue_and_later_launches_need_none(launch, recorded, folder):
-    assert f"--resume={RECORDED_STEP}" in launch(exit_code=3, STOP_IN_STEP="1").err
-    launch(f"--resume={RECORDED_STEP}", exit_code=3, STOP_IN_STEP="10")
+@pytest.mark.parametrize(("release", "exit_code", "flag"), [(RELEASE_0_3, 3, f"--resume={RECORDED_STEP}"),
+                                                            (RELEASE_0_6, 67, "--resume=latest")])
+def test_a_launch_without_the_flag_says_how_to_continue_and_later_launches_need_none(launch, folder, exit_code, flag):
+    assert flag in launch(exit_code=exit_code, STOP_IN_STEP="1").err
+    launch(flag, exit_code=3, STOP_IN_STEP="10")
     (folder / "steps.txt").unlink()
     job = launch(STOP_IN_STEP="10", exit_code=3)
     assert "resuming from" in job.err and "resumable()" not in job.err, job.describe()
