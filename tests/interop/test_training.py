@@ -326,7 +326,8 @@ def test_another_shape_is_named_and_leaves_the_snapshots(launch, tmp_path, named
 
     launch("sole", **named).wait(120)
     before = parts()
-    assert "model.weight" in launch("sole", restarts=2, DDLAUNCH_TEST_WIDTH="4", **named).expect(67, 120).err
+    for flags, difference in [((), "tensor shapes"), (("--resume=latest",), "model.weight")]:
+        assert difference in launch("sole", *flags, restarts=2, DDLAUNCH_TEST_WIDTH="4", **named).expect(67, 120).err
     assert before and parts() == before
 
 
