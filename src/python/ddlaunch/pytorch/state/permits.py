@@ -56,6 +56,7 @@ _PLAIN_BY_MODULE = {
                     "_rebuild_tensor_v2 _rebuild_tensor_v3 _rebuild_meta_tensor_no_storage _rebuild_nested_tensor "
                     "_rebuild_device_tensor_from_cpu_tensor _rebuild_wrapper_subclass",
     "torch.nn.parameter": "Parameter",
+    "torch.optim.swa_utils": "SWALR._cosine_anneal SWALR._linear_anneal",
     "torch.serialization": "_get_layout",
     "torch.storage": "UntypedStorage",
     "torch.torch_version": "TorchVersion",
