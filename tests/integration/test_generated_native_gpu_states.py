@@ -1,4 +1,7 @@
-"""Random states of a C++ program on simulated GPUs come back bit for bit after a kill."""
+"""Random states of a C++ program on simulated GPUs come back bit for bit after a kill.
+
+tests/interop/test_generated_gpu_states.py does the same for PyTorch, and describes the seeds and what must hold.
+"""
 import pytest
 from harness.gpu_states import check_gpu_states
 from harness.repeats import in_release

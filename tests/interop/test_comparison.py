@@ -1,6 +1,14 @@
 """The same command line and the same disturbance for torchrun and for ddlaunch: what finishes there finishes here.
 
 The rows are in comparison_rows.py. They mostly wait, so all selected rows run side by side, each on hosts of its own.
+A row is a shell line, and optionally a disturbance such as a cut link or a frozen agent. --full runs the rows marked
+`quick`, and --release runs all.
+
+- An ordinary row passes if, under both launchers, every worker finishes as the process that started, with the same
+  host, ranks and arguments. ddlaunch must exit with 0. With c10d, the two may order the nodes differently.
+- With `torchrun_may_fail`, torchrun's workers need not finish.
+- With `difference`, ddlaunch must differ, the flags in `undo` must remove the difference, and differences.py must
+  have it.
 """
 import multiprocessing
 import os

@@ -1,4 +1,11 @@
-"""Random states in the memory of PyTorch's allocators on simulated GPUs come back bit for bit after a kill."""
+"""Random states in the memory of PyTorch's allocators on simulated GPUs come back bit for bit after a kill.
+
+The host cannot touch the GPUs' memory. A seed chooses sizes, element types, views, ties, devices, streams and the
+allocator, and also the driver's choices. Each named byte must come back, no other byte may change, and no warning about
+snapshots may appear.
+
+DDLAUNCH_SEEDS sets the number of seeds, and DDLAUNCH_FAULT_FIRST the first. One process plays 25 seeds.
+"""
 from pathlib import Path
 
 import pytest

@@ -1,6 +1,14 @@
 """Random lines mean to ddlaunch what they mean to torchrun, Accelerate and DeepSpeed, except as differences.py lists.
 
-generated/observe.py runs once, on a host of its own, and these tests judge what it has written down.
+generated/observe.py runs once, on a host of its own, and these tests judge what it has written down. It makes 500
+lines from the launchers' own parsers, with the variables of each platform. Their main functions run in one process,
+with stand-ins for stores and processes, and ddlaunch answers with --dry-run. 16 lines also run for real under both.
+
+The tests compare whether workers start, their number, arguments and variables, the nodes and where they meet, and which
+streams go to files. They do not cover real GPUs, or what happens after the start.
+
+To allow a difference, add an entry with an example to differences.py, and a rule to generated/rules.py that says
+exactly what ddlaunch does. A test falsifies each part of ddlaunch's answers, and fails if a rule lets that pass.
 """
 import dataclasses
 import json

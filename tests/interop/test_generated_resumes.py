@@ -1,4 +1,11 @@
-"""The verdicts on generated resumes in Python, against a comparison of the whole state. -rA shows the counts."""
+"""The verdicts on generated resumes in Python, against a comparison of the whole state. -rA shows the counts.
+
+Each piece of a training's state is left out or spoiled in turn, and its sums are reordered. Each verdict is compared
+with all bits of the named tensors. The last test has two ranks, which name different objects and update at different
+steps, and each of its resumes must be exact.
+
+DDLAUNCH_SEEDS sets the number of set-ups, and DDLAUNCH_FAULT_FIRST the first.
+"""
 import collections
 import json
 import os

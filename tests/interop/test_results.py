@@ -1,7 +1,16 @@
 """A small training meets seeded faults under each way to recover, and must end with the bits of an undisturbed run.
 
-The test computes those bits itself. Every job must exit with 0. harness/results.py describes the variants and the
-faults.
+The training runs in C++, C and Python, on Gloo and on NCCL with simulated GPUs. harness/results.py describes the
+variants and the faults. Each job meets four faults, and passes if all of these hold:
+
+- It exits with 0, and each rank has the bits that the test has computed. A program that keeps different state on each
+  rank may have other bits if it was warned.
+- Each fault has hit, and the job has resumed from the newest state that it had to have.
+- Under run_elastic, survivors keep their processes, unless they use NCCL's results before checking them or wait for
+  PyTorch to connect with NCCL.
+
+To test another build, set DDLAUNCH_BIN. Its folder also provides the Python package, the simulated GPUs and the C++
+training.
 
 DDLAUNCH_RESULT_FAULTS faults, in jobs with the seeds from DDLAUNCH_FAULT_FIRST on. The seed selects the variant.
 DDLAUNCH_RESULT_VARIANTS is a regular expression that leaves out the seeds of other variants."""

@@ -1,7 +1,8 @@
 """Histories of programs with their trainings, which histories.py plays in C++, in Python and with the trainers.
 
 A row gives the program's calls, its flags, its rounds, and all warnings about snapshots in their order. A round says
-what each call must do, and how the round ends. workers/history_program.cpp describes the flags.
+what each call must do, and how the round ends. workers/history_program.cpp describes the flags. The results are
+compared with those of a run without snapshots or faults.
 """
 from dataclasses import dataclass, field
 
