@@ -1,6 +1,7 @@
 """The one list of differences between ddlaunch and the launchers that it replaces.
 
-The comparisons allow these and no others, and the manual's tables are made from them: after a change, run this file.
+The comparisons allow these and no others. The manual shows the entries that have `in_manual`, without their reasons:
+those that users are likeliest to meet. After a change, run this file, which rewrites the manual's tables.
 Something must show each entry: example lines (test_generated_lines.py), a row of comparison_rows.py, or another test.
 """
 import re
@@ -19,11 +20,12 @@ STEP = "Slurm, step"
 
 @dataclass(frozen=True, eq=False)
 class Difference:
-    cells: tuple  # its row in the manual
+    cells: tuple  # the situation, what the other launcher does, what ddlaunch does, the reason, and the remedy
     rules: dict = field(default_factory=dict)  # {aspects, between commas: which of their findings are allowed}
     examples: tuple = ()  # lines that need this entry
     undone: tuple = ()  # the same with the remedy, which do not
     test: str = ""  # "PATH NAME"
+    in_manual: bool = False
 
     @property
     def situation(self):
@@ -37,33 +39,35 @@ class Difference:
         return any(rule and rule(finding) for rule in self.rules_for(finding.aspect))
 
 
-def entry(*cells, allows=None, shown=(), undone=(), test=""):
+def entry(*cells, allows=None, shown=(), undone=(), test="", in_manual=False):
     """A rule of None names an aspect that only `test` compares."""
     def as_lines(texts):
         return tuple(typed(text) if isinstance(text, str) else text
                      for text in (texts if isinstance(texts, list | tuple) else [texts]))
 
-    return Difference(cells, allows or {}, as_lines(shown), as_lines(undone), test)
+    return Difference(cells, allows or {}, as_lines(shown), as_lines(undone), test, in_manual)
 
 
 RUNNING = [
     entry("A node is silent for over 35 s, and a restart is possible", "The workers wait for that node",
           "Ends the round, and restarts the workers", "A node that has lost power must be replaced",
-          "`--rdzv-conf interruption_timeout=600`"),
+          "`--rdzv-conf interruption_timeout=600`", in_manual=True),
     entry("The coordinator's agent is silent for over 4 s, and a restart is possible", "The workers keep running",
           "The other nodes pause their workers, so a collective with a short timeout can fail",
           "The network may be split, and the two sides must not both run workers", "`--rdzv-conf lease_timeout=60`",
-          test="tests/integration/test_interruptions.py test_without_a_lease_a_workers_descendants_are_paused_too"),
+          test="tests/integration/test_interruptions.py test_without_a_lease_a_workers_descendants_are_paused_too",
+          in_manual=True),
     entry("A node is lost, and srun, mpirun or `--hostfile` has started all nodes",
           "Waits for the node until the join timeout", "Waits for the node for 60 s",
           "Nothing would start the lost node again", "`--rdzv-conf rejoin_timeout=600`",
           test="tests/unit/plan/scheduler_test.cpp WaitsLongOnlyForNodesThatCanComeFromOutsideTheStep"),
     entry("The agent is killed", "The workers keep running", "The workers are killed too",
-          "Workers without an agent would keep the GPUs occupied", "None"),
+          "Workers without an agent would keep the GPUs occupied", "None", in_manual=True),
     entry("A worker leaves a process behind", "The process keeps running",
           "Stops the process if it holds a GPU, or if the worker has not succeeded",
           "The process would keep the GPUs occupied", "`--keep-children`, for workers that succeed",
-          test="tests/integration/test_what_workers_leave.py test_only_a_child_that_holds_a_gpu_is_stopped"),
+          test="tests/integration/test_what_workers_leave.py test_only_a_child_that_holds_a_gpu_is_stopped",
+          in_manual=True),
     entry("The launcher starts with SIGINT ignored, as when a script runs it with `&`", "SIGINT stops the job",
           "SIGINT stays ignored", "Ctrl-C is meant for the command in the foreground",
           "Send SIGTERM, or run `env --default-signal=INT ddlaunch`",
@@ -76,11 +80,12 @@ RUNNING = [
     entry("Before a restart, all remaining ranks are waiting for a rank that has died", "Kills them after 30 s",
           "[Kills them after 2 to 6 s](failures.md#saving-before-a-restart)",
           "Ranks that wait for a dead rank cannot save their state", "`--restart-grace 30`",
-          test="tests/unit/core/agent_saves_test.cpp RanksThatOnlyWaitAreKilledAfterTheShortGrace"),
+          test="tests/unit/core/agent_saves_test.cpp RanksThatOnlyWaitAreKilledAfterTheShortGrace", in_manual=True),
     entry("A node loses its coordinator, and a restart is possible", "The node's workers get 30 s to exit",
           "The node's workers are killed at once",
           "The old workers must not write files while a new round runs on other nodes", "None",
-          test="tests/unit/core/agent_interruption_test.cpp WorkersOfAFinalRoundMaySaveWhenTheCoordinatorDies"),
+          test="tests/unit/core/agent_interruption_test.cpp WorkersOfAFinalRoundMaySaveWhenTheCoordinatorDies",
+          in_manual=True),
     entry("The workers fail with the same error again, and have made no progress", "Restarts at once",
           "Waits, so that rounds begin up to 8 s apart",
           "Fast restarts would use up `--max-restarts` during a short outage", "`--restart-backoff 0`",
@@ -91,7 +96,7 @@ RUNNING = [
           test="tests/unit/core/restart_budget_test.cpp ByDefaultACrashLoopEndsOnlyAfterPlainRestartsWouldHave"),
     entry("Failures on several nodes", "Each node counts its own restarts",
           "One count of restarts covers the whole job", "All nodes restart together",
-          "Multiply `--max-restarts` by the number of nodes"),
+          "Multiply `--max-restarts` by the number of nodes", in_manual=True),
     entry("Nodes with different restart limits", "Accepted", "Exit code 2", "The job has one limit",
           "The same `--max-restarts` on all nodes"),
     entry("c10d nodes with different arguments, without `--node-rank` or `--rdzv-id`", "One job", "Exit code 2",
@@ -99,21 +104,21 @@ RUNNING = [
     entry("The order of the nodes with a c10d rendezvous", "By host name",
           "The endpoint's host comes first. The others follow in the scheduler's order, or else by name",
           "Scripts expect rank 0 on the endpoint's host", "`--node-rank`",
-          test="tests/unit/core/placement_test.cpp PutsTheEndpointsOwnerFirst"),
+          test="tests/unit/core/placement_test.cpp PutsTheEndpointsOwnerFirst", in_manual=True),
     entry("Another job already listens at the c10d endpoint", "The jobs share the endpoint until the first job ends",
           "An error, unless the new job has only one node, runs on the endpoint's host, and has a different id",
           "A job must not depend on the agent of another job", "Another port, or `--standalone`",
           test="tests/unit/core/node_test.cpp AJobOfOneNodeDoesWithoutThePortUnlessItRunsThereAlready"),
     entry("A client connects to the store from a host outside the job", "Served", "Refused",
           "TCPStore has no authentication", "`--store-allow`; a job of one node needs `--local-addr` as well",
-          test="tests/integration/test_worker_store.py test_strangers_are_refused_by_the_round_store"),
+          test="tests/integration/test_worker_store.py test_strangers_are_refused_by_the_round_store", in_manual=True),
     entry("A node without the job's token has another command or account name, or comes after the job has begun",
-          "The node joins", "The node is refused, unless it replaces a lost one",
-          "A job is [closed to strangers](security.md)", "`--allow-users=any`",
-          test="tests/integration/test_access.py test_every_cell_of_the_table"),
+          "The node joins", "The node is [refused](security.md), unless it replaces a lost one",
+          "A job is closed to strangers", "`--allow-users=any`",
+          test="tests/integration/test_access.py test_every_cell_of_the_table", in_manual=True),
     entry("A program that links MPI, in which only some ranks call `MPI_Init`",
           "Each rank is alone in its own MPI world", "The ranks that call `MPI_Init` fail",
-          "The ranks form [one MPI world](launchers.md#mpi-programs), which needs all of them", "`--mpi=off`",
+          "The ranks form one MPI world, which needs all of them", "`--mpi=off`",
           test="tests/interop/test_mpi_programs.py test_rank_that_never_joins_fails_the_others"),
     entry("Which node hosts the rendezvous", "The node whose host name matches the endpoint",
           "The node that has the endpoint's IP address", "Host names often resolve to loopback",
@@ -123,21 +128,20 @@ RUNNING = [
           "Old keys have the addresses of workers that are dead", "None",
           test="tests/interop/test_ddp_script.py test_crash_takes_one_restart_and_finds_no_stale_key"),
     entry("Python workers after a restart", "Are fresh processes",
-          "Are [forks of a preloader](preloading.md), a process that has already imported their modules. If the "
-          "forks fail within two minutes, fresh processes follow, and that does not count as a restart",
+          "Are [forks of a process](preloading.md) that has already imported their modules",
           "The restart does not have to import the modules again", "`--preload=off`",
-          test="tests/integration/test_preload.py test_a_fork_looks_like_an_ordinary_worker"),
+          test="tests/integration/test_preload.py test_a_fork_looks_like_an_ordinary_worker", in_manual=True),
     entry("Input from a terminal", "All workers read it", "Only rank 0 reads it, and only in a job of one node",
-          "Workers would take each other's lines", "`--stdin all`"),
+          "Workers would take each other's lines", "`--stdin all`", in_manual=True),
     entry("A worker's stderr, and its stdout after `2>&1` or on a terminal",
           "The worker writes directly to the shell's file or terminal",
           "ddlaunch copies the worker's output there. So a worker's `fsync` does not reach the disk, and fails with "
-          "`--tee`. Lines of different ranks can change places. There are [further effects](outputs.md#the-console)",
+          "`--tee`. Lines of different ranks can change places",
           "ddlaunch must know each rank's output, so that the failure report quotes only the failed rank",
           "`--redirects 3`",
-          test="tests/integration/test_streams.py test_each_stream_is_of_the_kind_that_the_shell_gave"),
+          test="tests/integration/test_streams.py test_each_stream_is_of_the_kind_that_the_shell_gave", in_manual=True),
     entry("Exit code after a failure", "1", "The failed worker's exit code, or 128+n if signal n killed the worker",
-          "A scheduler can tell failures apart", "None", allows={"exit": None}, test=DOORS),
+          "A scheduler can tell failures apart", "None", allows={"exit": None}, test=DOORS, in_manual=True),
 ]
 
 LINES = [
@@ -146,9 +150,9 @@ LINES = [
           "`--nnodes 1`, or `ddlaunch torchrun`", allows={"nodes": rules.platform_supplies_nodes},
           shown=typed("ddlaunch --nproc_per_node 2 t.py", "SkyPilot"),
           undone=[typed("ddlaunch --nnodes 1 --nproc_per_node 2 t.py", "SkyPilot"),
-                  typed("torchrun --nproc_per_node 2 t.py", "SkyPilot")]),
+                  typed("torchrun --nproc_per_node 2 t.py", "SkyPilot")], in_manual=True),
     entry("A command under ddlaunch's own name has neither `--nnodes` nor a worker count, in a Slurm allocation of "
-          "several nodes", "One worker", "[One job on all nodes](platforms.md#in-place-of-srun-or-mpirun)",
+          "several nodes", "One worker", "One job on all nodes",
           "ddlaunch stands in place of `srun`", "`--standalone`",
           allows={"start": rules.stands_in_place_of_srun}, shown=typed("ddlaunch t.py", "Slurm, batch script"),
           undone=typed("ddlaunch --standalone t.py", "Slurm, batch script")),
@@ -159,7 +163,8 @@ LINES = [
     entry("No `--nproc-per-node` in a job that a platform completes", "One worker",
           "A worker for each GPU. Under Slurm without GPUs, a worker for each CPU", "The platform supplies the count",
           "`--nproc-per-node 1`", allows={"workers": rules.platform_supplies_workers},
-          shown=typed("ddlaunch t.py", STEP, 4), undone=typed("ddlaunch --nproc-per-node 1 t.py", STEP, 4)),
+          shown=typed("ddlaunch t.py", STEP, 4), undone=typed("ddlaunch --nproc-per-node 1 t.py", STEP, 4),
+          in_manual=True),
     entry("The command asks for several nodes, but names no address", "The nodes meet on localhost",
           "The nodes take their address and node ranks from the platform. If there is no platform, and the command "
           "has neither a port nor a node rank, the exit code is 2",
@@ -185,7 +190,7 @@ LINES = [
           allows={"backend, nodes": rules.endpoint_without_backend,
                   "MASTER_ADDR, MASTER_PORT": rules.one_node_at_endpoint},
           shown="torchrun --nnodes 2 --rdzv-endpoint h0:23456 t.py",
-          undone="torchrun --nnodes 2 --rdzv-backend static --rdzv-endpoint h0:23456 t.py"),
+          undone="torchrun --nnodes 2 --rdzv-backend static --rdzv-endpoint h0:23456 t.py", in_manual=True),
     entry("`PET_*` variables contradict the `--nnodes` that you typed", "Both the variables and the flag apply",
           "With `--nnodes 1` and an endpoint, or with `--nnodes 1` in a pod other than the first, the variables for "
           "the node's rank and for addresses are ignored. With more nodes, `PET_STANDALONE` is ignored",
@@ -232,7 +237,7 @@ LINES = [
           "`PYTHON_EXEC`, the Python in ddlaunch's directory, or the first Python in `PATH`",
           "ddlaunch itself does not run under Python", "Activate the environment, or set `PYTHON_EXEC`",
           allows={"program": rules.other_python}, shown="PATH=/usr/bin:/bin torchrun t.py",
-          undone="PATH=/usr/bin:/bin PYTHON_EXEC=/usr/bin/python3 torchrun t.py"),
+          undone="PATH=/usr/bin:/bin PYTHON_EXEC=/usr/bin/python3 torchrun t.py", in_manual=True),
     entry("Under ddlaunch's own name, an executable Python script without `.py`", "Runs under the environment's Python",
           "Runs as its `#!` line says", "ddlaunch also starts compiled programs and shell scripts",
           "`--run-path`, or `ddlaunch torchrun`", allows={"program, arguments": rules.by_first_line},
@@ -242,7 +247,7 @@ LINES = [
           allows={"arguments": rules.dollars_stay},
           shown="ddlaunch --no-python ./run.sh '5$$'", undone="torchrun --no-python ./run.sh '5$$'"),
     entry("The time that workers have to exit after a stop signal, on SageMaker, under Grid Engine, and after "
-          "Slurm's early signal before the time limit", "30 s", "[As long as the platform allows](platforms.md)",
+          "Slurm's early signal before the time limit", "30 s", "As long as the platform allows",
           "Saving a checkpoint may take longer than 30 s", "`--shutdown-timeout 30`",
           allows={"grace": rules.longer_grace}, shown=typed("torchrun t.py", "SageMaker"),
           undone=typed("torchrun --shutdown-timeout 30 t.py", "SageMaker")),
@@ -290,6 +295,7 @@ LINES = [
           test="tests/unit/plan/make_plan_test.cpp kMonitorInterval"),
 ]
 
+# Lines that only ddlaunch accepts. Their cells are the line, and what ddlaunch does with it.
 ONLY_HERE = [
     entry("`--nproc` or `--nproc-per_node`",
           "The abbreviation is accepted, and dashes and underscores mean the same in every flag",
@@ -299,7 +305,7 @@ ONLY_HERE = [
           allows={"start, TORCHELASTIC_SIGNALS_TO_HANDLE": rules.empty_variable},
           shown="PET_NNODES= torchrun t.py"),
     entry("`--shutdown-timeout 10m`, `--max-restarts 3/1h`, `--tee 0-1:3`, `PET_STANDALONE=true`, or an endpoint "
-          "without a port", "The [flags](cli.md) take more kinds of values",
+          "without a port", "The flags take more kinds of values",
           allows={"start": rules.wider_value}, shown="torchrun --shutdown-timeout 10m t.py"),
     entry("`--monitor-interval x`",
           "ddlaunch does not check a value that it ignores, or that a later value of the same flag replaces",
@@ -322,7 +328,7 @@ OF_DEEPSPEED = [
           "GPUs outside the variable may belong to another job", "Unset the variable",
           allows={"CUDA_VISIBLE_DEVICES, start": rules.slots_within_visible},
           shown=typed("CUDA_VISIBLE_DEVICES=3,1,2 deepspeed --num_gpus 2 t.py", gpus=4),
-          undone=typed("deepspeed --num_gpus 2 t.py", gpus=4)),
+          undone=typed("deepspeed --num_gpus 2 t.py", gpus=4), in_manual=True),
     entry("No hostfile, slots or `--num_gpus`", "`CUDA_VISIBLE_DEVICES` lists all GPUs",
           "`CUDA_VISIBLE_DEVICES` stays unset. On a machine without GPUs, the exit code is 2",
           "The workers see all GPUs either way", "`--num_gpus`",
@@ -340,7 +346,8 @@ OF_DEEPSPEED = [
           "`--hostfile /dev/null`, or `--include localhost:0,2`",
           allows={"start": lambda f: blamed(f) == "hostfile" and value(f, "hostfile") == "missing"
                   or blamed(f) == "exclude" and value(f, "hostfile") in ("", "/dev/null")},
-          shown=typed("deepspeed -H missing t.py", gpus=4), undone=typed("deepspeed -H /dev/null t.py", gpus=4)),
+          shown=typed("deepspeed -H missing t.py", gpus=4), undone=typed("deepspeed -H /dev/null t.py", gpus=4),
+          in_manual=True),
     entry("`--force_multi` without a hostfile", "Reaches localhost by pdsh", "Starts the workers directly",
           "They run on this machine either way", "A hostfile",
           allows={"hosts": lambda f: given(f, "force_multi") and f.here is None and list(f.there) == ["localhost"]},
@@ -348,7 +355,8 @@ OF_DEEPSPEED = [
     entry("Arguments with `$`, wildcards or other shell syntax, through pdsh", "The remote shell expands them",
           "The quotes are removed, but nothing is expanded", "The script gets the arguments that you typed",
           "`--launcher ssh` also keeps the quotes",
-          allows={"arguments, start": rules.no_remote_shell}, shown="deepspeed -H hosts t.py '${other}'"),
+          allows={"arguments, start": rules.no_remote_shell}, shown="deepspeed -H hosts t.py '${other}'",
+          in_manual=True),
     entry("`--launcher` names `slurm` or an MPI", "Workers get only the variables that Slurm or the MPI sets",
           "Workers also get DeepSpeed's variables. Outside a Slurm allocation, `--launcher slurm` is an error",
           "A script need not know which launcher started it", "Get an allocation with `salloc` first",
@@ -390,7 +398,7 @@ OF_ACCELERATE = [
           "ddlaunch needs no MPI to start several processes", "`--num_processes 1`",
           allows={", ".join(["workers", "nodes", *sorted(rules.RANK_VARIABLES)]): rules.processes_without_mpi},
           shown="accelerate launch --cpu --num_processes 2 t.py",
-          undone="accelerate launch --cpu --num_processes 1 t.py"),
+          undone="accelerate launch --cpu --num_processes 1 t.py", in_manual=True),
     entry("`--mpirun_hostfile` for one machine", "Starts mpirun", "Starts the workers directly",
           "Workers on one machine can be started without MPI", "None",
           allows={"hosts": lambda f: given(f, "mpirun_hostfile") and (f.here is None or set(f.here) == {"h0", "h1"})},
@@ -416,7 +424,8 @@ OF_ACCELERATE = [
           "The command or its config file asks for one machine",
           "`--num_machines`, `--machine_rank` and `--main_process_ip`",
           allows={"nodes": lambda f: "PET_NNODES" in f.line.environment() and (f.there, f.here) == ([2, 2], [1, 1])},
-          shown=typed("accelerate launch --multi_gpu --num_processes 2 t.py", "Kubeflow, first pod", 4)),
+          shown=typed("accelerate launch --multi_gpu --num_processes 2 t.py", "Kubeflow, first pod", 4),
+          in_manual=True),
     entry("`TMPDIR`, `HOME`, `SLURM_*` and other variables of this host or login, with pdsh", "Sent to all hosts",
           "Each host keeps its own values", "This host's values may be wrong on other hosts",
           "`ddlaunch --env TMPDIR=DIR accelerate launch`",
@@ -443,7 +452,7 @@ OF_ACCELERATE = [
     entry("`--tpu`, and config files for TPUs or SageMaker", "torch_xla or SageMaker's SDK starts the job",
           "Exit code 2", "ddlaunch starts only local processes", "None",
           allows={"start": lambda f: we_refuse(f, "TPUs") and given(f, "tpu")},
-          test="tests/unit/plan/accelerate_config_test.cpp SageMaker"),
+          test="tests/unit/plan/accelerate_config_test.cpp SageMaker", in_manual=True),
     entry("A count or a port is 0 or -1, a count is missing or empty, or the script's first argument is empty",
           "An error", "The default replaces the count or the port, and the script gets the empty argument",
           "Shell scripts often compute these values", "None",
@@ -454,14 +463,14 @@ OF_ACCELERATE = [
 @dataclass(frozen=True)
 class Table:
     heading: str  # the table is the first one behind it
-    columns: tuple
+    launcher: str
     tools: tuple
     entries: list
 
     def text(self):
-        rows = [self.columns, *(one.cells for one in self.entries)]
-        head, *body = (f"| {' | '.join(row)} |\n" for row in rows)
-        return "".join([head, "|---" * len(self.columns) + "|\n", *body])
+        shown = [one.cells for one in self.entries if one.in_manual]
+        rows = [f"| {situation} | {theirs} | {ours} | {undo} |\n" for situation, theirs, ours, _, undo in shown]
+        return "".join([f"| Situation | {self.launcher} | ddlaunch | Undo |\n", "|---|---|---|---|\n", *rows])
 
     def in_page(self):
         """The page's text before the table, the table, and the text behind it."""
@@ -470,16 +479,10 @@ class Table:
                             re.DOTALL | re.MULTILINE).groups()
 
 
-def columns(launcher):
-    return "Situation", launcher, "ddlaunch", "Reason", "Undo"
-
-
 TABLES = [
-    Table("### While the job runs", columns("torchrun"), TOOLS, RUNNING),
-    Table("### Command lines and variables", columns("torchrun"), TOOLS, LINES),
-    Table("### Lines that only ddlaunch accepts", ("Line", "ddlaunch"), TOOLS, ONLY_HERE),
-    Table("## DeepSpeed", columns("DeepSpeed"), (DEEPSPEED, ACCELERATE), OF_DEEPSPEED),
-    Table("## Accelerate", columns("Accelerate"), (ACCELERATE,), OF_ACCELERATE),
+    Table("## torchrun", "torchrun", TOOLS, RUNNING + LINES + ONLY_HERE),
+    Table("## DeepSpeed", "DeepSpeed", (DEEPSPEED, ACCELERATE), OF_DEEPSPEED),
+    Table("## Accelerate", "Accelerate", (ACCELERATE,), OF_ACCELERATE),
 ]
 ENTRIES = [one for table in TABLES for one in table.entries]
 
