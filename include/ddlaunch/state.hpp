@@ -15,6 +15,10 @@
 //
 // The state must be in host memory; a pointer to GPU memory is refused. Copy such state to the host after
 // nccl::Communicator::wait(), or use a Training, which takes device memory directly.
+//
+// A struct is saved byte for byte, so a pointer in it is invalid after a restart, and rank 0 warns of it. If the
+// program ignores the pointer or sets it again, specialise kIsPlainData (named_state.hpp) to turn the warning off.
+// Clear the pointer before save(), or the ranks' bytes differ.
 #pragma once
 
 #include <cstddef>

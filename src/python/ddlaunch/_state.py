@@ -35,7 +35,7 @@ class Checkpoint:
 
 
 class Checkpoints:
-    """Saves and loads checkpoints. Under run_elastic, create a new object in each round.
+    """Saves and loads checkpoints. Under run_elastic, create a new object in each round, and pass it the Round.
 
     The newest `files` checkpoints stay in `directory`.
 
