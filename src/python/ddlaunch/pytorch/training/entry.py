@@ -43,15 +43,31 @@ class Training:
 
     - If a named optimiser has parameters that belong to no other named object, they are saved with the optimiser.
     - Lists, dicts and sets inside a named dict or list are loaded in place too, unless the program has replaced them.
+      A plain object in there may come back as a copy, so reach it through the dict or list.
+    - An attribute of a plain object keeps the new launch's value if it is unchanged or is a reading of a clock.
+    - Each tensor returns to the device that it came from. If a process uses several GPUs, name the further generators,
+      such as torch.cuda.default_generators[1].
+    - A model, optimiser or scheduler that is assigned must have the class and shapes of the one that it replaces.
+      Otherwise make a new Training for the new stage.
+    - An unnamed copy of the model gets a warning once it lags behind. Name it, or make it anew for each use.
     - torchdata's StatefulDataLoader can be named without Batches. The training then resumes only at the same world
       size.
     - A snapshot at an epoch's last batch is put off by a step, so that the code at the end of an epoch runs only once.
     - If step_done() is called for each micro-batch, it counts those, and snapshots wait for a step of any named
       optimiser.
     - If one optimiser accumulates while another makes steps, a snapshot waits until those gradients are used or set to
-      None. After 128 steps it is taken with them. Gradients that FSDP has not yet reduced are not seen.
+      None. After 128 steps it is taken with them. Gradients that FSDP and DeepSpeed hold back are not seen.
     - If the step is a replayed CUDA graph, all state is copied before step_done() returns.
     - If the program ends without finish(), the snapshots stay, and the same command resumes from them.
+
+    With --resume=latest or --resume=STEP, an object, buffer or parameter that the snapshot lacks keeps its initial
+    value. A resume still fails if a tensor has another shape or type, if a model or optimiser was renamed, or if a
+    parameter group was added. Under DeepSpeed, FSDP1 and ZeroRedundancyOptimizer, a new parameter fails too. A new
+    plain value in a named dict or list is lost, so give it a keyword of its own. If the program runs several trainings,
+    one whose tensors do not fit starts from the beginning instead, with a warning.
+
+    state_dict() is called at the start and at each snapshot, so leave room for any GPU memory that it allocates, as
+    that of Transformer Engine's FusedAdam does. A few large arrays are saved much faster than many small ones.
 
     Parameters and optimiser state are copied during the next forward and backward pass, and the training waits only
     before the optimiser's step. Under DDP, a node's ranks share the copying. Buffers, small tensors, parameters with
@@ -112,7 +128,11 @@ class Training:
         return self._finished
 
     def step_done(self) -> None:
-        """Counts a step, and takes a snapshot if one is due. All ranks call it as the last statement of each step."""
+        """Counts a step, and takes a snapshot if one is due. All ranks call it as the last statement of each step.
+
+        The ranks wait for each other when a snapshot is due. If they do not all update in every step, they also wait in
+        the two steps after it.
+        """
         if self._is_closed:
             raise Error("Training: step_done() was called after finish(); make a new Training for a further loop")
         self._step += 1
@@ -123,7 +143,7 @@ class Training:
     def finish(self) -> None:
         """Marks the training as finished, and takes a last snapshot. All ranks call it right after the loop.
 
-        If the job then succeeds, all snapshots are removed.
+        The ranks wait for each other. If the job then succeeds, all snapshots are removed.
         """
         if self._loop:
             self._loop.finish(self._step)
