@@ -31,8 +31,20 @@ class Batches:
                 ...
                 training.step_done()
 
-    `epoch` is the number of the first epoch, by default 0. Attributes that this class lacks, such as `sampler`, are
-    forwarded to the loader.
+    The argument `epoch` is the number of the first epoch, by default 0. The attribute `epoch` is the current epoch, and
+    `loader` is the original loader. Attributes that this class lacks, such as `sampler`, are forwarded to the loader.
+
+    A resume jumps to the saved position if it can. It reads the epoch's earlier batches again in these cases:
+
+    - The loader is neither a DataLoader with indices nor a stream of `datasets`, and neither it nor its stream has
+      state_dict() and load_state_dict(). A wrapper of Accelerate or Fabric around a DataLoader does no harm.
+    - The data set or a prefetcher keeps a counter or a list that loading changes. Give the data set a state_dict().
+    - A stream is inside a prefetcher, or draws random numbers before its shuffle buffer or in a batched map().
+    - A stream has several shuffle buffers. Or it is shuffled before it is interleaved, inside a stream of your own, or
+      in workers that are not forked.
+    - A rank's shuffle buffers exceed 256 MiB, or hold other objects than plain data, arrays and tensors.
+
+    After a jump, the library `datasets` still reads its present shard again.
 
     To continue from your own checkpoint, pass `epoch` and call skip_first_batches(). Accelerator.skip_first_batches()
     has the same effect. You can also put state_dict() into your own checkpoints, even without the launcher.
@@ -45,8 +57,9 @@ class Batches:
     - A `break` ends the epoch, once no variable holds the iterator. Put the `break` at the top of the loop's body,
       since a resume does not run the code that follows step_done().
     - Peeking at a batch with next(iter(data)) does not count as an epoch. After a resume it returns the batch at the
-      saved position, and not the epoch's first.
+      saved position, and not the epoch's first. Peek before you call endless(), and never through its iterator.
     - At another world size, a shuffled loader with Accelerate's use_stateful_dataloader needs use_seedable_sampler too.
+      Accelerate's loader may then repeat samples even without even_batches. `index` still ends at len(data).
     """
 
     loader: Any = None
