@@ -46,7 +46,7 @@ class Round:
 
         An aborted NCCL collective returns garbage without an error. So in each step synchronise, call this in the
         thread of run_elastic, and only then update the state. A process that does not is restarted when its round
-        breaks.
+        breaks. Gloo's aborted collectives raise, so they need no such order.
 
         A program that does call it is restarted too in these cases:
 
@@ -185,6 +185,10 @@ def run_elastic(function):
     Make a Training inside the function to restore the state, or broadcast it from round.world.state_source. Update
     state only after a collective has succeeded, so that each survivor holds a complete step. Under another launcher, or
     without one, the function is called once.
+
+    With a Training, survivors go back to the snapshot too, so nothing needs a broadcast. Call no collective before
+    run_elastic, because a replacement process would find its peers past that point. FSDP, DeepSpeed and Megatron hold
+    on to their process groups, so they need normal restarts.
 
     Call it in the main thread, one at a time. It starts one thread until it returns, and keeps what exists before the
     function is called out of Python's garbage collection (gc.freeze) until then.

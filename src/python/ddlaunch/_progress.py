@@ -19,6 +19,8 @@ def expect_heartbeats(within):
 class section:  # noqa: N801  (used like a function)
     """`with ddlaunch.section("load", 30): …` may take 30 s; without a limit, as long as it likes.
 
+    Give local work a shorter limit than the whole step, so that a stuck rank times out before those that wait for it.
+
     Neither a section nor a heartbeat makes a system call. `ddlaunch status` shows each section's mean time and the
     steps per second, and names a slow rank. It counts a section named "step" as a step, or else a heartbeat, or else
     the most frequent section.
