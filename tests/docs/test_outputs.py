@@ -1,4 +1,4 @@
-"""The manual's alert rules, metrics and status keys are those of a real job."""
+"""The example's alert rules, and the manual's metrics and status keys, are those of a real job."""
 import json
 import re
 import urllib.request
@@ -7,7 +7,7 @@ import pytest
 from harness.fixtures import PYTHON, python_package
 from harness.launching import agent
 from harness.waiting import wait_until
-from pages import ROOT, named_block
+from pages import ROOT
 from prometheus_client.parser import text_string_to_metric_families
 
 # Fails once and reports its progress, so that no list in the status is empty.
@@ -54,7 +54,7 @@ def keys_in(value):
 
 def test_alert_rules_select_real_series(fetch):
     series = [sample for family in text_string_to_metric_families(fetch("metrics")) for sample in family.samples]
-    selectors = re.findall(r"(ddlaunch_\w+)({.*?})?", named_block("docs/reference/outputs.md", "alerts").text)
+    selectors = re.findall(r"(ddlaunch_\w+)({.*?})?", (ROOT / "examples/alerts.yaml").read_text())
     assert selectors
     for name, labels in selectors:
         wanted = set(re.findall(r'(\w+)="(.*?)"', labels))
