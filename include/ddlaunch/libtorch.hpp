@@ -7,6 +7,9 @@
 // Training. The Training's constructor throws std::invalid_argument for an object that cannot be saved, such as a
 // sparse tensor or LBFGS. Each device has its own default generator. For a data loader, see LoaderSampler in
 // sampler.hpp.
+//
+// SGD, Adam, AdamW, RMSprop and Adagrad get back their parameters' states and their learning rates. Their other options
+// stay as the program sets them. Other optimisers are refused.
 #pragma once
 
 #include <torch/nn/module.h>

@@ -4,7 +4,8 @@
  *   ddl_exit_on_error(ddl_nccl_init(&comm, NULL));
  *
  * The call replaces cudaSetDevice, ncclGetUniqueId, the broadcast of the id and ncclCommInitRank. The program links
- * libddlaunch_worker, libnccl (2.18 or newer) and the CUDA runtime. ddl_last_error() has the text of a failure.
+ * the small library libddlaunch_bootstrap (or libddlaunch_worker, which contains it), libnccl (2.18 or newer) and the
+ * CUDA runtime. ddl_last_error() has the text of a failure.
  *
  * A program that opens NCCL with dlopen defines DDL_NCCL_DLOPEN in all its files, and first passes dlopen's handle to
  * ddl_nccl_use_library(). It then links neither libnccl nor the CUDA runtime, and never closes that handle.

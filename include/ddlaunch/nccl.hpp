@@ -2,7 +2,8 @@
 //
 // Selects the rank's device, exchanges NCCL's unique ids over the job's store and initialises NCCL. The result behaves
 // as after ncclCommInitRank. Every rank of the world (or of the colour, where a rule gives the colours) calls it.
-// Communicators that threads make at once need different names.
+// Communicators that threads make at once need different names; where the other ranks would wait in vain, the second
+// thread is refused at once. If the program uses CUDA before the call, it must pass its device as Options::device.
 //
 // Blocks at most the timeout for each step: for colours that are told over the store, for the ranks to come, and for
 // NCCL to initialise. It then takes up to a second to find the ranks at fault. The program links libnccl and the CUDA
@@ -11,6 +12,9 @@
 //
 // NCCL keeps a few sockets if it is aborted while it connects. A teardown that it does not finish in time goes on in
 // the background.
+//
+// This header redefines ncclGroupStart and ncclGroupEnd in each file that includes it, so that a group around
+// Communicator::call() has a deadline too. Other groups behave as in plain NCCL. <ddlaunch/nccl.h> redefines nothing.
 #pragma once
 
 #include <chrono>
@@ -190,6 +194,7 @@ template <typename Id = ncclUniqueId>
 // on using the handle as that of get(), but must not destroy or abort it. Only the name and the timeout of the options
 // count, and the members of group() are all -1. Any thread. Does not block. After an exception the handle is still the
 // program's. Without a round it gives only the deadlines. examples/nccl_patterns/adopt.cpp lists the pitfalls.
+// A round aborts only the communicators that it knows. A worker that waits in another one is killed and restarted.
 [[nodiscard]] inline Communicator adopt(ncclComm_t handle, const Options& options = {}) {
     return detail::adopt_with(handle, options, nullptr);
 }

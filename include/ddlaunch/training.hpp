@@ -10,7 +10,8 @@
 //
 // named_state.hpp lists the types that the state may have. snapshots.hpp describes the threads and signals that
 // snapshots use. If the program does not run under ddlaunch, a Training only counts the steps, unless
-// DDLAUNCH_DEBUG_SNAPSHOT is set.
+// DDLAUNCH_DEBUG_SNAPSHOT is set. That variable names a snapshot, which each training with the snapshot's identity
+// loads without waiting for other ranks. It works alone or under ddlaunch, and also after recompiling.
 //
 // All ranks make the same calls for the same steps. An object serves one round and one thread at a time. Calls throw
 // CheckpointError, StoreError or RoundBroken, and std::invalid_argument when they are misused.

@@ -1,4 +1,4 @@
-"""The CMake recipe for libtorch in docs/guide/cpp.md, with the newest PyTorch wheel and a CUDA toolkit."""
+"""examples/libtorch, built by the commands of docs/guide/cpp.md with the newest PyTorch wheel and a CUDA toolkit."""
 import re
 import shutil
 
@@ -15,8 +15,8 @@ pytestmark = [pytest.mark.tier("release"), pytest.mark.release_only,
 def test_the_recipe_builds_and_runs_the_example(run, ddlaunch, torch_python, tmp_path):
     need("nvcc")
     env = install_for_python(ddlaunch, tmp_path / "prefix", torch_python)
-    shutil.copy(ROOT / "examples/libtorch/train.cpp", tmp_path)
-    (tmp_path / "CMakeLists.txt").write_text(named_block("docs/guide/cpp.md", "libtorch-cmake").text)
+    for name in ("train.cpp", "CMakeLists.txt"):
+        shutil.copy(ROOT / "examples/libtorch" / name, tmp_path)
     job = run(["bash", "-ec", named_block("docs/guide/cpp.md", "libtorch-build").text], env=env).expect(0, 900)
     first, second = errors(job)
     assert first == second < 0.2, job.describe()
