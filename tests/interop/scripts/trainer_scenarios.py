@@ -1,6 +1,7 @@
 """Many trainings of snapshot_FRAMEWORK.py in one process, since importing a framework takes longer than any of them.
 
 A failure is an exception, and the next call stands for the next launch. Arguments: FRAMEWORK [a scenario's name…]
+A finished training is recognised only at the same place in the program, so one loop makes the calls that reopen it.
 """
 import contextlib
 import functools
@@ -72,7 +73,7 @@ def expect(actual, expected):
 
 def resumes_at_every_step(words):
     job, steps = Folder(words), range(2, 13)
-    firsts = [job.train(f"fail=step{step}") for step in steps] + [job.train("fail=end"), job.train()]
+    firsts = [job.train(f"fail={place}") for place in (*(f"step{step}" for step in steps), "end", "never")]
     # A stateful loader allows no snapshot before an epoch's first batch.
     expect(firsts, [1, *(step - (words == "stateful" and step % 5 == 1) for step in steps), "end"])
     job.expect_an_undisturbed_run()
@@ -111,7 +112,7 @@ def a_second_fault_keeps_a_checkpoints_random_state():
 
 def an_early_stop_is_not_undone():
     job = Folder("early")
-    expect([job.train("fail=step6"), job.train("fail=end"), job.train()], [1, 6, "end"])
+    expect([job.train(f"fail={place}") for place in ("step6", "end", "never")], [1, 6, "end"])
     assert len(job.notes) < step_log.STEPS
     job.expect_an_undisturbed_run()
 
