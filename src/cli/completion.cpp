@@ -41,7 +41,13 @@ Completions completions_of(CalledAs called_as) {
         if (!command.takes_launch_flags) {
             std::vector<OptionInfo> flags = subcommand_options(command.name);
             std::erase_if(flags, [](const OptionInfo& option) { return option.name.empty(); });
-            flags.push_back(option_info(plan::Flag::kHelp));
+            if (command.name == "help") {  // It explains the flags of a launch, which take no value here.
+                for (const OptionInfo& flag : all.sets[0].flags) {
+                    flags.push_back({flag.letter, flag.name, "", flag.meaning, ""});
+                }
+            } else {
+                flags.push_back(option_info(plan::Flag::kHelp));
+            }
             all.sets.push_back({command.name, std::move(flags)});
         }
     }

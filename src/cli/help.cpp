@@ -1,11 +1,11 @@
 #include "cli/help.hpp"
 
 #include <algorithm>
-#include <cctype>
 
 #include "base/concat.hpp"
 #include "base/message_layout.hpp"
 #include "base/text.hpp"
+#include "cli/flag_details.hpp"
 #include "cli/option_info.hpp"
 #include "cli/options.hpp"
 #include "plan/flags/flag_words.hpp"
@@ -76,7 +76,8 @@ std::string help_text() {
            "\nPut these flags before the program; whatever follows it goes to the program. Defaults are in [].\n"
            "You can write _ for - in a flag's name. Durations are in seconds, or have units: 90, 500ms, 10m, 1h30m.\n"
            "Most flags can also be set by a variable: PET_<NAME> for torchrun's flags, DDL_<NAME> for the others.\n"
-           "For example: PET_NNODES=2, DDL_HANG_TIMEOUT=10m. See man ddlaunch for more.\n";
+           "For example: PET_NNODES=2, DDL_HANG_TIMEOUT=10m.\n"
+           "Run ddlaunch help FLAG for a flag's details and variable, or man ddlaunch for those of all flags.\n";
 }
 
 std::string subcommand_help(std::string_view name) {
@@ -88,6 +89,22 @@ std::string subcommand_help(std::string_view name) {
         {command->description, "\n\nUsage\n", indented(usage_of(*command)), "\nExamples\n", indented(command->examples),
          option_lines("Arguments and flags", subcommand_options(name)),
          command->takes_launch_flags ? "\nThe usual flags, such as --nnodes, work too; see ddlaunch --help.\n" : ""});
+}
+
+std::string flag_help(plan::Flag flag) {
+    constexpr std::size_t kParagraphWidth = 80;
+    const OptionInfo option = option_info(flag);
+    const std::string_view line = option.meaning;
+    const std::size_t bracket = line.ends_with(']') ? line.rfind(" [") : std::string_view::npos;
+    std::string text = concat({option.usage(), "\n  ", line.substr(0, bracket), "\n"});
+    if (bracket != std::string_view::npos) {
+        text += concat({"  Default: ", line.substr(0, line.size() - 1).substr(bracket + 2), "\n"});
+    }
+    if (!option.variable.empty()) {
+        text += concat({"  Variable: ", option.variable, "\n"});
+    }
+    const std::string_view paragraph = paragraph_of(option.name);
+    return paragraph.empty() ? text : concat({text, "\n", wrap_words(paragraph, kParagraphWidth, 0), "\n"});
 }
 
 std::string fit_help(const std::string& help, std::size_t columns, std::string_view columns_variable) {
@@ -103,7 +120,9 @@ std::string fit_help(const std::string& help, std::size_t columns, std::string_v
     std::string line;
     for (const std::string_view next : split(std::string_view(help).substr(0, help.rfind('\n')), '\n')) {
         line += next;
-        if (line.size() > columns && std::isupper(line.front()) != 0 && line.back() != '.') {
+        // Prose is not indented. Nor is a usage line, but that begins with a dash or ends with a bracket.
+        const bool is_prose = !line.starts_with(' ') && !line.starts_with('-') && !line.ends_with(']');
+        if (line.size() > columns && is_prose && line.back() != '.') {
             line += ' ';  // the sentence goes on in the next line
             continue;
         }

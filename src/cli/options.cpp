@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <array>
 #include <filesystem>
+#include <iterator>
 #include <map>
 #include <optional>
 #include <span>
@@ -32,8 +33,10 @@
 #include "plan/pasted_text.hpp"
 #include "plan/program/program_choice.hpp"
 #include "plan/quoted.hpp"
+#include "plan/rendezvous/rdzv_conf.hpp"
 #include "plan/shell_words.hpp"
 #include "plan/subcommand_table.hpp"
+#include "plan/typed_text.hpp"
 
 namespace ddl::cli {
 
@@ -244,8 +247,7 @@ void declare(CLI::App& app, AskJobArgs& args) {
     app.add_option("--rdzv-id,--rdzv_id", request.job_id, "Select the job with this id")
         ->type_name("ID")
         ->check(not_empty);
-    app.add_option("--token-file", request.token_file,
-                   "File with the token [the token in DDLAUNCH_TOKEN or ~/.config/ddlaunch/token]")
+    app.add_option("--token-file", request.token_file, std::string(plan::info(plan::Flag::kTokenFile).meaning))
         ->type_name("FILE");
     if (request.verb == "status") {
         app.add_flag("--watch", request.watch, "Refresh every 2 s until the job ends");
@@ -265,9 +267,9 @@ struct HelpArgs {
 
 void declare(CLI::App& app, HelpArgs& args) {
     app.allow_extras(args.has_topic);
-    app.add_option("SUBCOMMAND", args.topic, "A subcommand, or a launcher such as deepspeed");
+    app.add_option("TOPIC", args.topic, "A flag, a subcommand, a launcher such as deepspeed, or slurm");
     app.add_flag("--man", args.man, "Print the full reference as a man page");
-    app.add_flag("--markdown", args.markdown, "Print the full reference as Markdown");
+    app.add_flag("--markdown", args.markdown, "Print a shorter reference as Markdown");
 }
 
 std::optional<Result<Command>> read_into(auto& args, std::vector<std::string> words, const std::string& name) {
@@ -511,9 +513,83 @@ bool asks_a_job(std::string_view word) {
     return word == "status" || word == "stop" || word == "restart" || word == "drain" || word == "resize";
 }
 
+// Returns the flags of a launch that a name such as "hang_timeout", "nproc" or "r" can mean.
+std::vector<plan::Flag> flags_of_topic(std::string_view name) {
+    const std::optional<plan::Flag> flag = name.size() == 1 ? plan::flag_for_letter(name.front()) : std::nullopt;
+    return flag ? std::vector{*flag} : plan::flags_for_name(name);
+}
+
+// Returns "tee" for "--tee=3".
+std::string name_in_topic(const std::string& topic) {
+    const std::string name = topic.substr(0, topic.find('='));
+    return name.substr(std::min(name.find_first_not_of('-'), name.size()));
+}
+
+// Explains the one flag in `flags`, or names all of them in an error.
+Result<Command> explain_flag(const std::string& topic, const std::vector<plan::Flag>& flags) {
+    if (flags.size() == 1) {
+        return PrintText{flag_help(flags.front()), true};
+    }
+    std::vector<std::string> meanings;
+    std::ranges::transform(flags, std::back_inserter(meanings), plan::spelling);
+    return plan::fail_in("help", plan::ambiguous_flag(topic, meanings).error());
+}
+
+// Answers a topic that begins with a dash. A flag of a subcommand gets the help of that subcommand.
+Result<Command> help_on_flag(const std::string& topic) {
+    const std::string name = name_in_topic(topic);
+    for (const plan::SubcommandInfo& command : plan::kSubcommands) {
+        if (!name.empty() && !plan::is_flag_in_full(name) &&
+            std::ranges::contains(subcommand_options(command.name), name, &OptionInfo::name)) {
+            return PrintText{subcommand_help(command.name), true};
+        }
+    }
+    if (const std::vector<plan::Flag> flags = flags_of_topic(name); !flags.empty()) {
+        return explain_flag(topic, flags);
+    }
+    const std::optional<std::string> own = name_meant_by(name, {"man", "markdown"});
+    const std::optional<std::string> meant = own ? "--" + *own : plan::nearest_flag(name);
+    return plan::fail_in("help", plan::no_such_flag(topic, meant, "ddlaunch --help").error());
+}
+
+// Answers a topic without a leading dash, which may name a subcommand, a flag, both of them, or Slurm.
+Result<Command> help_on_name(const std::string& topic) {
+    std::vector<std::string> names = {"run", "launch"};  // the main help describes these
+    for (const plan::SubcommandInfo& command : plan::kSubcommands) {
+        names.emplace_back(command.name);
+    }
+    const std::string name = name_in_topic(topic);
+    const std::vector<plan::Flag> flags = flags_of_topic(name);
+    const bool is_flag = plan::is_flag_in_full(name);
+    if (topic.empty() || std::ranges::contains(names, topic)) {
+        const std::string flag = is_flag ? "\nThere is also a flag of this name.\n\n" + flag_help(flags.front()) : "";
+        return PrintText{subcommand_help(topic) + flag, true};
+    }
+    if (const std::string lower = plan::lower_case(topic); lower == "slurm" || lower == "srun" || lower == "sbatch") {
+        return PrintText{std::string(kSlurmHelp), true};
+    }
+    names.emplace_back("slurm");
+    const std::optional<std::string> launcher = plan::nearest_launcher(topic);
+    std::optional<std::string> meant = launcher ? launcher : name_meant_by(topic, names);
+    // A misspelt subcommand is more likely than an abbreviated flag.
+    if (is_flag || (!meant && !flags.empty())) {
+        return explain_flag(topic, flags);
+    }
+    if (std::ranges::contains(plan::rdzv_conf_keys(), name, &plan::RdzvConfKey::name)) {
+        return fail_with_remedy("help: " + name + " is a key of --rdzv-conf", "see man ddlaunch");
+    }
+    meant = meant ? meant : plan::nearest_flag(name);
+    return fail_with_remedy("help: unknown topic " + plan::quoted(topic),
+                            meant ? "did you mean " + *meant + "?" : "ddlaunch --help lists all subcommands and flags");
+}
+
 Result<Command> parse_help(const std::vector<std::string>& words) {
+    constexpr std::array<std::string_view, 5> kOwnFlags = {"--man", "--markdown", "--help", "-h", "--"};
     HelpArgs args;
-    args.has_topic = !words.empty() && !words.front().starts_with('-');
+    args.has_topic = !words.empty() && !std::ranges::contains(kOwnFlags, words.front());
+    if (args.has_topic && words.front().starts_with('-')) {
+        return help_on_flag(words.front());
+    }
     if (std::optional<Result<Command>> other = read_into(args, words, "help")) {
         return std::move(*other);
     }
@@ -525,17 +601,7 @@ Result<Command> parse_help(const std::vector<std::string>& words) {
         return parse_launcher({is_accelerate ? plan::Launcher::kAccelerateLaunch : *launcher, "", {"--help"}}, {}, {},
                               {});
     }
-    std::vector<std::string> names = {"run", "launch"};  // the main help describes these
-    for (const plan::SubcommandInfo& command : plan::kSubcommands) {
-        names.emplace_back(command.name);
-    }
-    if (args.topic.empty() || std::ranges::count(names, args.topic) > 0) {
-        return PrintText{subcommand_help(args.topic), true};
-    }
-    const std::optional<std::string> launcher = plan::nearest_launcher(args.topic);
-    const std::optional<std::string> meant = launcher ? launcher : name_meant_by(args.topic, names);
-    return fail_with_remedy("help: unknown topic " + plan::quoted(args.topic),
-                            meant ? "did you mean " + *meant + "?" : "ddlaunch --help lists all subcommands and flags");
+    return help_on_name(args.topic);
 }
 
 // The command that the first word names; a program's name is none of these.

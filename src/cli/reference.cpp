@@ -2,10 +2,13 @@
 
 #include <algorithm>
 #include <cctype>
+#include <cstdint>
+#include <iterator>
 #include <span>
 
 #include "base/concat.hpp"
 #include "base/text.hpp"
+#include "cli/flag_details.hpp"
 #include "cli/help.hpp"
 #include "cli/option_info.hpp"
 #include "cli/options.hpp"
@@ -16,10 +19,15 @@ namespace ddl::cli {
 
 namespace {
 
+enum class Format : std::uint8_t { kMarkdown, kManPage };
+
 struct Definition {
     std::string term;
     std::string meaning;
+    bool is_rare = false;  // The Markdown leaves such a definition out.
+    // Only the man page shows a flag's variable and paragraph.
     std::string variable = {};
+    std::string_view paragraph = {};
 };
 
 struct Section {
@@ -35,24 +43,26 @@ struct Section {
 constexpr std::string_view kSyntaxRules =
     R"(- Put ddlaunch's flags before the program. They end at the first other argument, or after `--`.
 - Write `--flag VALUE` or `--flag=VALUE`, with dashes or underscores in the name.
-- Most flags can be shortened to an unambiguous prefix. Abbreviations that work in torchrun work here too.
 - A duration is in seconds, or has the units `ms`, `s`, `m`, `h` and `d`: `90`, `500ms`, `1h30m`.
 - The command line overrides variables, and variables override the config file. `--dry-run` shows where each value comes from.
-- An unknown or contradictory flag gives exit code 2. A flag that has no effect gives a note.
-- Quote shell variables, as in `--nnodes="$N"`. If an unquoted one is empty, its flag takes the next word as its value.
-- Another launcher's command can follow `ddlaunch`. After its name, spell ddlaunch's flags in full.
+- An unknown or contradictory flag gives exit code 2. A flag that has no effect gives a note.)";
 
-`ddlaunch --print-compatibility` lists the flags of the other launchers, and what each does here.)";
+constexpr std::string_view kMoreSyntaxRules = R"(
+- Most flags can be shortened to an unambiguous prefix. Abbreviations that work in torchrun work here too.
+- Quote shell variables, as in `--nnodes="$N"`. If an unquoted one is empty, its flag takes the next word as its value.
+- Another launcher's command can follow `ddlaunch`. After its name, spell ddlaunch's flags in full.)";
 
 constexpr std::string_view kConfigRules =
     R"(`--config FILE` or `DDL_CONFIG` names a file of flags. An empty `--config=` overrides the variable.
 
 - Each line is `flag: value`, such as `max-restarts: 3/1h`. Use the flag's full name, in any letter case.
 - Switches take `yes` or `no`.
-- In a path and in `env:`, a leading `~/` means your home folder, and `$NAME` or `${NAME}` a variable of your shell, if that variable is set. In `env:`, single quotes keep the text as it is. `env:` also takes `${ddlaunch.NAME}`.
 - `#` starts a comment at the beginning of a line or after a space, except inside quotes.
+- `env: NAME=VALUE` sets a variable for the workers, unless your shell sets it, and may be repeated. Quotes go after the `=`.)";
+
+constexpr std::string_view kMoreConfigRules = R"(
+- In a path and in `env:`, a leading `~/` means your home folder, and `$NAME` or `${NAME}` a variable of your shell, if that variable is set. In `env:`, single quotes keep the text as it is. `env:` also takes `${ddlaunch.NAME}`.
 - An unknown name, a repeated name or a bad value gives exit code 2, with the file and line.
-- `env: NAME=VALUE` sets a variable for the workers, unless your shell sets it, and may be repeated. Quotes go after the `=`.
 - Variables that ddlaunch sets, such as `RANK`, cannot be overridden. `--env` rejects them, and `env:` prints a note.
 - With `--hostfile`, the hosts need no copy of the file.
 - `deepspeed` and `accelerate launch` read the file only with an explicit `--config`. Their own settings override it.)";
@@ -68,7 +78,7 @@ constexpr std::string_view kCompletionSetup =
 std::vector<Definition> definitions_of(const std::vector<OptionInfo>& options) {
     std::vector<Definition> definitions;
     for (const OptionInfo& option : options) {
-        definitions.push_back({option.usage(), option.meaning, option.variable});
+        definitions.push_back({option.usage(), option.meaning, false, option.variable, paragraph_of(option.name)});
     }
     return definitions;
 }
@@ -76,7 +86,7 @@ std::vector<Definition> definitions_of(const std::vector<OptionInfo>& options) {
 std::vector<Definition> definitions_of(std::span<const plan::VariableNote> variables) {
     std::vector<Definition> definitions;
     for (const plan::VariableNote& variable : variables) {
-        definitions.push_back({std::string(variable.name), std::string(variable.meaning)});
+        definitions.push_back({std::string(variable.name), std::string(variable.meaning), variable.is_rare});
     }
     return definitions;
 }
@@ -86,13 +96,12 @@ Section rdzv_conf_section() {
     std::vector<std::string> ignored;
     for (const plan::RdzvConfKey& key : plan::rdzv_conf_keys()) {
         if (key.used) {
-            section.definitions.push_back({std::string(key.name), std::string(key.meaning)});
+            section.definitions.push_back({std::string(key.name), std::string(key.meaning), key.is_rare});
         } else {
             ignored.emplace_back(key.name);
         }
     }
-    section.text =
-        concat({"The table lists the keys that ddlaunch uses. It accepts and ignores `", join(ignored, "`, `"), "`."});
+    section.text = concat({"ddlaunch accepts and ignores `", join(ignored, "`, `"), "`."});
     return section;
 }
 
@@ -106,33 +115,51 @@ Section subcommand_section(const plan::SubcommandInfo& command) {
     return section;
 }
 
-constexpr std::string_view kFlagTerms =
-    "Defaults are in square brackets. A round is one run of the workers, from a start or restart to their end. An "
-    "agent is the ddlaunch process of a node, the coordinator is the agent that forms the rounds, and a spare is a "
-    "node that waits to be used.";
+// The man page has a section for each subcommand. The Markdown has one table for all of them.
+std::vector<Section> subcommand_sections(Format format) {
+    std::vector<Section> sections = {
+        {"Subcommands", false, "`ddlaunch help SUBCOMMAND` shows the arguments and examples.", "Subcommand"}};
+    for (const plan::SubcommandInfo& command : plan::kSubcommands) {
+        if (format == Format::kManPage) {
+            sections.push_back(subcommand_section(command));
+        } else {
+            sections.front().definitions.push_back({std::string(command.name), std::string(command.meaning)});
+        }
+    }
+    return sections;
+}
 
-std::vector<Section> reference_sections() {
-    std::vector<Section> sections = {{"Syntax", false, std::string(kSyntaxRules)},
-                                     {"Flags", false, std::string(kFlagTerms)}};
+constexpr std::string_view kFlagRules =
+    "Defaults are in square brackets. Most flags can also be set by a variable, such as `PET_NNODES` for torchrun's "
+    "flags and `DDL_HANG_TIMEOUT` for the others. `ddlaunch help FLAG` names the variable, and explains the "
+    "intricate flags.";
+
+constexpr std::string_view kFlagTerms =
+    "\n\nA round is one run of the workers, from a start or restart to their end. An agent is the ddlaunch process of "
+    "a node, the coordinator is the agent that forms the rounds, and a spare is a node that waits to be used.";
+
+std::vector<Section> reference_sections(Format format) {
+    const bool is_man_page = format == Format::kManPage;
+    std::vector<Section> sections = {{"Syntax", false, concat({kSyntaxRules, is_man_page ? kMoreSyntaxRules : ""})},
+                                     {"Flags", false, concat({kFlagRules, is_man_page ? kFlagTerms : ""})}};
     for (const OptionGroup& group : launch_options()) {
         sections.push_back({std::string(group.title), true, "", "Flag", definitions_of(group.options)});
     }
     sections.push_back(rdzv_conf_section());
-    sections.push_back({"Config files", false, std::string(kConfigRules)});
-    sections.push_back({"Subcommands", false, "`ddlaunch help SUBCOMMAND` also shows examples."});
-    for (const plan::SubcommandInfo& command : plan::kSubcommands) {
-        sections.push_back(subcommand_section(command));
-    }
+    sections.push_back({"Config files", false, concat({kConfigRules, is_man_page ? kMoreConfigRules : ""})});
+    std::ranges::move(subcommand_sections(format), std::back_inserter(sections));
     sections.push_back({"Worker environment", false, std::string(kEnvironmentRules), "Variable",
                         definitions_of(plan::variables_set())});
     sections.push_back({"Variables read", false, "", "Variable", definitions_of(plan::variables_read())});
-    sections.push_back({"Shell completion",
-                        false,
-                        std::string(kCompletionSetup),
-                        "Shell",
-                        {{"bash", "`source <(ddlaunch --print-completion bash)`"},
-                         {"zsh", "`source <(ddlaunch --print-completion zsh)`"},
-                         {"fish", "`ddlaunch --print-completion fish | source`"}}});
+    if (is_man_page) {
+        sections.push_back({"Shell completion",
+                            false,
+                            std::string(kCompletionSetup),
+                            "Shell",
+                            {{"bash", "`source <(ddlaunch --print-completion bash)`"},
+                             {"zsh", "`source <(ddlaunch --print-completion zsh)`"},
+                             {"fish", "`ddlaunch --print-completion fish | source`"}}});
+    }
     return sections;
 }
 
@@ -148,14 +175,11 @@ std::string markdown_cell(std::string_view text) {
 }
 
 std::string markdown_table(const Section& section) {
-    const bool has_variables =
-        std::ranges::any_of(section.definitions, [](const Definition& one) { return !one.variable.empty(); });
-    std::string text =
-        concat({"\n| ", section.term_kind, " | Meaning |", has_variables ? " Variable |\n|---" : "\n", "|---|---|\n"});
+    std::string text = concat({"\n| ", section.term_kind, " | Meaning |\n|---|---|\n"});
     for (const Definition& one : section.definitions) {
-        const std::string variable = one.variable.empty() ? "" : concat({"`", one.variable, "`"});
-        text += concat({markdown_cell(concat({"`", one.term, "`"})), markdown_cell(one.meaning),
-                        has_variables ? markdown_cell(variable) : "", "|\n"});
+        if (!one.is_rare) {
+            text += concat({markdown_cell(concat({"`", one.term, "`"})), markdown_cell(one.meaning), "|\n"});
+        }
     }
     return text;
 }
@@ -220,6 +244,7 @@ std::string roff_section(const Section& section) {
     for (const Definition& one : section.definitions) {
         const std::string variable = one.variable.empty() ? "" : concat({" (", one.variable, ")"});
         text += concat({".TP\n", roff_line(concat({"`", one.term, "`", variable})), roff_line(one.meaning)});
+        text += one.paragraph.empty() ? "" : ".IP\n" + roff_line(one.paragraph);
     }
     return text;
 }
@@ -229,11 +254,12 @@ std::string roff_section(const Section& section) {
 std::string markdown_reference() {
     std::string text = R"(# Command-line reference
 
-[Flags](#flags) · [Config files](#config-files) · [Subcommands](#subcommands) · [Variables](#worker-environment) · [Shell completion](#shell-completion)
+[Flags](#flags) · [Config files](#config-files) · [Subcommands](#subcommands) · [Variables](#worker-environment)
 
-This page is generated by `ddlaunch help --markdown`. `man ddlaunch` shows it too.
+This page is generated by `ddlaunch help --markdown`. `man ddlaunch` adds the rarer rules, keys and variables, and the
+setup of shell completion. The quickstart defines [terms](../guide/quickstart.md#terms) such as round and spare.
 )";
-    for (const Section& section : reference_sections()) {
+    for (const Section& section : reference_sections(Format::kMarkdown)) {
         text += concat({section.nested ? "\n### " : "\n## ", section.title, "\n"});
         text += section.text.empty() ? "" : concat({"\n", section.text, "\n"});
         text += section.definitions.empty() ? "" : markdown_table(section);
@@ -250,7 +276,7 @@ std::string man_page() {
         text += concat({roff_line(usage_of(command)), ".br\n"});
     }
     text += concat({".SH EXAMPLES\n", roff_commands(kLaunchExamples)});
-    for (const Section& section : reference_sections()) {
+    for (const Section& section : reference_sections(Format::kManPage)) {
         text += roff_section(section);
     }
     return text + roff_section({"See also", false,

@@ -78,8 +78,9 @@ inline constexpr std::array<SubcommandInfo, 15> kSubcommands = {{
     {"store", "--port N", "Run a standalone server for PyTorch's TCPStore clients",
      "Runs a standalone server for PyTorch's TCPStore clients, until SIGINT or SIGTERM.",
      "ddlaunch store --port 29500"},
-    {"help", "[SUBCOMMAND]", "Show the main help, or the help of a subcommand",
-     "Shows the main help, or the help of a subcommand.", "ddlaunch help status\nddlaunch help --man | man -l -"},
+    {"help", "[TOPIC]", "Explain a flag, a subcommand or the use under Slurm",
+     "Shows the main help, or explains a flag, a subcommand, another launcher's flags or the use under Slurm.",
+     "ddlaunch help hang-timeout\nddlaunch help status\nddlaunch help slurm\nddlaunch help --man | man -l -"},
 }};
 
 }  // namespace ddl::plan

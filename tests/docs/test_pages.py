@@ -1,4 +1,5 @@
 """What the manual names exists, and none of its examples escapes the tests."""
+import os
 import re
 import subprocess
 from functools import cache
@@ -70,12 +71,22 @@ def commands_in_prose(page):
 
 @cache
 def subcommand_flags():
-    """The flags of each subcommand, from the reference that the launcher generates."""
-    text = (ROOT / "docs/reference/cli.md").read_text(encoding="utf-8")
+    """The flags of each subcommand, from the launcher's help.
+
+    `ddlaunch help NAME` is not used, because it also explains the launch's flag of that name."""
+    launcher = os.environ.get("DDLAUNCH_BIN") or ROOT / "build/ddlaunch"
+
+    def help_of(*words):
+        return subprocess.check_output([launcher, *words, "--help"], text=True)
+
     flags_in = re.compile(r"--[\w-]+").findall
-    usual = flags_in(text.partition("\n## Subcommands")[0])
-    sections = re.findall(r"^### ddlaunch ([\w-]+)\n(.*?)(?=^##)", text, re.MULTILINE | re.DOTALL)
-    return {name: {*flags_in(section), *(usual if "the usual flags" in section else [])} for name, section in sections}
+    main_help = help_of()
+    listed = main_help.partition("\nSubcommands\n")[2]
+    texts = {name: help_of(name) for name in re.findall(r"^  ddlaunch ([\w-]+)", listed, re.MULTILINE)}
+    flags = {name: set(flags_in(text + main_help if "The usual flags" in text else text))
+             for name, text in texts.items()}
+    flags["help"].update(flags_in(main_help))
+    return flags
 
 
 def wrong_subcommands(page):
@@ -116,6 +127,7 @@ def test_links_and_names_exist(page, known):
     assert not [flag for flag in re.findall(r"`(--[\w-]+)", page.prose) if flag.replace("_", "-") not in known]
 
 
+@pytest.mark.usefixtures("ddlaunch")
 @each_of(all_pages())
 def test_subcommands_in_the_prose_exist_with_their_flags(page):
     assert not wrong_subcommands(page)
@@ -154,6 +166,7 @@ def test_pages_that_the_sources_name_exist():
         assert anchor in {"", *Page(ROOT / name).anchors()}, name
 
 
+@pytest.mark.usefixtures("ddlaunch")
 @pytest.mark.parametrize("text", [
     "```\nls\n```", "```bash\nls\n```", "```sh rank=2\nls\n```", "```sh by=.ci/run\nnobody runs this\n```",
     "```sh by=.ci/run name=unknown\nls\n```", "```text\nddlaunch --nnodes=2 x\n```", "```python\nprint()\n```",

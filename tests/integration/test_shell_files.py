@@ -24,7 +24,7 @@ BY_CONTEXT = [("stat", "us"), ("tra", "in.py"), ("status --stac", "ks"), ("statu
               ("--nnodes 1:2 --rdzv-endpoint=h0:29400 --dry", "-run"), ("--nproc_per_node 2 -t 3 --dry", "-run"),
               ("--node-check 'a b' --dry", "-run"), ("train.py --dry", ""), ("-q train.py --data tri", "als"),
               ("--nnodes tra", ""), ("snapshots v", "erify"), ("snapshots --json l", "ist"),
-              ("snapshots list tri", "als")]
+              ("snapshots list tri", "als"), ("help --hang", "-timeout")]
 SHELLS = {"bash": ["bash", "--norc"], "zsh": ["zsh", "-f"], "fish": ["fish", "--no-config"], "tcsh": ["tcsh", "-f"]}
 
 

@@ -110,6 +110,11 @@ def test_the_short_help_fits_one_screen_and_the_long_one_has_all_of_its_flags(ru
     assert "--snapshots" in short
 
 
+def test_help_explains_a_flag_and_refuses_an_unknown_one(run, ddlaunch):
+    assert "DDL_HANG_TIMEOUT" in run([ddlaunch, "help", "--hang-timeout=auto"]).expect(0).out
+    assert "--hang-timeout" in run([ddlaunch, "help", "hang-timout"]).expect(2).err
+
+
 @pytest.mark.parametrize("secret", ["ab12" * 16, "correct horse (battery) staple", "c2VjcmV0" * 8 + "\r\nbW9yZQ==",
                                     "Xk3v9Qm2(Lp7zR8wT4aB)", "never import this one", "q8Zr5Tn2Lw0x\x00\xff(\n\x81"])
 def test_a_token_file_named_token_is_never_run(run, ddlaunch, tmp_path, secret):

@@ -12,6 +12,8 @@ namespace ddl::plan {
 struct VariableNote {
     std::string_view name;
     std::string_view meaning;
+    // The variable is internal or seldom needed. The man page describes it, but docs/reference/cli.md does not.
+    bool is_rare = false;
 };
 
 // For workers, and by the launcher. Both omit what applies only to DeepSpeed's and Accelerate's command lines.

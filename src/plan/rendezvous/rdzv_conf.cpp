@@ -19,12 +19,11 @@ constexpr std::array<RdzvConfKey, 26> kKeys = {{
     {"join_timeout", true, "How long to wait for enough nodes to form a round [600, or 900 with the static backend]"},
     {"last_call_timeout", true, "How long to wait for more nodes once MIN have joined [30]"},
     {"rejoin_timeout", true,
-     "How long to wait for lost nodes to return when fewer than MIN remain [join_timeout, at least 60, or 900 for "
-     "pods; 60 under srun, "
-     "mpirun and --hostfile]"},
+     "How long to wait for lost nodes to return when fewer than MIN remain [60 under srun, mpirun and --hostfile; "
+     "otherwise join_timeout, but at least 60, or 900 in pods]"},
     {"lease_timeout", true,
-     "How long a node may be silent before it can be replaced. Range: 1 to 600 s (etcd: 2 to 600 s) "
-     "[5 s, followed by interruption_timeout; from 3,000 nodes on, 1 s per 500 nodes]"},
+     "How long a node may be silent before it can be replaced, from 1 s (2 s with etcd) to 600 s "
+     "[5 s, or 1 s per 500 nodes from 3,000 nodes on]"},
     {"interruption_timeout", true,
      "Extra wait for a silent node after lease_timeout; a worker's failure ends it early [30; 0 if lease_timeout is "
      "given]"},
@@ -35,11 +34,11 @@ constexpr std::array<RdzvConfKey, 26> kKeys = {{
     {"user", true, "User name for etcd"},
     {"password", true, "Password for etcd; prefer DDL_ETCD_PASSWORD, which other users cannot see"},
     {"cacert", true, "File of CA certificates to trust for etcd"},
-    {"ca_cert", true, "File of CA certificates for etcd; same as cacert"},
+    {"ca_cert", true, "File of CA certificates for etcd; same as cacert", true},
     {"cert", true, "File with this node's client certificate for etcd"},
-    {"ssl_cert", true, "File with the client certificate for etcd; same as cert"},
+    {"ssl_cert", true, "File with the client certificate for etcd; same as cert", true},
     {"key", true, "File with the client's private key for etcd"},
-    {"ssl_cert_key", true, "File with the client's private key for etcd; same as key"},
+    {"ssl_cert_key", true, "File with the client's private key for etcd; same as key", true},
     {"close_timeout", false, "ddlaunch has no separate step that closes a rendezvous"},
     {"heartbeat_timeout", false, "use lease_timeout"},
     {"heartbeat", false, "use lease_timeout"},
@@ -47,8 +46,9 @@ constexpr std::array<RdzvConfKey, 26> kKeys = {{
     {"keep_alive_max_attempt", false, "use lease_timeout"},
     {"cas_backoff_max_seconds", false, "only the coordinator writes the job's state, so updates never conflict"},
     {"store_type", false, "nodes always meet over TCP; file is accepted for one node"},
-    {"read_timeout", true, "With c10d, lengthens join_timeout to this time, for which torchrun waits for the endpoint"},
-    {"timeout", true, "Same as join_timeout with the backends static and etcd, as in torchrun; otherwise ignored"},
+    {"read_timeout", true, "With c10d, wait at least this long for the nodes to join, as torchrun does", true},
+    {"timeout", true, "Same as join_timeout with the backends static and etcd, as in torchrun; otherwise ignored",
+     true},
     {"etcd_prefix", false, "keys of different jobs are told apart by --rdzv-id"},
 }};
 

@@ -44,6 +44,7 @@ struct RdzvConfKey {
     std::string_view name;
     bool used = false;
     std::string_view meaning;
+    bool is_rare = false;  // The man page describes such a key, but docs/reference/cli.md does not.
 };
 
 [[nodiscard]] std::span<const RdzvConfKey> rdzv_conf_keys();

@@ -24,6 +24,12 @@ inline std::string error_of(const Words& words, const Words& environment = {}) {
     return command ? "no error" : command.error().message;
 }
 
+inline std::string text_of(const Words& words, const Words& environment = {}) {
+    const Result<Command> command = command_of(words, environment);
+    const PrintText* text = command ? std::get_if<PrintText>(&*command) : nullptr;
+    return text == nullptr ? "not a text" : text->text;
+}
+
 // A launch; an empty one, and with it a failing test, when it is anything else.
 inline Launch launch_of(const Words& words, const Words& environment = {}) {
     const Result<Command> command = command_of(words, environment);

@@ -27,12 +27,6 @@ using ::testing::IsEmpty;
 using ::testing::Not;
 using ::testing::StartsWith;
 
-std::string text_of(const Words& words, const Words& environment = {}) {
-    const Result<Command> command = command_of(words, environment);
-    const PrintText* text = command ? std::get_if<PrintText>(&*command) : nullptr;
-    return text == nullptr ? "not a text" : text->text;
-}
-
 plan::ServeStore store_of(const Words& words) {
     const Result<Command> command = command_of(words);
     const plan::ServeStore* store = command ? std::get_if<plan::ServeStore>(&*command) : nullptr;
@@ -54,7 +48,7 @@ TEST(Help, IsThereForEverySubcommand) {
     for (const plan::SubcommandInfo& command : plan::kSubcommands) {
         const std::string name(command.name);
         EXPECT_THAT(main_help, HasSubstr("  ddlaunch " + name + " "));
-        EXPECT_EQ(text_of({"help", name}), text_of({name, "--help"}));
+        EXPECT_THAT(text_of({"help", name}), StartsWith(text_of({name, "--help"})));
         EXPECT_THAT(text_of({"help", name}), HasSubstr("ddlaunch " + name));
         EXPECT_THAT(text_of({"help", name}), StartsWith(std::string(command.description)));
         EXPECT_EQ(subcommand_options(name).empty(), name == "env");
@@ -148,11 +142,15 @@ TEST(Texts, EveryHelpFitsTheTerminal) {
                                 {"--help"},
                                 {"help", "deepspeed"},
                                 {"help", "accelerate"},
+                                {"help", "slurm"},
                                 {"horovodrun", "-h"},
                                 {"ft_launcher", "--help"}};
     for (const plan::SubcommandInfo& command : plan::kSubcommands) {
         lines.push_back({"help", std::string(command.name)});
         lines.push_back({std::string(command.name), "--help"});
+    }
+    for (const plan::FlagInfo& entry : plan::flag_table()) {
+        lines.push_back({"help", plan::spelling(entry.flag)});
     }
     for (const Words& line : lines) {
         const PrintText help = std::get<PrintText>(command_of(line).value_or(PrintText{}));

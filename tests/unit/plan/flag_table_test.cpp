@@ -158,7 +158,7 @@ TEST(NearestFlag, HintsAtSmallSlips) {
     EXPECT_EQ(nearest_flag("rdzv-endpont"), "--rdzv-endpoint");
     EXPECT_EQ(nearest_flag("hostfiles"), "--hostfile");
     EXPECT_EQ(nearest_flag("speed-of-light"), std::nullopt);
-    EXPECT_EQ(nearest_flag("print-compatibilit"), std::nullopt) << "hidden flags are not advertised";
+    EXPECT_EQ(nearest_flag("logs-spec"), std::nullopt) << "hidden flags are not advertised";
 }
 
 TEST(NearestFlag, KnowsTheNamesOfOthers) {
