@@ -252,14 +252,20 @@ int exit_code_of(const std::vector<wire::Death>& deaths) {
 RestartPolicy::Decision RestartPolicy::judge(const std::vector<wire::Death>& deaths, Duration round_age, Instant now) {
     const wire::Death& first = deaths.front();
     Decision decision;
-    has_blamed_forks_ = may_be_fault_of_forks(deaths, work_, rules_, now);
+    const wire::FailureStreak streak = next_streak(streak_, deaths, round_age, work_);
+    std::optional<wire::JobOver> over = end_of_job(deaths, round_age, now);
+    // If a node repeats the error of a round whose forks were not to blame, replacing the node is the likelier cure.
+    // Should the forks be at fault after all, the next round fails on another node, and is then repeated fresh.
+    const bool blames_node = !over && !work_.fork_differs && awaits_exclusion(streak) &&
+                             streak.signature == streak_.signature && last_words(first).kind == Words::kOwnError;
+    has_blamed_forks_ = !blames_node && may_be_fault_of_forks(deaths, work_, rules_, now);
     if (has_blamed_forks_) {
         has_ever_blamed_forks_ = true;
         decision.text = "starting fresh workers in case preloading is the cause; this is not counted as a restart";
         return decision;
     }
-    decision.over = end_of_job(deaths, round_age, now);
-    const wire::FailureStreak before = std::exchange(streak_, next_streak(streak_, deaths, round_age, work_));
+    decision.over = std::move(over);
+    const wire::FailureStreak before = std::exchange(streak_, streak);
     if (!first.hardware.empty()) {
         streak_.followed_from.clear();  // two broken nodes give the same error, too
     }

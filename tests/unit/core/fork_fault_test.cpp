@@ -1,6 +1,7 @@
 #include "core/rounds/fork_fault.hpp"
 
 #include <csignal>
+#include <string>
 
 #include <gmock/gmock.h>
 
@@ -63,6 +64,40 @@ TEST(ForkFault, CostsNoRestartEvenIfNoneIsLeft) {
     EXPECT_TRUE(job.fails(any(), kShort).over);
     EXPECT_FALSE(job.policy.has_blamed_forks());
     EXPECT_TRUE(job.policy.has_ever_blamed_forks());
+}
+
+// The first round trains and fails with `first`. The second round has forks, and fails at once with `second`.
+bool blames_forks_after(const wire::Death& first, const wire::Death& second, int restarts = 5, bool has_spare = true,
+                        bool fork_differs = false) {
+    JobSettings rules = allow(restarts);
+    rules.node_failure_limit = 2;
+    FailingJob job(rules);
+    job.policy.set_node_replaceable(has_spare);
+    job.policy.work() = {.last_step = 7};
+    EXPECT_FALSE(job.fails(first).over);
+    job.policy.work() = {.forked_at = job.now, .fork_differs = fork_differs};
+    EXPECT_FALSE(job.fails(second, kShort).over);
+    return job.policy.has_blamed_forks();
+}
+
+wire::Death raised(const std::string& error) {
+    wire::Death result = death(wire::DeathKind::kExited, 1);
+    result.stderr_tail = {"Traceback (most recent call last):", "  File \"train.py\", line 9, in <module>", error};
+    return result;
+}
+
+TEST(ForkFault, IsNotTheRepeatedErrorOfANodeThatCanBeReplaced) {
+    const wire::Death no_data = raised("FileNotFoundError: no data");
+    EXPECT_FALSE(blames_forks_after(no_data, no_data));
+
+    wire::Death elsewhere = no_data;
+    elsewhere.node = "n2";
+    EXPECT_TRUE(blames_forks_after(no_data, elsewhere));
+    EXPECT_TRUE(blames_forks_after(no_data, raised("RuntimeError: cannot initialise")));
+    EXPECT_TRUE(blames_forks_after(any(), any()));  // Without a message, the two failures may have different causes.
+    EXPECT_TRUE(blames_forks_after(no_data, no_data, /*restarts=*/1));
+    EXPECT_TRUE(blames_forks_after(no_data, no_data, 5, /*has_spare=*/false));
+    EXPECT_TRUE(blames_forks_after(no_data, no_data, 5, true, /*fork_differs=*/true));
 }
 
 }  // namespace
