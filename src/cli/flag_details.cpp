@@ -76,10 +76,10 @@ constexpr FlagDetails kFlagDetails[] = {
     {"crash-loop-window",
      "In a crash loop, round after round fails with the same error soon after its start. ddlaunch then ends the job "
      "with exit code 67, although restarts are left. Without this flag, the window is 5 s, and ddlaunch first tries "
-     "several restarts with growing pauses. With ten restarts allowed, a typo in a script thus ends the job after "
-     "about 15 s. With `--crash-loop-window=30`, there are no automatic pauses, and the job ends once two rounds in "
-     "a row have had the same error in their first 30 s. The value 0 keeps restarting. Hangs, lost nodes, and deaths "
-     "by SIGKILL, SIGTERM or SIGINT never count. The job also goes on while the failing node can still be replaced."},
+     "several restarts with growing pauses. With ten restarts allowed, a script that fails at once ends the job after "
+     "about 15 s. With `--crash-loop-window=30`, there are no automatic pauses, and the job ends once two rounds in a "
+     "row have had the same error in their first 30 s. The value 0 keeps restarting. Hangs, lost nodes, and deaths by "
+     "SIGKILL, SIGTERM or SIGINT never count. The job also goes on while the failing node can still be replaced."},
     {"node-failure-limit",
      "A node that causes N failures in a row is excluded, and a spare takes its ranks. The spare must have the same "
      "command and number of workers. Without such a spare, the node stays in the job, unless `--shrink-on-sick-node` "
@@ -155,9 +155,9 @@ constexpr FlagDetails kFlagDetails[] = {
      "stacks."},
     {"hang-timeout",
      "Without this flag, ddlaunch only warns of a hang. With `auto`, a round fails when no rank has worked for five "
-     "minutes, or for five times the round's longest earlier pause. Computing, reading, writing and completing "
-     "collectives count as work, but printing does not. A deadlock fails after 90 s. Before the first steps, other "
-     "hangs may last 30 minutes. Each limit doubles once it has ended a round. With a duration, as in "
+     "minutes, or for five times the round's longest earlier pause if that is longer. Computing, reading, writing and "
+     "completing collectives count as work, but printing does not. A deadlock fails after 90 s. Before the first "
+     "steps, other hangs may last 30 minutes. Each limit doubles once it has ended a round. With a duration, as in "
      "`--hang-timeout=10m`, a round fails when no worker has printed anything for that long, even if the job works. "
      "Set PYTHONUNBUFFERED=1 if a wrapper script starts Python. `--hang-timeout=auto,1h` applies both rules. The job "
      "then restarts if `--max-restarts` allows it. Give all nodes the same value."},

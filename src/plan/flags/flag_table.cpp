@@ -54,7 +54,7 @@ constexpr FlagInfo kRows[] = {
     {Flag::kRunPath, "run-path", '\0', "", kWorkers, kUsed, kTorchrun,
      "Run the program as a Python script, even without a .py suffix"},
     {Flag::kPython, "python", '\0', "FILE", kWorkers, kUsed, kOursTyped,
-     "Python to run [PYTHON_EXEC, else the one beside ddlaunch, else the one in PATH]"},
+     "Python to run [PYTHON_EXEC, else that of ddlaunch's environment, else PATH's]"},
     {Flag::kPreload, "preload", '\0', "auto|off|MODULE,...", kWorkers, kUsed, kOurs,
      "Import modules once and fork the workers; auto does so for restarts [auto]"},
     {Flag::kMpi, "mpi", '\0', "auto|on|pmi|pmix|off", kWorkers, kUsed, kOurs,
