@@ -4,6 +4,7 @@ import collections
 import dataclasses
 import enum
 import functools
+import gc
 import io
 import os
 import pickle
@@ -13,6 +14,7 @@ import sys
 import tarfile
 import types
 import typing
+import weakref
 from pathlib import Path
 
 import numpy
@@ -170,6 +172,16 @@ def a_class_is_never_handed_out():
     assert not callable(unpickle(data, Permits())()["kind"])
 
 
+def a_load_keeps_nothing_until_the_garbage_collector_runs():
+    snapshot = Noisy()  # A real replacement is a method of an object that holds the snapshot.
+    freed = weakref.ref(snapshot)
+    gc.disable()
+    assert unpickle(pickle.dumps([1]), Permits(), distributed=snapshot.run) == [1]
+    del snapshot
+    assert freed() is None
+    gc.enable()
+
+
 def no_module_is_imported():
     Path("late.py").write_text("import os\nos.makedirs('marker')\nclass Late: pass\n")
     sys.path.insert(0, "")
@@ -274,6 +286,7 @@ def no_file_leaves_its_folder():
 for check in (data_comes_back_without_a_call, code_is_refused, a_class_is_never_handed_out, no_module_is_imported,
               a_bound_method_allows_only_itself, the_program_can_allow_more, a_checkpoint_obeys_the_same_rule,
               a_serialized_tensor_obeys_the_same_rule, a_factory_is_not_called_by_the_load,
-              no_object_gives_numpy_an_address, no_file_leaves_its_folder):
+              no_object_gives_numpy_an_address, no_file_leaves_its_folder,
+              a_load_keeps_nothing_until_the_garbage_collector_runs):
     check()
 print("all passed")

@@ -88,6 +88,8 @@ class Unpickler(pickle._Unpickler):
             return result
         finally:
             # This object is part of a cycle, which must not keep the loaded tensors until the garbage collector runs.
+            # Nor must it keep the replacements, which refer to the whole snapshot.
+            self._replacements.clear()
             self._created.clear()
             self._callables.clear()
             self._lent.clear()
