@@ -1,4 +1,4 @@
-"""The restart of a model with torch.compile: with a warm cache, with a spare's cold one, and with a shared one.
+"""The restart of a model with torch.compile: with a warm cache, with a spare's cold one, and with an unpacked one.
 
 TORCH_PYTHON: a Python with PyTorch.
 """
@@ -6,11 +6,13 @@ import contextlib
 import json
 import os
 import signal
+import tempfile
 import time
 from dataclasses import dataclass
+from pathlib import Path
 
 import node_usage
-from measuring import ROOT, cpu_seconds, finish, hosts, launcher, median, procfs, sandbox
+from measuring import ROOT, cpu_seconds, finish, hosts, launcher, median, namespaces, procfs, sandbox
 
 # isort: split
 from harness.waiting import wait_until
@@ -21,8 +23,8 @@ IDLE_SECONDS = 1.5  # longer than the pause after which the agent extends its pr
 IDLE_SHARE = 0.05  # of a core
 METHOD = """Two nodes and a spare train a model of three layers with DDP and `torch.compile`, which compiles for the
 CPU. Each time was measured once, from a `kill -9` until both workers have made a step."""
-NOTES = ["""Each host has a temporary folder of its own. The shared cache is a folder on the machine's disk, so a file
-server would add its delays. The preloaders are ready before each fault."""]
+NOTES = ["""Each host has a cache of its own. In the second job, each first unpacks an archive of the first job's cache,
+as the manual advises. The preloaders are ready before each fault."""]
 
 SCRIPT = """
 import os, socket, time
@@ -108,21 +110,31 @@ class Job:
         return self.restart_seconds(pids)
 
 
+def run_on(host, *command):
+    namespaces.run_checked(*host.holder.inside(*command, mount=True))
+
+
 @contextlib.contextmanager
-def running_job(shares_cache):
-    with sandbox() as (folder, environment):
-        for name in "TORCHINDUCTOR_CACHE_DIR", "TRITON_CACHE_DIR":
-            environment.pop(name, None)
-        with hosts(NODES + 1, folder, environment) as cluster:
-            yield Job(cluster, folder, [f"--env=TORCHINDUCTOR_CACHE_DIR={folder / 'compiled'}"] * shares_cache)
+def running_job(cache, archive):
+    """Each host gets a file system of its own at `cache`, and unpacks the archive there if it exists."""
+    with sandbox() as (folder, environment), hosts(NODES + 1, folder, environment) as cluster:
+        for host in cluster:
+            run_on(host, "mount", "-t", "tmpfs", "none", cache)
+            if archive.exists():
+                run_on(host, "tar", "-xf", archive, "-C", cache)
+        yield Job(cluster, folder, [f"--env=TORCHINDUCTOR_CACHE_DIR={cache}", f"--env=TRITON_CACHE_DIR={cache}/triton"])
 
 
 def main():
-    with running_job(shares_cache=False) as job:
-        seconds = {"Killed worker, warm cache": job.kill_worker()}
-        seconds["Killed node, the spare's cold cache"] = job.kill_node()
-    with running_job(shares_cache=True) as job:
-        seconds["Killed node, shared cache"] = job.kill_node()
+    with tempfile.TemporaryDirectory(prefix="ddlaunch-bench-") as folder:
+        cache, archive = Path(folder, "cache"), Path(folder, "cache.tar")
+        cache.mkdir()
+        with running_job(cache, archive) as job:
+            seconds = {"Killed worker, warm cache": job.kill_worker()}
+            run_on(job.hosts[job.workers[0].host], "tar", "-cf", archive, "-C", cache, ".")
+            seconds["Killed node, the spare's cold cache"] = job.kill_node()
+        with running_job(cache, archive) as job:
+            seconds["Killed node, the spare's unpacked cache"] = job.kill_node()
     finish("Compiled models", METHOD, [median(what, [value], "s") for what, value in seconds.items()], notes=NOTES)
 
 

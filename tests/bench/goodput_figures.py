@@ -7,7 +7,6 @@ import statistics
 import goodput_faults as costs
 import goodput_jobs as jobs
 import guards
-import projection
 from goodput_runs import OURS, RUNS, SEED, Scenario, folder_of
 from goodput_storage import BYTES_PER_SECOND
 from measuring import finish, median
@@ -20,7 +19,7 @@ METHOD = f"""Goodput is the share of a job's time that went into steps that it k
 in a run without snapshots, or at the job's own median if that is shorter. Hugging Face's Trainer runs on three hosts
 and a spare, with {jobs.STATE_BYTES // MIB} MiB of weights and optimiser state in each rank. The hosts share storage
 that moves {MB_PER_SECOND} MB/s in all. Each job meets {{faults}} faults, one every {{every:g}} s, and ran once,
-alone on the machine. The faults come from seed {SEED}, unless a column names another."""
+alone on the machine. The faults come from seed {SEED}."""
 NOTES = ["""ddlaunch runs the unchanged script with `--snapshots`. torchrun and NVIDIA's ft_launcher have
 PyTorch's `async_save` with a reused stager. NVIDIA's asynchronous and local checkpoints need CUDA, so they do not run
 here. A C++ program with NCCL has `Training` under ddlaunch, and writes its own checkpoints from a thread under
@@ -32,9 +31,9 @@ and the whole state when a spare fetches it. The storage does not use it.""",
 formula gives for the measured cost of a save and the true rate of faults.""",
          f"""Every job has the same hang timeout: its collectives fail after {jobs.TIMEOUT_SECONDS} s, or after
 {jobs.START_SECONDS} s before a process's first step. A killed node closes its connections, and returns after
-{jobs.DOWN_SECONDS} s. A silent node does neither, and is measured in a job of its own. A cut lasts {jobs.CUT_SECONDS}
-s. The sick node comes last, and cannot read its data until the end. Only ft_launcher is given a health check for that.
-A fault's row includes the saves until the next fault. The mean of repeated steps leaves out the cut link.""",
+{jobs.DOWN_SECONDS} s. A cut lasts {jobs.CUT_SECONDS} s. The sick node comes last, and cannot read its data until the
+end. Only ft_launcher is given a health check for that. A fault's row includes the saves until the next fault. The mean
+of repeated steps leaves out the cut link.""",
          f"""ddlaunch has its default timeouts. The peers have shortened ones, and a fifth host that never fails for
 their rendezvous service. Their "coordinator" is the node of rank 0. For all, a supervisor restarts dead launchers, and
 a job in which no rank has imported, connected, loaded or made a step for {jobs.STUCK_SECONDS} s.
@@ -45,9 +44,7 @@ That costs the peers more, since they import at each restart."""]
 DETAILS = ["""The step log's training time is the steps that were kept, at the job's mean length of a step with its
 saves.""",
            """A node's memory is the anonymous and shared memory of all its processes, sampled in turns. Snapshots lie
-in its shared memory.""",
-           """The cost over four hours is arithmetic. What the median step takes beyond the baseline's is taken to
-stay, and the rest of the measured cost to fall with the square root of the job's age, as the pace does."""]
+in its shared memory."""]
 
 
 class Result:
@@ -146,6 +143,8 @@ class Figures:
                 yield figure(costs.Kind.SILENT.value, round(sum(self.lost(name))), "s")
             case Scenario.NO_FAULTS:
                 cost, lasting = self.slowdown(name, statistics.fmean), self.slowdown(name, statistics.median)
+                # What the median step takes beyond the baseline's is taken to stay. The rest of the cost falls with
+                # the square root of the job's age, as the pace of the snapshots does.
                 decay = math.sqrt(self.results[name].seconds / FOUR_HOURS)
                 yield figure("Cost without faults, first ten minutes", cost, "%", at_most=3)
                 yield figure("Cost without faults, first four hours", lasting + (cost - lasting) * decay, "%",
@@ -185,6 +184,6 @@ class Figures:
 
 def report(logs):
     figures = Figures(logs)
-    finish("Goodput", METHOD.format(**figures.plan), list(figures.rows()),
-           [figures.chart()] if OURS in figures.results else [], NOTES,
-           [*DETAILS, *map(figures.by_fault, figures.names(Scenario.FAULTS))], appendix=projection.markdown())
+    finish("Goodput", METHOD.format(**figures.plan), list(figures.rows()), NOTES,
+           [*DETAILS, *map(figures.by_fault, figures.names(Scenario.FAULTS))],
+           chart=figures.chart() if OURS in figures.results else None)

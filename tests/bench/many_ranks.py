@@ -7,7 +7,7 @@ import sys
 from pathlib import Path
 
 import guards
-from measuring import QUICK, chart, cpu_seconds, finish, hosts, launcher, median, number, ratio, sandbox
+from measuring import QUICK, cpu_seconds, finish, hosts, launcher, median, number, ratio, sandbox
 
 # isort: split
 from harness.many_ranks import PORT, TLS_VARIABLES, ManyRanks, WatchedJob, traffic
@@ -85,7 +85,7 @@ def steps_of(size, name=OURS):
     return {command: step for command, step in STEPS.items() if command != "load" or size <= LARGEST // 4}
 
 
-def measure(name, size):
+def measure(name, size, steps):
     """Yields (what, value)."""
     with sandbox() as (folder, environment), hosts(2, folder, environment) as cluster:
         connect_directly(*cluster)
@@ -94,7 +94,7 @@ def measure(name, size):
         memory = status_value(pid, "VmRSS")
         with ManyRanks(launcher(), cluster[1], PORT, size, job and job.variables(TLS_VARIABLES)) as ranks:
             pin(ranks.pid, CLIENT_CORE)
-            for command, step in steps_of(size, name).items():
+            for command, step in steps.items():
                 before = counters(pid)
                 done = job.asking_for_status(lambda c=command: ranks.do(c)) if job else ranks.do(command)
                 cpu, bytes_in, bytes_out = (now - then for now, then in zip(counters(pid), before, strict=True))
@@ -143,16 +143,13 @@ def main():
     sizes, samples = sorted(set(SIZES)), {}
     for size in sizes + [size for size in sizes if size <= GOAL_SIZE] * (RUNS - 1):
         for name in servers():
-            for what, value in measure(name, size):
+            for what, value in measure(name, size, steps_of(size, name)):
                 samples.setdefault((size, name, what), []).append(value)
             print(f"{size:,} ranks, {name}: {number(samples[size, name, START][-1])} s", flush=True)
-    bars = {f"{name}, {size:,} ranks": samples[size, name, START]
-            for size in sizes for name in servers() if name in (OURS, THEIRS)}
     per_rank = statistics.median(samples[sizes[-1], OURS, START]) / sizes[-1]
     notes = [SERVERS_NOTE, UNITS_NOTE,
              "No worker of the job was paused, and both nodes answered each `ddlaunch status`, asked once a second."]
-    finish("Many ranks", METHOD, [row for size in sizes for row in rows_of(size, samples)],
-           [chart("CPU time of the store for an NCCL start", "s", bars)], notes,
+    finish("Many ranks", METHOD, [row for size in sizes for row in rows_of(size, samples)], notes,
            [f"In proportion, the start of 100,000 ranks would take {number(per_rank * 100_000)} s of CPU."])
 
 

@@ -129,11 +129,6 @@ def ratio(what, upper, lower, **goal):
     return Row(what, ratio_of_medians(upper, lower), *interval(ratio_of_medians, upper, lower), "times", **goal)
 
 
-def chart(title, unit, samples):
-    """Bars of the medians of {label: samples}. Those whose label begins with "ddlaunch" stand out."""
-    return {"title": title, "unit": unit, "bars": {name: statistics.median(some) for name, some in samples.items()}}
-
-
 def print_rows(rows):
     table = [COLUMNS, *[row.cells() for row in rows]]
     widths = [max(map(len, column)) for column in zip(*table, strict=True)]
@@ -141,10 +136,10 @@ def print_rows(rows):
         print("  ".join(map(str.ljust, line, widths)).rstrip())
 
 
-def finish(title, method, rows, charts=(), notes=(), details=(), **more):
+def finish(title, method, rows, notes=(), details=(), **more):
     """Ends the script with one section of the data file, from which report.py chooses what the page shows.
 
-    The texts are Markdown. `more` has further keys of the section, such as `appendix` for the projections.
+    The texts are Markdown. `more` has further keys of the section, such as the `chart` of goodput.py.
     """
     print_rows(rows)
     notes, details = ([" ".join(text.split()) for text in texts] for texts in (notes, details))
@@ -152,7 +147,7 @@ def finish(title, method, rows, charts=(), notes=(), details=(), **more):
         print(note)
     if path := os.environ.get(RESULT_VARIABLE):
         section = {"title": title, "method": " ".join(method.split()), "rows": [row.cells() for row in rows],
-                   "charts": charts, "notes": notes, "details": details, **more}
+                   "notes": notes, "details": details, **more}
         Path(path).write_text(json.dumps(section), encoding="utf-8")
     missed = [row.what for row in rows if row.missed]
     sys.exit(f"goals missed: {'; '.join(missed)}" if missed and not QUICK else 0)

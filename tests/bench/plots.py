@@ -1,10 +1,8 @@
-"""Draws the benchmarks' charts as SVG. Pure."""
+"""Draws the goodput benchmark's chart as SVG. Pure."""
 import itertools
-import math
 from xml.sax.saxutils import escape
 
-LINE, BAR_WIDTH, CHARACTER = 26, 380, 7.5  # pixels
-LEFT, TOP, PLOT_WIDTH, PLOT_HEIGHT = 55, 60, 660, 300  # of the area of a chart's lines
+LEFT, TOP, PLOT_WIDTH, PLOT_HEIGHT = 55, 60, 660, 300  # in pixels, of the area of the lines
 OURS, OTHERS, GRID = "#0969da", "#8c959f", "#d8dee4"
 LINE_COLOURS = OTHERS, OURS, "#1a7f37", "#bc4c00", "#8250df"
 TICK_SECONDS, TICK_STEPS = 120, 250
@@ -15,30 +13,6 @@ def picture(width, height, title, parts):
                        'font-family="sans-serif" font-size="13">'),
                       '<rect width="100%" height="100%" fill="white"/>',
                       f'<text x="10" y="22" font-weight="bold">{escape(title)}</text>', *parts, "</svg>\n"])
-
-
-def bar_lengths(values):
-    """From 0 to 1, and whether the scale is logarithmic: it is where the shortest bar could not be seen otherwise."""
-    least, most = min(values), max(values)
-    if least > 0 and most / least > 200:
-        return [math.log(2 * value / least, 2 * most / least) for value in values], True
-    return [value / (most or 1) for value in values], False
-
-
-def bar_plot(chart, labels):
-    """`labels` has the text at the end of each bar."""
-    bars = sorted(chart["bars"].items(), key=lambda bar: bar[1])
-    lengths, logarithmic = bar_lengths([value for _, value in bars])
-    left = round(20 + CHARACTER * max(map(len, chart["bars"])))
-    title = chart["title"] + (" (logarithmic scale)" if logarithmic else "")
-    parts = []
-    for index, ((name, _), length) in enumerate(zip(bars, lengths, strict=True)):
-        top, width = 36 + LINE * index, round(BAR_WIDTH * length)
-        colour = OURS if name.startswith("ddlaunch") else OTHERS
-        parts += [f'<text x="{left - 8}" y="{top + 14}" text-anchor="end">{escape(name)}</text>',
-                  f'<rect x="{left}" y="{top}" width="{width}" height="19" fill="{colour}"/>',
-                  f'<text x="{left + width + 6}" y="{top + 14}">{escape(labels[name])}</text>']
-    return picture(left + BAR_WIDTH + 100, LINE * len(bars) + 44, title, parts)
 
 
 def line_plot(chart):

@@ -1,18 +1,20 @@
 """Start, restart and memory of PyTorch workers with a core each: with preloading, without it, and under torchrun.
 
 TORCH_PYTHON: a Python with PyTorch. TRAINER_PYTHON: one that also has transformers, accelerate and datasets.
+With --slow-file-system, the DDP job is also measured with PyTorch on an imitated file server.
 """
 import contextlib
 import os
 import re
 import signal
 import subprocess
+import sys
 import time
 from collections import defaultdict
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from measuring import QUICK, ROOT, built, chart, finish, launcher, median, namespaces, procfs, ratio, sandbox
+from measuring import QUICK, ROOT, built, finish, launcher, median, namespaces, procfs, ratio, sandbox
 
 TORCH_PYTHON = os.environ.get("TORCH_PYTHON") or str(ROOT / ".venvs/torch/bin/python")
 TRAINER_PYTHON = os.environ.get("TRAINER_PYTHON") or str(ROOT / ".venvs/trainer/bin/python")
@@ -30,7 +32,7 @@ METHOD = f"""{WORKERS} workers, with a core for each, form a Gloo group and trai
 DDP, or with Hugging Face's Trainer and `datasets`. The times run from the launch, or from a `kill -9` of one worker,
 until the last worker is done."""
 ROW_NOTE = f"""All are medians of {TURNS} launches that allow a restart. Memory is the PSS of all the job's processes in
-the first round, with the preloader. The slow file system adds {DELAY_MS} ms to each request."""
+the first round, with the preloader."""
 SLOW_NOTE = f"""The slow file system is a read-only FUSE view of PyTorch's `site-packages`. Each lookup, listing, open
 and read waits {DELAY_MS} ms, as for a file server on the local network. As with NFS, the kernel keeps contents, keeps
 names and attributes for at most {CACHE_SECONDS} s, and asks the server at each open. Each launch begins with an empty
@@ -237,13 +239,13 @@ def notes_on(cases):
 def main():
     cases = [Case("DDP", TORCH_PYTHON, DDP_STEP, quick=OURS),
              Case("Trainer", TRAINER_PYTHON, TRAINER_STEP, TRAINER_IMPORTS)]
-    if not (reason := why_no_slow_file_system()):
+    if "--slow-file-system" in sys.argv:
+        if reason := why_no_slow_file_system():
+            sys.exit(f"a slow file system cannot be measured: {reason}")
         cases.append(Case("DDP on a slow file system", TORCH_PYTHON, DDP_STEP, slow=True))
     measure(cases)
-    restarts = chart(f"DDP: restart of {WORKERS} workers", "s", samples_of(cases[0], "restart"))
-    slow_note = f"A slow file system was not measured: {reason}." if reason else SLOW_NOTE
-    finish("Preloading PyTorch", METHOD, [row for case in cases for row in rows_of(case)], [restarts], [ROW_NOTE],
-           [*notes_on(cases), slow_note])
+    finish("Preloading PyTorch", METHOD, [row for case in cases for row in rows_of(case)], notes=[ROW_NOTE],
+           details=[*notes_on(cases), *(SLOW_NOTE for case in cases if case.slow)])
 
 
 if __name__ == "__main__":

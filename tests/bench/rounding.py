@@ -1,4 +1,4 @@
-"""The one rule by which the page, its plots and the README round a figure of the data file. Pure.
+"""The one rule by which the page and the README round a figure of the data file. Pure.
 
 The last digit that is shown has the place of the first digit of the figure's margin, which is half of its interval. So
 3.91 with an interval from 3.66 to 4.25 becomes 3.9. A figure without an interval keeps two digits. No figure gets
@@ -39,9 +39,6 @@ class Figure:
     @property
     def shown_value(self):
         return rounded(self.value, self.place)
-
-    def interval_text(self):
-        return " to ".join(f"{rounded(bound, self.place):,f}" for bound in self.interval or ())
 
     def __str__(self):
         """A figure that cannot be told from zero is given by its upper bound."""

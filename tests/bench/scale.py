@@ -1,17 +1,35 @@
-"""One real coordinator with 1,000 and with 10,000 nodes: joining, faults, and what each node costs it."""
+"""One real coordinator with up to 10,000 nodes beside torchrun's rendezvous, and one store beside PyTorch's."""
+import os
 import resource
 import statistics
 import sys
 import tempfile
 import time
 
-from measuring import QUICK, clean_environment, cpu_seconds, finish, launcher, median, number
+import guards
+import many_ranks
+from measuring import (
+    QUICK,
+    ROOT,
+    clean_environment,
+    cpu_seconds,
+    finish,
+    hosts,
+    launcher,
+    median,
+    number,
+    ratio,
+    sandbox,
+)
 
 # isort: split
 from harness.many_nodes import LargeJob
 from harness.procfs import status_value
 
-SIZES = (300,) if QUICK else (1000, 10_000)
+# One Python process plays torchrun's nodes. With 100, it sometimes falls so far behind that no round ever forms.
+TORCHRUN_NODES = 32
+SIZES = (TORCHRUN_NODES, 300) if QUICK else (TORCHRUN_NODES, 1000, 10_000)
+RANKS, RANK_RUNS = (1024, 1) if QUICK else (many_ranks.GOAL_SIZE, 3)
 RUNS = 1 if QUICK else 5  # fewer give no 95% interval
 IDLE_SECONDS = 4  # each of 10,000 nodes beats once
 FAULTS = {"fail": "a worker fails", "lose": "a node's agent dies", "cascade": "a worker fails on every node"}
@@ -21,6 +39,9 @@ METHOD = """One process plays all nodes but the coordinator's, on the same machi
 loopback address, a connection with a token, and eight imagined workers that end at once. All dial at the same moment.
 Timeouts are the defaults, so 10,000 nodes have a lease of 20 s. CPU and memory are the coordinator's, without the
 kernel's socket buffers."""
+NOTES = ["""torchrun's nodes are threads of one process, each with torchrun's own handler for the c10d backend.""",
+         """For the start of NCCL, one thread plays all ranks with the real library and an NCCL that does nothing. The
+figure is the CPU time of the store's process, which is the agent of a running job, or PyTorch's server."""]
 
 
 def measure(job, nodes):
@@ -48,6 +69,29 @@ def measure(job, nodes):
     yield "largest message to a node", "bytes", max(result["largest"] for result in results)
 
 
+def torchrun_join_seconds():
+    with sandbox() as (folder, environment), hosts(2, folder, environment) as cluster:
+        many_ranks.start_server(many_ranks.THEIRS, cluster)
+        command = [os.environ["TORCH_PYTHON"], ROOT / "tests/bench/torchrun_nodes.py", f"h0:{many_ranks.PORT}"]
+        return float(cluster[1].run([*command, TORCHRUN_NODES]).expect(0, 120).out)
+
+
+def torchrun_rows(ours):
+    theirs = [torchrun_join_seconds() for _ in range(RUNS)]
+    return [median(f"{TORCHRUN_NODES} nodes of torchrun: all join", theirs, "s"),
+            ratio(f"{TORCHRUN_NODES} nodes, all join: torchrun / ddlaunch", theirs, ours, at_least=2)]
+
+
+def store_rows():
+    samples = {many_ranks.OURS: [], many_ranks.THEIRS: []}
+    for name in [*samples] * RANK_RUNS:
+        figures = dict(many_ranks.measure(name, RANKS, {"start": many_ranks.START}))
+        samples[name].append(figures[many_ranks.START])
+    what = f"NCCL start of {RANKS:,} ranks"
+    return [*(median(f"{what}: {name}", some, "s") for name, some in samples.items()),
+            ratio(f"{what}: ddlaunch / PyTorch", *samples.values(), at_most=guards.NCCL_START_TO_PYTORCH)]
+
+
 def projection(samples):
     """The figures of the largest job, in proportion."""
     at = {what: statistics.median(values) * 100_000 / nodes
@@ -59,8 +103,10 @@ def projection(samples):
 
 
 def main():
-    if resource.getrlimit(resource.RLIMIT_NOFILE)[1] < SIZES[-1] + 100:
-        sys.exit(f"this needs a hard limit of {SIZES[-1] + 100} open files (ulimit -Hn)")
+    os.environ.pop("LIBUV_PYTHON", None)  # The peers come from the PyTorch whose version the data file records.
+    files = max(SIZES[-1], RANKS) + 256
+    if resource.getrlimit(resource.RLIMIT_NOFILE)[1] < files:
+        sys.exit(f"this needs a hard limit of {files} open files (ulimit -Hn)")
     samples = {}
     for nodes in SIZES * RUNS:
         with (tempfile.TemporaryDirectory() as folder,
@@ -69,7 +115,8 @@ def main():
                 samples.setdefault((nodes, what, unit), []).append(value)
     rows = [median(f"{nodes:,} nodes: {what}", values, unit, at_most=GOALS.get(what))
             for (nodes, what, unit), values in samples.items()]
-    finish("Many nodes", METHOD, rows, details=[projection(samples)])
+    rows += torchrun_rows(samples[TORCHRUN_NODES, "all join", "s"]) + store_rows()
+    finish("Many nodes", METHOD, rows, notes=NOTES, details=[projection(samples)])
 
 
 if __name__ == "__main__":

@@ -9,7 +9,7 @@ import tempfile
 import time
 from pathlib import Path
 
-from measuring import QUICK, Row, chart, clean_environment, finish, launcher, median, ratio
+from measuring import QUICK, Row, clean_environment, finish, launcher, median, ratio
 
 # isort: split
 from harness import footprint, procfs, slurm
@@ -102,7 +102,7 @@ def main():
     peaks = [peak_megabytes(environment) for _ in range(10)]
     memory = Row("Peak memory of agent and helpers", max(peaks), max(peaks), max(peaks), "MB", at_most=MEMORY_GOAL)
     medians = [median(f"{name}, {len(some)} runs", some, "ms") for name, some in times.items()]
-    finish("Launch", METHOD, [*medians, *ratios, memory], [chart("Launching two workers", "ms", times)],
+    finish("Launch", METHOD, [*medians, *ratios, memory],
            [f"{name} was not available." for name in TIMES_SLOWER if name not in times])
 
 

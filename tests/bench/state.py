@@ -9,7 +9,7 @@ import sys
 import time
 
 import node_usage
-from measuring import QUICK, ROOT, Row, chart, finish, hosts, interval, launcher, median, python_package, ratio, sandbox
+from measuring import QUICK, ROOT, Row, finish, hosts, interval, launcher, median, python_package, ratio, sandbox
 
 MIB = 2**20
 SIZE, SMALL = (32 * MIB, 8 * MIB) if QUICK else (256 * MIB, 64 * MIB)
@@ -124,8 +124,7 @@ def main():
     rows = [median("One memcpy", [1000 * memcpy for some in turns.values() for _, memcpy in some], "ms"),
             *(median(name, stalls[name], "memcpys", at_most=goal) for name, (_, goal) in (TRAININGS | WAYS).items()),
             *named_rows(), *check_rows(), *pacing_rows(), *growth_rows()]
-    bars = {name.replace("`", ""): some for name, some in stalls.items()}
-    finish("Cost of a snapshot", METHOD, rows, [chart("Stall of a rank", "memcpys", bars)], NOTES)
+    finish("Cost of a snapshot", METHOD, rows, NOTES)
 
 
 if __name__ == "__main__":

@@ -11,7 +11,7 @@ from operator import truediv
 from pathlib import Path
 
 import guards
-from measuring import QUICK, built, chart, clean_environment, finish, launcher, median
+from measuring import QUICK, built, clean_environment, finish, launcher, median
 
 # isort: split
 from harness import procfs
@@ -98,7 +98,7 @@ def main():
     enter_own_network()
     _, most_files = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (most_files, most_files))
-    rows, charts = [], []
+    rows = []
     with contextlib.ExitStack() as servers:
         ports = {"ddlaunch": servers.enter_context(our_server())[1][-1]}
         for python in filter(None, map(os.environ.get, ("LIBUV_PYTHON", "TORCH_PYTHON"))):
@@ -111,12 +111,10 @@ def main():
             rows += [median(f"{what}: ddlaunch / {name}", list(map(truediv, rates["ddlaunch"], theirs)), "times",
                             at_least=guards.STORE_TO_BARE_LOOP[what] if name == "bare loop" else 1)
                      for name, theirs in rates.items() if name != "ddlaunch"]
-            if load[0] == 512:
-                charts.append(chart("Replies to add on 512 connections", "/s", rates))
     seconds, sizes = zip(*(crowd() for _ in range(1 if QUICK else 5)), strict=True)
     rows += [median(f"Opening and serving {CROWD:,} connections", seconds, "s", at_most=1.7),
              median("Server memory per connection, without the kernel's", sizes, "bytes", at_most=2000)]
-    finish("Store", METHOD, rows, charts)
+    finish("Store", METHOD, rows)
 
 
 if __name__ == "__main__":

@@ -69,30 +69,28 @@ def set_result(section, what, result, interval="", goal=""):
     row[1:] = result, interval, goal
 
 
-def test_data_and_plot_show_the_medians(sections):
-    samples = {"a <b> & c": [1, 40.4, 50], "ddlaunch": [10.1]}
-    sections["preload"]["rows"].append(measuring.median("DDP, restart: a <b> & c", samples["a <b> & c"], "s").cells())
-    set_result(sections["preload"], "DDP, restart: ddlaunch", "10.1 s")
-    sections["preload"]["charts"] = [measuring.chart("One & all", "s", samples)]
-    sections["nccl"]["rows"] = [measuring.ratio("a | b", *samples.values(), at_most=5).cells()]
-    files = report.files(sections)
-    assert json.loads(files[report.DATA])["nccl"]["rows"] == [["a | b", "4 times", "0.099 to 4.95", "at most 5: met"]]
-    assert f"(../{report.RESTART_PLOT})" in files[report.PAGE]
-    plot = ElementTree.fromstring(files[report.RESTART_PLOT])
-    assert [text.text for text in plot.findall("{*}text")] == ["One & all", "ddlaunch", "10 s", "a <b> & c", "40 s"]
-    ours, theirs = (int(bar.get("width")) for bar in plot.findall("{*}rect[@x]"))
-    assert theirs == 4 * ours
+def test_the_data_file_has_the_medians_and_their_intervals(sections):
+    sections["scale"]["rows"].append(measuring.ratio("a | b", [1, 40.4, 50], [10.1], at_most=5).cells())
+    rows = json.loads(report.files(sections)[report.DATA])["scale"]["rows"]
+    assert rows[-1] == ["a | b", "4 times", "0.099 to 4.95", "at most 5: met"]
 
 
 def test_figures_and_conditions_come_from_the_data(sections):
-    set_result(sections["shared_link"], "Time lost", "7.77 %")
-    set_result(sections["preload"], "DDP, restart: torchrun", "1.23 a | b")
-    sections["shared_link"]["method"] = sections["shared_link"]["method"].replace("shard of 8", "shard of 99")
-    sections["scale"]["setup"]["Machine"] = "an abacus"
-    sections["scale"]["setup"]["ddlaunch"] = "ddlaunch 9.8.7 (commit 0123)"
+    set_result(sections["slurm_launch"], "srun", "7.77 ms")
+    set_result(sections["preload"], "DDP, start: torchrun", "1.23 a | b")
+    sections["goodput"]["method"] = sections["goodput"]["method"].replace("with 256 MiB", "with 99 MiB")
+    for section in sections.values():
+        section["setup"] |= {"Machine": "an abacus", "ddlaunch": "ddlaunch 9.8.7 (commit 0123)"}
     page = " ".join(report.page(sections).split())
-    for text in "7.8 %", "99 MiB", "| torchrun | 1.2 a \\| b |", "| `scale` | 9.8.7 | an abacus |":
+    for text in "7.8 ms", "99 MiB", "| torchrun | 1.2 a \\| b |", "ddlaunch 9.8.7,", "an abacus":
         assert text in page
+
+
+@pytest.mark.parametrize("setup", [{"Machine": "an abacus"}, {"ddlaunch": "ddlaunch 9.8.7 (commit 0123)"}])
+def test_figures_of_two_machines_or_releases_are_not_published_together(sections, setup):
+    sections["scale"]["setup"] |= setup
+    with pytest.raises(ValueError, match="scale"):
+        report.page(sections)
 
 
 @pytest.mark.parametrize("value, margin, goal, cells", [
@@ -102,14 +100,14 @@ def test_figures_and_conditions_come_from_the_data(sections):
     (13.3, 2, {"at_least": 15}, "13 s | at least 15: undecided"),
     (14, 2, {"at_most": 15}, None)])
 def test_each_goal_that_is_not_met_is_listed(sections, value, margin, goal, cells):
-    sections["nccl"]["rows"] = [measuring.Row("A call", value, value - margin, value + margin, "s", **goal).cells()]
+    sections["scale"]["rows"] = [measuring.Row("A call", value, value - margin, value + margin, "s", **goal).cells()]
     lines = [line for line in missed_goals.page(sections).splitlines() if "A call" in line]
-    assert lines == ([f"| `nccl` | A call | {cells} |"] if cells else [])
+    assert lines == ([f"| `scale` | A call | {cells} |"] if cells else [])
 
 
-@pytest.mark.parametrize("name, key, empty", [("state", "rows", []), ("scale", "rows", []), ("goodput", "notes", [])])
-def test_a_missing_figure_or_condition_is_an_error(sections, name, key, empty):
-    sections[name][key] = empty
+@pytest.mark.parametrize("name, key", [("preload", "rows"), ("scale", "rows"), ("goodput", "notes")])
+def test_a_missing_figure_or_condition_is_an_error(sections, name, key):
+    sections[name][key] = []
     with pytest.raises(LookupError):
         report.page(sections)
 
@@ -123,15 +121,16 @@ def test_a_job_that_was_given_up_or_ended_in_its_pause_is_shown_as_such(sections
         "notes": [" ".join(note.split()) for note in goodput_defaults.NOTES],
         "setup": sections["goodput"]["setup"], "rows": [row.cells() for row in goodput_defaults.rows_of(outcomes)]}
     page, readme = report.page(sections), report.readme((ROOT / "README.md").read_text(encoding="utf-8"), sections)
-    assert "| yes | no | yes |" in page
-    for cells in "| 60 s | 10 s | 80 s |", "| 7 s |  | more than 90 s |":
-        assert cells in page and cells in readme
+    for cells in "| yes | no | yes |", "| 60 s | 10 s | 80 s |", "| 7 s |  | more than 90 s |":
+        assert cells in page
+    for cells in "| 60 s | 80 s (torchrun) |", "| 7 s | more than 90 s (torchrun) |":
+        assert cells in readme
     assert "| 0.75 | at most 0.5: missed |" in missed_goals.page(sections)
 
 
 def test_kept_steps_are_drawn_to_scale(sections):
     lines = {"a & b": [(0, 0), (240, 500)], "half": [(0, 0), (120, 250), (240, 250)]}
-    sections["goodput"]["charts"] = [{"title": "Steps", "lines": lines, "marks": [(120, "Hang")]}]
+    sections["goodput"]["chart"] = {"title": "Steps", "lines": lines, "marks": [(120, "Hang")]}
     plot = ElementTree.fromstring(report.files(sections)[report.GOODPUT_PLOT])
     assert {"a & b", "half", "Hang", "4 min", "500"} < {text.text for text in plot.findall("{*}text")}
     assert [line.get("points") for line in plot.findall("{*}polyline")] == ["55,360 715,60", "55,360 385,210 715,210"]
@@ -151,9 +150,9 @@ def test_the_real_page_and_plot_show_the_data_file(sections):
 def test_the_readme_shows_the_data_file(sections):
     text = (ROOT / "README.md").read_text(encoding="utf-8")
     assert report.readme(text, sections) == text, "run tests/bench/run --rewrite"
-    set_result(sections["goodput"], "Goodput: torchrun", "0.123")
+    set_result(sections["goodput"], "Goodput: torchrun", "0.987")
     pairs = zip(text.splitlines(), report.readme(text, sections).splitlines(), strict=True)
-    assert [new.split(" | ")[3] for old, new in pairs if old != new] == ["0.12 |"]
+    assert [new.split(" | ")[2] for old, new in pairs if old != new] == ["0.99 (torchrun) |"]
 
 
 def test_the_missed_goals_are_listed_with_the_benchmarks_and_not_in_the_manual(sections):
@@ -163,18 +162,8 @@ def test_the_missed_goals_are_listed_with_the_benchmarks_and_not_in_the_manual(s
         assert not re.search(r"\bgoals?\b", path.read_text(encoding="utf-8"), re.IGNORECASE), path
 
 
-def test_the_readme_and_the_page_show_the_stored_projection(sections):
-    row = "| Snapshots by default | 0.1111 | 0.2222 | 0.3333 | 0.4444 |"
-    sections["goodput"]["appendix"] = re.sub(r"\| Snapshots by default \|.*", row, sections["goodput"]["appendix"])
-    assert row in report.page(sections)
-    assert "0.333" in report.readme((ROOT / "README.md").read_text(encoding="utf-8"), sections)
-
-
 @pytest.mark.parametrize("name, what, bound", [
-    *(("store", f"{load}: ddlaunch / bare loop", bound) for load, bound in guards.STORE_TO_BARE_LOOP.items()),
-    ("many_ranks", "16,384 ranks: ddlaunch / PyTorch, NCCL start, with connecting", guards.NCCL_START_TO_PYTORCH),
-    ("many_ranks", "16,384 ranks: against a quarter of the ranks, NCCL start, with connecting",
-     guards.NCCL_START_TO_QUARTER),
+    ("scale", "NCCL start of 16,384 ranks: ddlaunch / PyTorch", guards.NCCL_START_TO_PYTORCH),
     ("goodput", "Goodput: ddlaunch, C++", guards.CPP_GOODPUT)])
 def test_the_stored_results_were_judged_by_the_present_guards(sections, name, what, bound):
     (goal,) = (row[3] for row in sections[name]["rows"] if row[0] == what)
