@@ -1,4 +1,4 @@
-"""The README and the guide stay short, each guide page begins with a command, and pages that releases name exist."""
+"""The README and the manual stay short, each guide page begins with a command, and pages that releases name exist."""
 import pytest
 from pages import ROOT, pages_matching
 
@@ -24,6 +24,12 @@ def words_in(*patterns):
 
 def test_the_readme_and_the_guide_are_short():
     assert words_in("README.md", "docs/guide/*.md") <= 10_000
+
+
+def test_the_manual_and_each_of_its_pages_are_short():
+    assert words_in("docs/**/*.md") <= 40_000
+    pages = [str(path.relative_to(ROOT)) for path in ROOT.glob("docs/**/*.md")]
+    assert not [page for page in pages if words_in(page) > 3_700]
 
 
 @pytest.mark.parametrize("page", GUIDE, ids=lambda page: page.path.name)

@@ -35,9 +35,12 @@ def is_run_elsewhere(page, block):
     """By a test, or as lines of another page's blocks, which are checked in their turn."""
     names = block.options["by"].split(",")
     others = [Page(ROOT / name) for name in names if name.endswith(".md") and ROOT / name != page.path]
-    texts = texts_under(*names) + [one.text for other in others for one in other.blocks if one.language == "sh"]
+    blocks = [one for other in others for one in other.blocks if one.language == block.language]
+    texts = texts_under(*names) + [one.text for one in blocks]
     if "name" in block.options:
         return any(page.path.name in text and f'"{block.options["name"]}"' in text for text in texts)
+    if block.language == "bash":  # a batch script, whose comments are options
+        return block.text in texts
     return all(any(command.removeprefix("./") in text for text in texts) for command in block.commands())
 
 
@@ -172,6 +175,7 @@ def test_pages_that_the_sources_name_exist():
     "```sh by=.ci/run name=unknown\nls\n```", "```text\nddlaunch --nnodes=2 x\n```", "```python\nprint()\n```",
     "```yaml file=unused\na: 1\n```", "```text output\nof nothing\n```", "Run `ddlaunch train.py`.",
     "    ddlaunch train.py", "[a](missing.md)", "# Here\n[a](#there)", "See `src/README.md`.",
+    "```bash by=docs/guide/schedulers.md\n#SBATCH --nodes=9\nsrun ddlaunch ./train\n```",
     "Run `ddlaunch halt`.", "Run `ddlaunch stop --json`.", "Run `status --quickly`."])
 def test_a_bad_page_is_noticed(text, tmp_path):
     (tmp_path / "page.md").write_text(text + "\n")
