@@ -39,7 +39,7 @@ def page(sections):
                 lines.append([f"`{name}`", what, goal.result_text(section.figure(what)),
                               f"{goal.side} {goal.bound}: {goal.verdict}"])
     return "\n".join(["# Missed goals\n",
-                      paragraph("""`tests/bench/run` writes this table from the stored results. All other goals and
-                          [guards](README.md#goals-and-guards) were met. A goal is undecided if the result misses it,
-                          but a part of the result's 95% confidence interval meets it."""),
+                      paragraph("""`tests/bench/run` writes this table from the results of the published benchmarks.
+                          Their other goals and [guards](README.md#goals-and-guards) were met. A goal is undecided if
+                          the result misses it, but a part of the result's 95% confidence interval meets it."""),
                       table(["Benchmark", "Figure", "Result", "Goal"], lines)])
