@@ -33,7 +33,13 @@ import torch.distributed as dist
 from torch import nn
 dist.init_process_group("gloo")
 layers = nn.Sequential(nn.Linear(64, 256), nn.GELU(), nn.Linear(256, 256), nn.GELU(), nn.Linear(256, 64))
-model = torch.compile(nn.parallel.DistributedDataParallel(layers))
+class Model(nn.Module):  # torch.compile leaves a model alone if all of its code is PyTorch's own.
+    def __init__(self):
+        super().__init__()
+        self.layers = layers
+    def forward(self, inputs):
+        return self.layers(inputs).tanh()
+model = torch.compile(nn.parallel.DistributedDataParallel(Model()))
 optimizer = torch.optim.SGD(model.parameters(), lr=0.1)
 model(torch.ones(8, 64)).sum().backward()
 optimizer.step()
