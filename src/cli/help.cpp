@@ -120,7 +120,8 @@ std::string fit_help(const std::string& help, std::size_t columns, std::string_v
     std::string line;
     for (const std::string_view next : split(std::string_view(help).substr(0, help.rfind('\n')), '\n')) {
         line += next;
-        // Prose is not indented. Nor is a usage line, but that begins with a dash or ends with a bracket.
+        // Lines of prose and usage lines both start in the first column. Only a usage line begins with a dash or ends
+        // with a bracket.
         const bool is_prose = !line.starts_with(' ') && !line.starts_with('-') && !line.ends_with(']');
         if (line.size() > columns && is_prose && line.back() != '.') {
             line += ' ';  // the sentence goes on in the next line
