@@ -289,11 +289,14 @@ public:
         for (const auto& [id, stored] : snapshots_of(files)) {
             if (stored.missing > 0) {
                 report_fault(run::filled("step {} has only {}", {id.step, completeness(id, stored.missing)}));
+            } else if (!is_one_step_ && id.has(wire::SnapshotId::kNotFinite)) {
+                report_fault(
+                    run::filled("the weights of step {} are not finite; name that step to export it", {id.step}));
             } else if (is_one_step_ || !is_abandoned(id, record)) {
                 return export_and_report(path_, id, files, output);
             }
         }
-        report_fault("none is complete; with a disk on each node, copy their files into one directory");
+        report_fault("no snapshot is left to export; with a disk on each node, copy their files into one directory");
         return 1;
     }
 

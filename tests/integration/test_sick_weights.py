@@ -83,6 +83,8 @@ def test_the_snapshot_of_a_stop_is_resumed_with_nan_only_if_the_user_asks(job):
     stop(job)
     (job.folder / "spoil").unlink()
     (spoilt,) = re.findall(r"(?m)^(\d+) .*not finite", job.manage("list"))
+    assert f" of step {finite} to " in job.manage("export", "newest.safetensors")
+    assert f" of step {spoilt} to " in job.manage("export", spoilt, "named.safetensors")
     shutil.copytree(job.directory, job.folder / "copy")
     job.order("end")
     job.launch("", "--resume=latest").expect(0, 60)
