@@ -140,11 +140,11 @@ constexpr FlagDetails kFlagDetails[] = {
     {"resume",
      "With `auto`, a launch continues the unfinished training that has the same directory and arguments. If the "
      "program's files, variables, settings or data have changed, it ends with exit code 67 and says why. `latest` "
-     "continues despite such changes, and starts from the beginning if there is no snapshot. `never` starts a new "
-     "training. A step, as in `--resume=200`, loads the snapshot of that step whatever has changed but the model, "
-     "and ends with 67 if there is none. Once that launch has taken a snapshot, the old snapshots of later steps are "
-     "ignored, and are removed as the training reaches them. `never` and a step apply only to the job's first start, "
-     "and not to its restarts and requeues. Pass the same value on all nodes."},
+     "continues despite such changes, unless the model has changed. It does not repeat a finished training, and "
+     "starts from the beginning if there is no snapshot. `never` starts a new training. A step, as in `--resume=200`, "
+     "loads the snapshot of that step whatever has changed but the model, and ends with 67 if there is none. Once "
+     "that launch has taken a snapshot, the later ones are abandoned. `never` and a step apply only to the job's "
+     "first start, and not to its restarts and requeues. Pass the same value on all nodes."},
     {"crash-stacks",
      "When a C, C++ or Fortran worker crashes, the failure report shows the stack of the thread that failed. Compile "
      "with `-g` to get files and lines. With `auto`, ddlaunch loads a small library into each native worker, which "
@@ -157,10 +157,10 @@ constexpr FlagDetails kFlagDetails[] = {
      "Without this flag, ddlaunch only warns of a hang. With `auto`, a round fails when no rank has worked for five "
      "minutes, or for five times the round's longest earlier pause if that is longer. Computing, reading, writing and "
      "completing collectives count as work, but printing does not. A deadlock fails after 90 s. Before the first "
-     "steps, other hangs may last 30 minutes. Each limit doubles once it has ended a round. With a duration, as in "
+     "steps, other hangs may last 30 minutes. If reported steps stop for at least 30 minutes, the round can fail "
+     "although a rank works. Each limit doubles once it has ended a round. With a duration, as in "
      "`--hang-timeout=10m`, a round fails when no worker has printed anything for that long, even if the job works. "
-     "Set PYTHONUNBUFFERED=1 if a wrapper script starts Python. `--hang-timeout=auto,1h` applies both rules. The job "
-     "then restarts if `--max-restarts` allows it. Give all nodes the same value."},
+     "`--hang-timeout=auto,1h` applies both rules. The job then restarts if it may. Give all nodes the same value."},
     {"exit-code",
      "With `exact`, ddlaunch returns the code of the worker that failed first, or one of its own, such as 2 or 64 to "
      "68. A scheduler cannot tell the two kinds apart, so `--exit-code=class` returns only four codes. Of these, 0 "
