@@ -60,6 +60,16 @@ def test_each_rank_gets_its_own_weights_back_if_one_of_them_has_drifted(job):
     job.end()
 
 
+def test_the_snapshot_that_finds_drift_is_replaced_at_once(job):
+    job.order("drift")
+    job.launch("")
+    job.wait_until(lambda: job.lines_with(DRIFTED))
+    steps_so_far = job.agents[0].out.count("step") // 2
+    # The shortest interval between two snapshots lasts about 50 steps, and twice as many after a failure.
+    assert job.pass_snapshot() < steps_so_far + 40
+    job.end()
+
+
 @pytest.mark.tier("release")
 def test_a_look_finds_nan_between_snapshots_and_a_restart_heals_the_job(job):
     job.launch("", "--max-restarts=1", "--strict")

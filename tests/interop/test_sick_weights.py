@@ -30,6 +30,11 @@ def test_only_the_sick_trainings_have_findings(launch, tmp_path):
     assert "--resume=2" in job.err
 
 
+def test_the_first_snapshot_of_drifted_replicas_is_not_lost_to_a_background_copy(launch):
+    job = launch("change_after_drift").expect(0, 180)
+    assert "drifted" in job.err and "could not take" not in job.err, job.err
+
+
 @on_nccl("installed", full=())
 def test_a_look_waits_for_no_gpu(launch, gpus, tmp_path):
     """The copy that keeps the GPU busy takes 21 s, so it spans at least one look."""

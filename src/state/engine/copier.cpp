@@ -135,10 +135,7 @@ void Copier::process(SnapshotDraft& draft, Progress& progress) {
     carry_out(committer_.on_draft(facts, os::now()), &draft);
     progress.stall = session_.options.stall_budget > 0 ? stall_account_.add(committer_.longest_stall())
                                                        : recurring_cost_.add(committer_.job_stall());
-    // The next snapshot stores each rank's replica. It replaces this one, and so does not wait for a whole interval.
-    if (verdict.loses_replica) {
-        progress.stall = {};
-    }
+    progress.loses_replica = verdict.loses_replica;
     progress.counts = committer_.counts();
     progress.failures = progress.counts ? 0 : progress.failures + 1;
 }

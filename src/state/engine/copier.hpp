@@ -30,6 +30,8 @@ public:
         bool is_over = false;
         // Whether the last draft was committed as a snapshot.
         bool counts = false;
+        // Whether the last draft was discarded because it stored only one of several replicas that differ.
+        bool loses_replica = false;
         // The number of drafts that have failed since the last one that was committed.
         int failures = 0;
         // The time for which a snapshot blocks the training. The Pacer derives the next interval from it.

@@ -97,8 +97,12 @@ bool Pacer::is_time() {
     const worker::Deadline::Clock::time_point idle_since = idle_since_;
     const Copier::Progress copier = copier_.await();
     const auto now = worker::Deadline::Clock::now();
-    return !copier.is_busy && !copier.is_over && !copier.is_pinned &&
-           idle_since <= now - snapshot_interval(facts(copier));
+    if (copier.is_busy || copier.is_over || copier.is_pinned || idle_since > now) {
+        return false;
+    }
+    // The next snapshot stores each rank's replica. It replaces the discarded draft, and so waits for no interval.
+    const bool is_replacement = copier.loses_replica && !std::exchange(has_ordered_replacement_, true);
+    return is_replacement || idle_since <= now - snapshot_interval(facts(copier));
 }
 
 PaceFacts Pacer::facts(const Copier::Progress& copier) const {

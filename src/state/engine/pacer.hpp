@@ -44,6 +44,9 @@ private:
     std::atomic<worker::Deadline::Clock::time_point> idle_since_;
     // The number of steps by which the proposed step lies ahead of the furthest rank.
     std::uint64_t distance_ = 1;
+    // Whether a snapshot was due at once because the replicas differ. That happens only once, so that a program which
+    // skips that snapshot is not asked again at every step.
+    bool has_ordered_replacement_ = false;
     const wire::FaultHistory history_;
     const worker::Deadline::Clock::time_point began_ = worker::Deadline::Clock::now();
     // Only the training thread uses the meter.

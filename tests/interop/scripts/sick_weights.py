@@ -15,8 +15,14 @@ from torch import nn
 from torch.nn.parallel import DistributedDataParallel
 
 
-def train(model, step_of, named=None, assigned=None):
-    _snapshots.Snapshots.due = lambda *_: True
+def is_always_due(snapshots, _step):
+    """Like the library, this waits until the last snapshot has its verdict."""
+    snapshots.wait()
+    return True
+
+
+def train(model, step_of, named=None, assigned=None, due=lambda *_: True):
+    _snapshots.Snapshots.due = due
     optimizer = torch.optim.SGD(model.parameters(), 0.01, momentum=0.9)
     training = ddlaunch.Training(case, identity=case, model=named or model, optimizer=optimizer)
     if assigned:
@@ -72,6 +78,18 @@ def assigned_wrapper():
 def dropped_wrapper():
     model = DistributedDataParallel(nn.Linear(4, 2)).module
     train(model, lambda _, batch: backward(model, batch))
+
+
+def change_after_drift():
+    """The first snapshot finds the drift. A weight changes outside the optimizer's step after the second one."""
+    model = DistributedDataParallel(nn.Linear(4, 8192))
+
+    def step_of(step, batch):
+        if step == 2:
+            model.module.weight.detach().add_(1)
+        backward(model.module, batch)
+
+    train(model, step_of, due=is_always_due)
 
 
 def one_nan():

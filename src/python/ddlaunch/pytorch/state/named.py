@@ -206,7 +206,10 @@ class NamedState:
         for holder in self.holders:
             if isinstance(holder, Container):
                 holder.follow_replacements(self.holders)
-        with contextlib.suppress(CopyFailed), self._overlap.taking(step, at_once) as writer:
+        # If the replicas were just found to differ, this snapshot replaces a discarded one and may be the job's first.
+        # So it is copied immediately, as a first snapshot is, because a background copy can fail its checks.
+        is_replacement = holds(self._snapshots, Fact.ARE_APART) and not self.do_copies_differ
+        with contextlib.suppress(CopyFailed), self._overlap.taking(step, at_once or is_replacement) as writer:
             if holds(self._snapshots, Fact.ARE_APART):
                 self.keep_copies_apart()
             try:
