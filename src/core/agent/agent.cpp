@@ -815,11 +815,12 @@ void Agent::forward(const SignalCame& event) {
     }
 }
 
-// If Slurm has signalled the workers first, their handlers may have ended all of them already.
+// If Slurm has signalled the workers first, their handlers may have ended all of them already. If the exits have been
+// reported, the coordinator has judged them, and this node must not cut short a planned stop by leaving.
 bool Agent::is_handled_by_program(SignalCatcher catcher) const {
     const std::size_t exits = held_exits_.exits_with_a_code();
-    return catcher == SignalCatcher::kProgram ||
-           (catcher == SignalCatcher::kNone && exits > 0 && exits == round_.workers().running().size());
+    const bool have_all_exited = exits == round_.workers().running().size() && (exits > 0 || round_.has_failed());
+    return catcher == SignalCatcher::kProgram || (catcher == SignalCatcher::kNone && have_all_exited);
 }
 
 void Agent::obey_stop_signal(int signal, SignalCatcher catcher, const WorkerEnding::Order& order) {

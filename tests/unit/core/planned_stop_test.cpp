@@ -199,6 +199,14 @@ TEST(LocalPlannedStop, WorkersThatHadTheSignalFirstHaveAnsweredIt) {
     EXPECT_EQ(agent.text(SignalCame{SIGTERM}), "TERM to 0+1, stopping at TERM, failed 2, failed 3, finished");
 }
 
+TEST(LocalPlannedStop, ANodeWhoseExitsAreAlreadyReportedStays) {
+    AgentHarness agent = slurm_task();
+    agent.step(AgentHarness::ended(0, 99));
+    agent.step(AgentHarness::ended(1, 99));
+    EXPECT_EQ(agent.time(), "failed 2, failed 3");
+    EXPECT_EQ(agent.text(SignalCame{SIGTERM}), "stopping at TERM, finished");
+}
+
 TEST(LocalPlannedStop, ACheckpointThatTheWorkersAskForComesFirst) {
     AgentHarness agent = slurm_task();
     EXPECT_EQ(agent.text(SignalCame{SIGTERM, true, "", SignalCatcher::kProgram}), "wish 25s, say");
