@@ -829,7 +829,8 @@ std::vector<pid_t> Workers::prepared_processes(const Worker& worker, int signal)
 }
 
 // Whether the program has its own answer to the signal. A rank that ignores a stop signal leaves that answer to
-// another rank. A worker that is already exiting may have had the signal from Slurm.
+// another rank. A worker that is exiting may have had the signal from Slurm. Its exit code then counts as an answer,
+// because Python removes its handlers first. The search misses a process that ends meanwhile, so it comes first.
 bool Workers::handles(const Worker& worker, int signal) const {
     if (worker.reaped || library_defers(worker.local_rank, signal)) {
         return false;
@@ -840,8 +841,12 @@ bool Workers::handles(const Worker& worker, int signal) const {
         return is_stop || (ignored >> (signal - 1) & 1U) == 0;
     };
     const pid_t pid = worker.child->pid();
-    return os::is_ending(pid) ? os::catches(pid, signal)
-                              : std::ranges::any_of(prepared_processes(worker, signal), answers);
+    const bool is_prepared = std::ranges::any_of(prepared_processes(worker, signal), answers);
+    if (!os::is_ending(pid)) {
+        return is_prepared;
+    }
+    const os::ExitStatus status = os::pending_failure(pid).value_or(os::ExitStatus());
+    return os::catches(pid, signal) || (!status.signalled && status.number != core::kExitSignalBase + signal);
 }
 
 // A worker in which nothing is prepared for the signal gets it all the same, so that the warning is not lost in

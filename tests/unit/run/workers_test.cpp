@@ -445,6 +445,33 @@ TEST_F(WorkersTest, AForwardedSignalStopsNobody) {
     EXPECT_FALSE(ended[0].stopped) << "who dies of it has failed";
 }
 
+// Slurm signals the workers too, so the agent may look at any moment of their exit.
+TEST_F(WorkersTest, AHandlerIsSeenThroughoutTheExit) {
+    script("trap 'sleep 0.02; exit 99' TERM; echo $$ > " + (scratch_ / "up") + "; while sleep 0.01; do :; done", 1);
+    start();
+    const pid_t pid = pid_in("up");
+    const os::Fd worker = pidfd_of(pid);
+    ASSERT_TRUE(worker);
+    ::kill(pid, SIGTERM);
+    while (!ends_within(worker, 0)) {
+        ASSERT_EQ(workers_->catcher_of(SIGTERM), core::SignalCatcher::kProgram);
+    }
+}
+
+// Python removes its handlers before it exits. A shell reports its program's death by SIGTERM as 143.
+TEST_F(WorkersTest, AnExitCodeStandsForAHandlerThatWasRemoved) {
+    using enum core::SignalCatcher;
+    std::uint32_t round = 0;
+    for (const auto& [end, expected] : {std::pair{"exit 99", kProgram}, std::pair{"exit 0", kProgram},
+                                        std::pair{"exit 143", kNone}, std::pair{"kill $$", kNone}}) {
+        script(end, 1);
+        start(++round);
+        ASSERT_TRUE(ends_within(pidfd_of(started().back().pid), 5000));
+        EXPECT_EQ(workers_->catcher_of(SIGTERM), expected) << end;
+        ends(round);
+    }
+}
+
 TEST_F(WorkersTest, OneThatIsStoppedStaysSoWhateverIsForwardedLater) {
     script("trap '' TERM; echo 1 > " + (scratch_ / "up") + "; exec sleep 60", 1);
     start();
