@@ -60,6 +60,7 @@ def test_each_rank_gets_its_own_weights_back_if_one_of_them_has_drifted(job):
     job.end()
 
 
+@pytest.mark.alone
 def test_the_snapshot_that_finds_drift_is_replaced_at_once(job):
     job.order("drift")
     job.launch("")
