@@ -43,7 +43,7 @@ std::string delimited_words(std::string_view name) {
         words += std::islower(last) != 0 && std::isupper(next) != 0 ? "_" : "";
         words += std::isalpha(next) != 0 ? static_cast<char>(std::tolower(next)) : '_';
         last = next;
-        // The first test spares most letters the search through the list.
+        // This runs after each letter, so the list is searched only where the name so far ends with "_token".
         if (words.ends_with("_token") &&
             ends_with_mark(words, {"_pad_token", "_padding_token", "_bos_token", "_eos_token", "_unk_token",
                                    "_sep_token", "_cls_token", "_mask_token", "_special_token"})) {

@@ -160,7 +160,8 @@ constexpr FlagDetails kFlagDetails[] = {
      "steps, other hangs may last 30 minutes. If reported steps stop for at least 30 minutes, the round can fail "
      "although a rank works. Each limit doubles once it has ended a round. With a duration, as in "
      "`--hang-timeout=10m`, a round fails when no worker has printed anything for that long, even if the job works. "
-     "`--hang-timeout=auto,1h` applies both rules. The job then restarts if it may. Give all nodes the same value."},
+     "`--hang-timeout=auto,1h` applies both rules. A restart follows if `--max-restarts` allows it. Give all nodes "
+     "the same value."},
     {"exit-code",
      "With `exact`, ddlaunch returns the code of the worker that failed first, or one of its own, such as 2 or 64 to "
      "68. A scheduler cannot tell the two kinds apart, so `--exit-code=class` returns only four codes. Of these, 0 "

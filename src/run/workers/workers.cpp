@@ -830,7 +830,8 @@ std::vector<pid_t> Workers::prepared_processes(const Worker& worker, int signal)
 
 // Whether the program has its own answer to the signal. A rank that ignores a stop signal leaves that answer to
 // another rank. A worker that is exiting may have had the signal from Slurm. Its exit code then counts as an answer,
-// because Python removes its handlers first. The search misses a process that ends meanwhile, so it comes first.
+// because Python removes its handlers before it exits. The search for a handler misses a process that ends during the
+// search, so the worker's exit is checked afterwards.
 bool Workers::handles(const Worker& worker, int signal) const {
     if (worker.reaped || library_defers(worker.local_rank, signal)) {
         return false;
