@@ -151,9 +151,11 @@ std::optional<ProcessFacts> parse_stat(std::string_view text) {
     facts.exiting = (number_in<unsigned>(fields[kFlags]).value_or(0) & kExiting) != 0;
     constexpr std::size_t kIgnored = 30;  // field 33
     facts.ignored_signals = fields.size() > kIgnored ? number_in<std::uint64_t>(fields[kIgnored]).value_or(0) : 0;
-    for (std::size_t field = 11; field <= 14; ++field) {  // utime, stime, cutime, cstime
-        facts.cpu_ticks += std::clamp<std::int64_t>(parse_integer(fields[field]).value_or(0), 0, INT64_MAX / 4);
-    }
+    const auto ticks_in = [&fields](std::size_t field) {
+        return std::clamp<std::int64_t>(parse_integer(fields[field]).value_or(0), 0, INT64_MAX / 4);
+    };
+    facts.user_ticks = ticks_in(11);
+    facts.cpu_ticks = facts.user_ticks + ticks_in(12) + ticks_in(13) + ticks_in(14);  // stime, cutime, cstime
     constexpr std::size_t kResident = 21;  // field 24
     facts.resident_pages = fields.size() > kResident ? parse_integer(fields[kResident]).value_or(0) : 0;
     constexpr std::size_t kExitCode = 49;  // field 52

@@ -28,6 +28,7 @@ struct ProcessFacts {
     std::string command;
     std::uint64_t ignored_signals = 0;  // bit n - 1 is signal n; none above 31 is shown
     std::int64_t cpu_ticks = 0;         // with those of the children that it has reaped
+    std::int64_t user_ticks = 0;        // its own time outside the kernel
     std::int64_t resident_pages = 0;
     int wait_status = 0;  // as waitpid() will give it, once the process is exiting
 

@@ -23,6 +23,8 @@
 namespace ddl::stacks {
 namespace {
 
+constexpr Duration kTransferLasts = std::chrono::seconds(2);
+
 // Puts a frame named "futex" on top of the stack of a thread that sleeps in a futex. The C library's own function
 // cannot be used to recognize that wait, because it has no symbol, or one of many names.
 void mark_futex(wire::Frames& frames) {
@@ -72,10 +74,21 @@ std::vector<pid_t> NativeProcess::threads_by_interest() {
     return ids;
 }
 
+bool NativeProcess::Thread::was_seen_lately() const {
+    return os::now() - looked_at <= kTransferLasts;
+}
+
+// A thread that waits for a CPU, or is in one long call, shows neither a transfer nor that it has none.
+bool NativeProcess::Thread::is_undecided() const {
+    return !has_computed && os::now() >= transfer_until;
+}
+
 // /proc does not tell whether a running thread is inside a system call. So a thread counts as transferring for a while
 // after it has slept in a transfer, or has moved more bytes than the kernel moves in one piece.
 void NativeProcess::Thread::look_for_transfer(pid_t pid, pid_t id, const SystemCall& now) {
-    constexpr Duration kTransferLasts = std::chrono::seconds(2);
+    constexpr std::int64_t kTicksOfComputing = 2;  // One tick may come from rounding.
+    // The kernel counts a call's bytes when it returns. Reading the ticks first ensures that no such call is missed.
+    const std::int64_t user_ticks = os::read_thread(pid, id).value_or(os::ProcessFacts()).user_ticks;
     std::istringstream io(
         os::read_whole(concat({"/proc/", std::to_string(pid), "/task/", std::to_string(id), "/io"})).value_or(""));
     std::string name;
@@ -84,12 +97,15 @@ void NativeProcess::Thread::look_for_transfer(pid_t pid, pid_t id, const SystemC
     io >> name >> read >> name >> written;
     const bool moves_much =
         written - written_bytes > PIPE_BUF || (read - read_bytes > PIPE_BUF && has_endless_device_open(pid));
-    if (os::now() - looked_at > kTransferLasts) {
+    const bool continues = was_seen_lately();
+    if (!continues) {
         sighting = Sighting::kOther;
+        first_user_ticks = user_ticks;
     }
-    if (now.transfers_all() || (moves_much && os::now() - looked_at <= kTransferLasts)) {
+    if (now.transfers_all() || (moves_much && continues)) {
         transfer_until = os::now() + kTransferLasts;
     }
+    has_computed = user_ticks - first_user_ticks >= kTicksOfComputing;
     looked_at = os::now();
     read_bytes = read;
     written_bytes = written;
@@ -105,22 +121,31 @@ bool NativeProcess::Thread::may_stop(StackRequest::Kind kind, const SystemCall& 
         const bool is_harmless = sighting == Sighting::kWaiting || (sighting == Sighting::kRunning && !has_woken);
         return before != Sighting::kOther && is_harmless && !may_transfer;
     }
-    return kind == StackRequest::Kind::kHung || (now.is_blocked() ? now.resumes_unchanged() : !may_transfer);
+    const bool is_outside_transfers = !may_transfer && (has_computed || !now.is_running());
+    return kind == StackRequest::Kind::kHung || (now.is_blocked() ? now.resumes_unchanged() : is_outside_transfers);
+}
+
+std::string NativeProcess::watch(pid_t id, Thread& thread, StackRequest::Kind kind) const {
+    // For a user, a thread that was not seen lately is watched until it shows whether it transfers. kWatched may stop a
+    // thread that polls only while it sleeps, so it waits for that.
+    const bool is_new = kind == StackRequest::Kind::kRunning && !thread.was_seen_lately();
+    const bool polls = kind == StackRequest::Kind::kWatched &&
+                       os::read_activity(id).value_or(os::ThreadActivity()).sleeps > thread.sleeps;
+    std::string text = read_system_call(pid_, id);
+    for (int looks = is_new ? 500 : polls ? 20 : 0; looks > 0 && SystemCall(text).is_running(); --looks) {
+        thread.look_for_transfer(pid_, id, SystemCall(text));
+        if (is_new && !thread.is_undecided()) {
+            break;
+        }
+        std::this_thread::sleep_for(std::chrono::milliseconds(1));
+        text = read_system_call(pid_, id);
+    }
+    return text;
 }
 
 int NativeProcess::update(pid_t id, Thread& thread, StackRequest::Kind kind) {
     const bool is_hung = kind == StackRequest::Kind::kHung;
-    // A running thread is watched for up to 20 ms, to see whether it transfers. kWatched may stop a thread that polls
-    // only while it sleeps, so it waits for that. A sampler watches only a thread that it has not seen lately.
-    const bool is_new = kind == StackRequest::Kind::kRunning && os::now() - thread.looked_at > std::chrono::seconds(1);
-    const bool polls = kind == StackRequest::Kind::kWatched &&
-                       os::read_activity(id).value_or(os::ThreadActivity()).sleeps > thread.sleeps;
-    std::string text = read_system_call(pid_, id);
-    for (int looks = is_new || polls ? 20 : 0; looks > 0 && text.starts_with("running"); --looks) {
-        thread.look_for_transfer(pid_, id, SystemCall(text));
-        std::this_thread::sleep_for(std::chrono::milliseconds(1));
-        text = read_system_call(pid_, id);
-    }
+    const std::string text = watch(id, thread, kind);
     const os::ThreadActivity activity = os::read_activity(id).value_or(os::ThreadActivity());
     const SystemCall call(text);
     const bool has_woken = activity.sleeps > thread.sleeps;

@@ -32,7 +32,7 @@ std::string read_system_call(pid_t pid, pid_t thread) {
     return os::read_whole("/proc/" + std::to_string(pid) + "/task/" + std::to_string(thread) + "/syscall").value_or("");
 }
 
-SystemCall::SystemCall(std::string_view text) {
+SystemCall::SystemCall(std::string_view text) : is_running_(text.starts_with("running")) {
     for (const std::string_view number : split(trim(text), ' ')) {
         numbers_.push_back(std::strtoull(std::string(number).c_str(), nullptr, 0));
     }

@@ -26,6 +26,10 @@ public:
     [[nodiscard]] bool is_blocked() const {
         return numbers_.size() > 2;
     }
+    // Whether the thread is on a CPU or waits for one. Unlike !is_blocked(), this is false if the text was empty.
+    [[nodiscard]] bool is_running() const {
+        return is_running_;
+    }
     [[nodiscard]] bool is(long number) const;
     [[nodiscard]] bool is_any(std::initializer_list<long> numbers) const;
     [[nodiscard]] std::uint64_t argument(std::size_t index) const {
@@ -57,6 +61,7 @@ public:
 private:
     [[nodiscard]] bool polls() const;
 
+    bool is_running_;
     std::vector<std::uint64_t> numbers_;
 };
 

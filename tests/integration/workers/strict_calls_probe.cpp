@@ -15,6 +15,7 @@
 #include <ctime>
 #include <string>
 #include <thread>
+#include <vector>
 
 namespace {
 
@@ -74,6 +75,16 @@ std::array<int, 2> small_socket_pair() {
     }
 }
 
+// Each call takes so long that /proc shows no bytes for a while, just as for a thread that waits for a CPU.
+[[noreturn]] void read_in_long_calls(int device) {
+    constexpr int kParts = 512;
+    std::string part(1 << 20, '\0');
+    const std::vector<iovec> parts(kParts, {part.data(), part.size()});
+    for (;;) {
+        require(::readv(device, parts.data(), kParts) == kParts * std::ssize(part), "a whole readv");
+    }
+}
+
 // The threads are seldom asleep, so most stops would hit one in the middle of a call.
 [[noreturn, gnu::noinline]] void copy_in_a_loop() {
     constexpr std::size_t kBytes = 1 << 20;
@@ -96,6 +107,7 @@ std::array<int, 2> small_socket_pair() {
             require(::read(random, noise.data(), kBytes) == kBytes, "a whole read");
         }
     }).detach();
+    std::thread(read_in_long_calls, random).detach();
     for (;;) {
         require(::write(ends[0], block.data(), kBytes) == kBytes, "a whole write");
         require(::writev(ends[0], parts.data(), 2) == kBytes, "a whole writev");

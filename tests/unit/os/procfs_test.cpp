@@ -27,6 +27,8 @@ TEST(ParseStat, ReadsTheFieldsThatMatter) {
     EXPECT_EQ(facts->state, 'S');
     EXPECT_EQ(facts->start_ticks, 987654U);
     EXPECT_EQ(facts->command, "sleep");
+    EXPECT_EQ(facts->user_ticks, 5);
+    EXPECT_EQ(facts->cpu_ticks, 5 + 6 + 7 + 8);
     EXPECT_FALSE(facts->ended);
 }
 
