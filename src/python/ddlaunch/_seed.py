@@ -27,6 +27,7 @@ _SETS_NOTE = "warned-of-sets"
 _MASK_32, _MASK_64 = (1 << 32) - 1, (1 << 64) - 1
 _TWISTER_WORDS = 624  # All three generators are Mersenne Twisters.
 _TWISTER_FIRST_WORD = 1 << 31  # A twister that was seeded from an array begins with this word.
+_TORCH_POSITION = slice(16, 24)  # These bytes of the state of PyTorch's generator are 0 until its first draw.
 _MAX_WORDS_OF_IMPORTS = 16
 # A source that matches this may seed Python's generator.
 SEEDS_PYTHON = re.compile(r"random\.seed(?<![\w.]random\.seed)|from random import|import random as")
@@ -239,7 +240,7 @@ def _start_torch(torch: Any, seed: _ProcessSeed) -> Callable[[], bool] | None:
     # PyTorch's own seeds have 64 bits. torch.manual_seed() also leaves its seed for CUDA, even if there is no GPU.
     tracker = getattr(torch.cuda, "_lazy_seed_tracker", None)
     is_seeded = not own.initial_seed() >> 32 or torch.cuda.is_initialized() or (tracker and any(tracker.get_calls()))
-    if is_seeded or state(own) != state(torch.Generator().manual_seed(own.initial_seed())):
+    if is_seeded or any(state(own)[_TORCH_POSITION]):
         return None
     torch.manual_seed(seed.of_rank())
     first = state(own)
