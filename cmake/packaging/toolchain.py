@@ -26,6 +26,9 @@ ENVIRONMENTS = {
     "runtime": ["libstdcxx-ng 7.*"],
 }
 BUNDLED = ["libcurl.so.4", "libssl.so.3", "libhwloc.so.15", "libdw.so.1"]
+# The launcher prefers the host's OpenSSL. Under the same names, that would also serve the bundled libcurl, which may
+# need a newer one. The names are replaced within the files, so their lengths must stay.
+RENAMED = {"libssl.so.3": "ddlssl.so.3", "libcrypto.so.3": "ddlcrypto.so.3"}
 SOURCES = {"elfutils": "https://sourceware.org/elfutils/ftp/"}  # where conda-forge names a site that is gone
 ON_EVERY_HOST = re.compile(r"ld-linux.*|lib(c|m|dl|rt|pthread|resolv|gcc_s)\.so\.\d")
 
@@ -89,8 +92,12 @@ def bundle_libraries(folder: Path) -> set[str]:
         name = wanted.pop()
         if name not in copied and not ON_EVERY_HOST.fullmatch(name):
             copied.add(name)
-            (target / name).write_bytes((folder / "libraries" / "lib" / name).read_bytes().replace(prefix, nowhere))
-            wanted += re.findall(r"\(NEEDED\).*\[(.*)\]", binutil(folder, "readelf", "--dynamic", target / name))
+            original = folder / "libraries" / "lib" / name
+            content = original.read_bytes().replace(prefix, nowhere)
+            for old, new in RENAMED.items():
+                content = content.replace(old.encode(), new.encode())
+            (target / RENAMED.get(name, name)).write_bytes(content)
+            wanted += re.findall(r"\(NEEDED\).*\[(.*)\]", binutil(folder, "readelf", "--dynamic", original))
     return copied
 
 
@@ -102,7 +109,7 @@ def bundle_licences(folder: Path, libraries: set[str]) -> None:
     shutil.copytree(folder / "libraries/share/licenses/libstdc++", target / "libstdc++")
     for file in sorted(folder.glob("libraries/conda-meta/*.json")):
         package = json.loads(file.read_text())
-        files = sorted(name for name in libraries if f"lib/{name}" in package["files"])
+        files = sorted(RENAMED.get(name, name) for name in libraries if f"lib/{name}" in package["files"])
         if files or package["name"] in compiled_in:
             info = Path(package["extracted_package_dir"]) / "info"
             shutil.copytree(info / "licenses", target / package["name"])

@@ -33,7 +33,7 @@ Result<void> load_encryption() {
 
 std::string bundled_openssl() {
     for (const std::string& folder : os::module_folders()) {
-        if (std::string path = folder + "/libssl.so.3"; ::access(path.c_str(), F_OK) == 0) {
+        if (std::string path = folder + "/ddlssl.so.3"; ::access(path.c_str(), F_OK) == 0) {
             return path;
         }
     }

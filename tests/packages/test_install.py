@@ -243,7 +243,7 @@ def test_every_bundled_library_has_its_licence(wheel, tarball):
         licences = prefix / "share/doc/ddlaunch/licenses"
         contents = (licences / "CONTENTS").read_text()
         listed = set(re.findall(r"\S+\.so\.[\d.]+", contents))
-        assert {file.name for file in prefix.glob("lib/ddlaunch/lib*")} == listed
+        assert {file.name for file in prefix.glob("lib/ddlaunch/*.so.*")} == listed
         for line in contents.splitlines():
             assert any((licences / line.split()[0]).iterdir()), line
 
