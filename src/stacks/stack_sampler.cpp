@@ -20,6 +20,7 @@
 #include "stacks/process_files.hpp"
 #include "stacks/python_stack.hpp"
 #include "stacks/stack_request.hpp"
+#include "stacks/system_call.hpp"
 #include "worker/quiet_thread.hpp"
 
 namespace ddl::stacks {
@@ -144,7 +145,8 @@ private:
 
     // Returns the Python stack, topped by the native call in which it waits, if any. Only native frames show a wait for
     // the GPU, but reading them stops the thread for a moment. So they are read at the first sample, and then once each
-    // time that Python has stayed on one line for a second.
+    // time that Python has stayed on one line for a second. A thread that waits for a file system is left alone,
+    // because the watch for hangs would take its waking for an answer.
     wire::Frames python_sample(NativeSampler& native) {
         // Stacks are grouped by caller, so the outermost frames must be included.
         constexpr std::size_t kMaxFrames = 200;
@@ -162,7 +164,7 @@ private:
             native_wait_.clear();
         }
         if (is_asked_ && core::take_if_due(read_native_at_, os::now()) && !frames.empty() &&
-            core::wait_in(frames) == core::Wait::kNone) {
+            core::wait_in(frames) == core::Wait::kNone && !waits_for_file_system(pid_, pid_)) {
             native_wait_ = native_wait_in(native.ask(pid_, threads.empty() ? pid_ : 0));
         }
         frames.insert(frames.begin(), native_wait_.begin(), native_wait_.end());

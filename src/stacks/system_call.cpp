@@ -8,6 +8,7 @@
 #include <cstdlib>
 
 #include "base/text.hpp"
+#include "os/process_counters.hpp"
 #include "os/procfs.hpp"
 
 namespace ddl::stacks {
@@ -30,6 +31,24 @@ constexpr long kEpollCall = SYS_epoll_pwait;
 
 std::string read_system_call(pid_t pid, pid_t thread) {
     return os::read_whole("/proc/" + std::to_string(pid) + "/task/" + std::to_string(thread) + "/syscall").value_or("");
+}
+
+bool waits_for_file_system(pid_t pid, pid_t thread) {
+    const std::string text = read_system_call(pid, thread);
+    const SystemCall call(text);
+    if (call.is_any({SYS_read, SYS_readv, SYS_pread64, SYS_preadv})) {
+        const std::string target = os::descriptor_target(pid, static_cast<int>(call.argument(0)));
+        return target.starts_with('/') && !starts_with_any(target, {"/dev/", "/proc/", "/sys/"}) &&
+               os::read_wait_channel(thread).find("pipe") == std::string::npos;
+    }
+#if defined(__x86_64__)
+    if (call.is_any({SYS_stat, SYS_lstat, SYS_access, SYS_open, SYS_readlink})) {
+        return true;
+    }
+#endif
+    const bool is_in_page_fault = text.starts_with("-1 ") && !text.starts_with("-1 0x0 ");  // A zombie has no stack.
+    return is_in_page_fault || call.is_any({SYS_newfstatat, SYS_statx, SYS_fstat, SYS_faccessat, SYS_openat,
+                                            SYS_readlinkat, SYS_getdents64});
 }
 
 SystemCall::SystemCall(std::string_view text) : is_running_(text.starts_with("running")) {

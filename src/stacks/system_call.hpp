@@ -18,6 +18,9 @@ namespace ddl::stacks {
 // Returns the text of the thread's syscall file, or an empty text if the thread is gone or may not be traced.
 [[nodiscard]] std::string read_system_call(pid_t pid, pid_t thread);
 
+// Whether the thread sleeps in a page fault, in a lookup of a path, or in a read from a file that is no device or FIFO.
+[[nodiscard]] bool waits_for_file_system(pid_t pid, pid_t thread);
+
 class SystemCall {
 public:
     // Parses `text`, which is "running", or "-1 SP PC", or the call's number, six arguments, SP and PC. See proc(5).

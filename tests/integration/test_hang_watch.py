@@ -138,6 +138,17 @@ def test_sampling_cuts_no_transfer_short(run, ddlaunch, mark):
     assert job.running and job.err.count("whole") == 0, job.describe()
 
 
+@pytest.mark.tier("release")
+@pytest.mark.alone  # the verdict must be ready within the sample's three seconds
+def test_sampling_does_not_make_a_rank_that_sticks_in_open_seem_to_work(run, ddlaunch, mark, tmp_path):
+    os.mkfifo(tmp_path / "fifo")
+    (tmp_path / "stuck.py").write_text("print('opening', flush=True)\nopen('fifo')\n")
+    job = run(agent(ddlaunch, ["--no-python", PYTHON, "stuck.py"], f"--rdzv-id={mark}", workers_here=1))
+    job.wait_for_text("opening", 30, stream="out")
+    status = json.loads(run([ddlaunch, "status", "--sample=3", "--json", mark]).expect(0).out)
+    assert status["diagnosis"]["pace"] == "hung", status
+
+
 class SlowMount(Mount):
     def holds(self, *_):
         time.sleep(0.03)

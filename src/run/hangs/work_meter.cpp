@@ -1,39 +1,15 @@
 #include "run/hangs/work_meter.hpp"
 
-#include <sys/syscall.h>
 #include <unistd.h>
 
 #include <utility>
 
-#include "base/text.hpp"
 #include "os/bounded_read.hpp"
 #include "os/clock.hpp"
 #include "stacks/system_call.hpp"
 #include "wire/progress.hpp"
 
 namespace ddl::run {
-namespace {
-
-// Whether the thread sleeps in a page fault, in a lookup of a path, or in a read from a file that is no device or FIFO.
-bool waits_for_file_system(pid_t pid, pid_t thread) {
-    const std::string text = stacks::read_system_call(pid, thread);
-    const stacks::SystemCall call(text);
-    if (call.is_any({SYS_read, SYS_readv, SYS_pread64, SYS_preadv})) {
-        const std::string target = os::descriptor_target(pid, static_cast<int>(call.argument(0)));
-        return target.starts_with('/') && !starts_with_any(target, {"/dev/", "/proc/", "/sys/"}) &&
-               os::read_wait_channel(thread).find("pipe") == std::string::npos;
-    }
-#if defined(__x86_64__)
-    if (call.is_any({SYS_stat, SYS_lstat, SYS_access, SYS_open, SYS_readlink})) {
-        return true;
-    }
-#endif
-    const bool is_in_page_fault = text.starts_with("-1 ") && !text.starts_with("-1 0x0 ");  // A zombie has no stack.
-    return is_in_page_fault || call.is_any({SYS_newfstatat, SYS_statx, SYS_fstat, SYS_faccessat, SYS_openat,
-                                            SYS_readlinkat, SYS_getdents64});
-}
-
-}  // namespace
 
 WorkMeter::WorkMeter(WorkSources sources, MeteredJob& job, Instant now)
     : sources_(sources), job_(job), work_(now), steps_(count_steps()) {
@@ -202,8 +178,8 @@ bool WorkMeter::read_threads(pid_t pid, Process& process, bool with_file_waits) 
     for (const pid_t thread : os::threads_of(pid)) {
         if (const std::optional<os::ThreadCounters> counted = os::read_thread_counters(pid, thread)) {
             process.threads[thread] = *counted;
-            waits =
-                waits || (with_file_waits && counted->runs > before[thread].runs && waits_for_file_system(pid, thread));
+            const bool has_run = counted->runs > before[thread].runs;
+            waits = waits || (with_file_waits && has_run && stacks::waits_for_file_system(pid, thread));
         }
     }
     return waits;

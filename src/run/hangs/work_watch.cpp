@@ -189,9 +189,9 @@ void WorkWatch::ask_nccl() {
 }
 
 // The first quarter of the window may still contain the last work before a hang, so an extra reading separates that
-// quarter from the rest. The inspection is repeated for later requests, because any request may begin a new window, and
-// the result of an earlier inspection may be out of date.
-void WorkWatch::sample(Duration window) {
+// quarter from the rest. That reading and the inspection are repeated for each new window, since the result of an
+// earlier inspection may be out of date. Only a client's last request begins no window.
+void WorkWatch::sample(Duration window, bool is_last) {
     constexpr Duration kUntilNextRequest = std::chrono::seconds(5);
     if (!watched_) {
         return;
@@ -204,7 +204,7 @@ void WorkWatch::sample(Duration window) {
     if (is_first_request || now - sampled_->read_at >= window / 4) {
         read_sample();
     }
-    if (now >= sample_inspection_at_ || is_first_request) {
+    if (is_first_request || (!is_last && now >= sample_inspection_at_)) {
         sample_inspection_at_ = now + window / 4;
         inspect_sample_when_idle(window / 4);
     }

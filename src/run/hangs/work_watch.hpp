@@ -43,8 +43,8 @@ public:
     // possibly within this call.
     void inspect(std::function<void()> done);
     // Takes extra readings for a client that samples the job over the time `window`. Call this for each of its
-    // requests.
-    void sample(Duration window);
+    // requests. `is_last` marks the one that fetches the result.
+    void sample(Duration window, bool is_last);
     // Returns what is known about the rank's activity. If `is_sampled` is set, the result uses the extra readings since
     // the first call of sample(), and not only the round's less frequent readings.
     [[nodiscard]] std::optional<wire::Activity> activity(int local_rank, bool is_sampled) const;

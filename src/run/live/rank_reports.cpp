@@ -39,7 +39,7 @@ void RankReports::complete(Ranks ranks, const control::ReportRanks& order, std::
         return;
     }
     if (window > Duration::zero()) {
-        work_.sample(*window);
+        work_.sample(*window, stack_bytes > 0);
     }
     std::vector<TraceTarget> targets;
     for (wire::RankStatus& rank : ranks) {
