@@ -26,8 +26,8 @@ ENVIRONMENTS = {
     "runtime": ["libstdcxx-ng 7.*"],
 }
 BUNDLED = ["libcurl.so.4", "libssl.so.3", "libhwloc.so.15", "libdw.so.1"]
-# The launcher prefers the host's OpenSSL. Under the same names, that would also serve the bundled libcurl, which may
-# need a newer one. The names are replaced within the files, so their lengths must stay.
+# The launcher prefers the host's OpenSSL. If the bundled one had the same names, the bundled libcurl would get the
+# host's too, which may be too old for it. The names are replaced within the files, so their lengths must stay.
 RENAMED = {"libssl.so.3": "ddlssl.so.3", "libcrypto.so.3": "ddlcrypto.so.3"}
 SOURCES = {"elfutils": "https://sourceware.org/elfutils/ftp/"}  # where conda-forge names a site that is gone
 ON_EVERY_HOST = re.compile(r"ld-linux.*|lib(c|m|dl|rt|pthread|resolv|gcc_s)\.so\.\d")

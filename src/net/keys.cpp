@@ -31,6 +31,7 @@ Result<void> load_encryption() {
     return loaded;
 }
 
+// cmake/packaging/toolchain.py gives the file its name, and says why.
 std::string bundled_openssl() {
     for (const std::string& folder : os::module_folders()) {
         if (std::string path = folder + "/ddlssl.so.3"; ::access(path.c_str(), F_OK) == 0) {

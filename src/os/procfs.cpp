@@ -156,6 +156,7 @@ std::optional<ProcessFacts> parse_stat(std::string_view text) {
     };
     facts.user_ticks = ticks_in(11);
     facts.cpu_ticks = facts.user_ticks + ticks_in(12) + ticks_in(13) + ticks_in(14);  // stime, cutime, cstime
+
     constexpr std::size_t kResident = 21;  // field 24
     facts.resident_pages = fields.size() > kResident ? parse_integer(fields[kResident]).value_or(0) : 0;
     constexpr std::size_t kExitCode = 49;  // field 52

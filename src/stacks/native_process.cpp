@@ -23,8 +23,6 @@
 namespace ddl::stacks {
 namespace {
 
-constexpr Duration kTransferLasts = std::chrono::seconds(2);
-
 // Puts a frame named "futex" on top of the stack of a thread that sleeps in a futex. The C library's own function
 // cannot be used to recognize that wait, because it has no symbol, or one of many names.
 void mark_futex(wire::Frames& frames) {
@@ -74,18 +72,10 @@ std::vector<pid_t> NativeProcess::threads_by_interest() {
     return ids;
 }
 
-bool NativeProcess::Thread::was_seen_lately() const {
-    return os::now() - looked_at <= kTransferLasts;
-}
-
-// A thread that waits for a CPU, or is in one long call, shows neither a transfer nor that it has none.
-bool NativeProcess::Thread::is_undecided() const {
-    return !has_computed && os::now() >= transfer_until;
-}
-
 // /proc does not tell whether a running thread is inside a system call. So a thread counts as transferring for a while
 // after it has slept in a transfer, or has moved more bytes than the kernel moves in one piece.
 void NativeProcess::Thread::look_for_transfer(pid_t pid, pid_t id, const SystemCall& now) {
+    constexpr Duration kTransferLasts = std::chrono::seconds(2);
     constexpr std::int64_t kTicksOfComputing = 2;  // One tick may come from rounding.
     // The kernel counts a call's bytes when it returns. Reading the ticks first ensures that no such call is missed.
     const std::int64_t user_ticks = os::read_thread(pid, id).value_or(os::ProcessFacts()).user_ticks;
@@ -95,17 +85,23 @@ void NativeProcess::Thread::look_for_transfer(pid_t pid, pid_t id, const SystemC
     std::int64_t read = 0;
     std::int64_t written = 0;
     io >> name >> read >> name >> written;
-    const bool moves_much =
-        written - written_bytes > PIPE_BUF || (read - read_bytes > PIPE_BUF && has_endless_device_open(pid));
-    const bool continues = was_seen_lately();
+    const bool reads_much = read - read_bytes > PIPE_BUF;
+    const bool moves_much = written - written_bytes > PIPE_BUF || (reads_much && has_endless_device_open(pid));
+    const bool continues = os::now() - looked_at <= kTransferLasts;
+    const bool transfers = now.transfers_all() || (moves_much && continues);
     if (!continues) {
         sighting = Sighting::kOther;
-        first_user_ticks = user_ticks;
+        first_looked_at = os::now();
     }
-    if (now.transfers_all() || (moves_much && continues)) {
+    if (transfers) {
         transfer_until = os::now() + kTransferLasts;
     }
-    has_computed = user_ticks - first_user_ticks >= kTicksOfComputing;
+    if (!continues || transfers) {
+        first_user_ticks = user_ticks;
+        has_advanced = false;
+    } else if (reads_much || user_ticks - first_user_ticks >= kTicksOfComputing) {
+        has_advanced = true;
+    }
     looked_at = os::now();
     read_bytes = read;
     written_bytes = written;
@@ -121,31 +117,36 @@ bool NativeProcess::Thread::may_stop(StackRequest::Kind kind, const SystemCall& 
         const bool is_harmless = sighting == Sighting::kWaiting || (sighting == Sighting::kRunning && !has_woken);
         return before != Sighting::kOther && is_harmless && !may_transfer;
     }
-    const bool is_outside_transfers = !may_transfer && (has_computed || !now.is_running());
-    return kind == StackRequest::Kind::kHung || (now.is_blocked() ? now.resumes_unchanged() : is_outside_transfers);
+    return kind == StackRequest::Kind::kHung || (now.is_blocked() ? now.resumes_unchanged() : !may_transfer);
 }
 
-std::string NativeProcess::watch(pid_t id, Thread& thread, StackRequest::Kind kind) const {
-    // For a user, a thread that was not seen lately is watched until it shows whether it transfers. kWatched may stop a
-    // thread that polls only while it sleeps, so it waits for that.
-    const bool is_new = kind == StackRequest::Kind::kRunning && !thread.was_seen_lately();
-    const bool polls = kind == StackRequest::Kind::kWatched &&
-                       os::read_activity(id).value_or(os::ThreadActivity()).sleeps > thread.sleeps;
-    std::string text = read_system_call(pid_, id);
-    for (int looks = is_new ? 500 : polls ? 20 : 0; looks > 0 && SystemCall(text).is_running(); --looks) {
-        thread.look_for_transfer(pid_, id, SystemCall(text));
-        if (is_new && !thread.is_undecided()) {
-            break;
+void NativeProcess::observe_running(std::vector<pid_t> ids) {
+    constexpr Duration kPatience = std::chrono::milliseconds(500);
+    const auto is_settled = [&](pid_t id) {
+        const SystemCall call(read_system_call(pid_, id));
+        Thread& thread = threads_[id];
+        if (call.is_running() || call.transfers_all()) {
+            thread.look_for_transfer(pid_, id, call);
         }
+        return !call.is_running() || thread.has_advanced || os::now() < thread.transfer_until ||
+               os::now() - thread.first_looked_at > kPatience;
+    };
+    for (std::erase_if(ids, is_settled); !ids.empty(); std::erase_if(ids, is_settled)) {
         std::this_thread::sleep_for(std::chrono::milliseconds(1));
-        text = read_system_call(pid_, id);
     }
-    return text;
 }
 
 int NativeProcess::update(pid_t id, Thread& thread, StackRequest::Kind kind) {
     const bool is_hung = kind == StackRequest::Kind::kHung;
-    const std::string text = watch(id, thread, kind);
+    // kWatched may stop a thread that polls only while it sleeps, so it waits up to 20 ms for that.
+    const bool polls = kind == StackRequest::Kind::kWatched &&
+                       os::read_activity(id).value_or(os::ThreadActivity()).sleeps > thread.sleeps;
+    std::string text = read_system_call(pid_, id);
+    for (int looks = polls ? 20 : 0; looks > 0 && SystemCall(text).is_running(); --looks) {
+        thread.look_for_transfer(pid_, id, SystemCall(text));
+        std::this_thread::sleep_for(std::chrono::milliseconds(1));
+        text = read_system_call(pid_, id);
+    }
     const os::ThreadActivity activity = os::read_activity(id).value_or(os::ThreadActivity());
     const SystemCall call(text);
     const bool has_woken = activity.sleeps > thread.sleeps;
@@ -161,7 +162,11 @@ int NativeProcess::update(pid_t id, Thread& thread, StackRequest::Kind kind) {
         addresses = unwinder_.unwind(registers);
         thread.sleeps = os::read_activity(id).value_or(activity).sleeps + (call.is_blocked() ? 1 : 0);
     };
-    const bool stops = thread.may_stop(kind, call, has_woken) && activity.state != 'D' && activity.state != 'Z';
+    // kWatched has seen the thread run twice without a sleep between. Only a read from a device lasts so long.
+    const bool may_be_in_call = !is_hung && call.is_running() && !thread.has_advanced &&
+                                (kind == StackRequest::Kind::kRunning || has_endless_device_open(pid_));
+    const bool stops =
+        thread.may_stop(kind, call, has_woken) && !may_be_in_call && activity.state != 'D' && activity.state != 'Z';
     const int error = stops ? traced_.while_stopped(id, std::chrono::milliseconds(is_hung ? 1000 : 250), unwind) : 0;
     if (error != 0 && error != ESRCH && error != ETIMEDOUT && activity.tracer == 0) {
         if (const auto facts = os::read_thread(pid_, id); facts && !facts->exiting) {
@@ -201,6 +206,9 @@ StackAnswer NativeProcess::answer(const StackRequest& request) {
     constexpr std::size_t kMaxThreads = 128;
     std::vector<pid_t> ids = request.thread == 0 ? threads_by_interest() : std::vector{request.thread};
     ids.resize(std::min(ids.size(), kMaxThreads));
+    if (request.kind == StackRequest::Kind::kRunning) {
+        observe_running(ids);
+    }
     StackAnswer answer;
     for (const Instant deadline = os::now() + std::chrono::seconds(2); const pid_t id : ids) {
         Thread& thread = threads_[id];

@@ -37,25 +37,27 @@ private:
         // Until this time, the thread may still be in a read or write that a ptrace stop would cut short.
         Instant transfer_until{};
         Instant looked_at{};
-        // The thread's time outside the kernel at the first of the looks that have followed each other without a gap.
+        // When the present series of looks began. A series ends after two seconds without a look.
+        Instant first_looked_at{};
+        // The thread's time outside the kernel at the start of that series, or at its last transfer if that is later.
         std::int64_t first_user_ticks = 0;
-        // Whether that time has grown since, which shows that the thread does not merely stay in one system call.
-        bool has_computed = false;
+        // Whether the thread has computed or read much from a file since then. If not, it may have been in one system
+        // call all along, or have waited for a CPU in the middle of one.
+        bool has_advanced = false;
         // What this thread had read and written at `looked_at`.
         std::int64_t read_bytes = 0;
         std::int64_t written_bytes = 0;
         bool is_of_library = false;
         Sighting sighting{};  // what the thread was doing at the previous request
 
-        [[nodiscard]] bool was_seen_lately() const;
-        [[nodiscard]] bool is_undecided() const;
         void look_for_transfer(pid_t pid, pid_t id, const SystemCall& now);
         [[nodiscard]] bool may_stop(StackRequest::Kind kind, const SystemCall& now, bool has_woken);
     };
 
     [[nodiscard]] std::vector<pid_t> threads_by_interest();
-    // Returns the text of the thread's system call. A running thread may first be watched for a moment.
-    [[nodiscard]] std::string watch(pid_t id, Thread& thread, StackRequest::Kind kind) const;
+    // Looks at the running threads among `ids` again and again, until each has advanced, transferred or fallen asleep.
+    // It gives up on a thread half a second into its series of looks.
+    void observe_running(std::vector<pid_t> ids);
     // Refreshes the stack in `thread.last`. Returns 0, or an errno if ptrace is forbidden.
     [[nodiscard]] int update(pid_t id, Thread& thread, StackRequest::Kind kind);
 

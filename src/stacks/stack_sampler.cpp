@@ -146,7 +146,7 @@ private:
     // Returns the Python stack, topped by the native call in which it waits, if any. Only native frames show a wait for
     // the GPU, but reading them stops the thread for a moment. So they are read at the first sample, and then once each
     // time that Python has stayed on one line for a second. A thread that waits for a file system is left alone,
-    // because the watch for hangs would take its waking for an answer.
+    // because the watch for hangs would mistake its wake-up for a reply from the file system, and so for work.
     wire::Frames python_sample(NativeSampler& native) {
         // Stacks are grouped by caller, so the outermost frames must be included.
         constexpr std::size_t kMaxFrames = 200;

@@ -129,9 +129,10 @@ def test_hangs_are_named_and_ended_and_pauses_are_spared(start, run, ddlaunch, m
     strict["computes"].expect(3)
 
 
-def test_sampling_cuts_no_transfer_short(run, ddlaunch, mark):
+@pytest.mark.parametrize("kind", ["copies", "reads"])
+def test_sampling_cuts_no_transfer_short(kind, run, ddlaunch, mark):
     probe = program("STRICT_CALLS_PROBE_BIN", "build/tests/integration/strict_calls_probe")
-    job = run(agent(ddlaunch, [probe, "copies"], f"--rdzv-id={mark}", workers_here=1))
+    job = run(agent(ddlaunch, [probe, kind], f"--rdzv-id={mark}", workers_here=1))
     job.wait_for_text("pid", 30, stream="out")
     for flag in ("--stacks", "--sample=2"):
         run([ddlaunch, "status", flag, mark]).expect(0)

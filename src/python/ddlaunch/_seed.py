@@ -233,18 +233,19 @@ def _is_importing_package() -> bool:
 
 
 def _start_torch(torch: Any, seed: _ProcessSeed) -> Callable[[], bool] | None:
-    def state(generator: Any) -> list[int]:
-        return list(generator.get_state()[:64].tolist())  # These bytes have the seed, the position and some words.
-
     own = torch.default_generator
+
+    def state() -> list[int]:
+        return list(own.get_state()[:64].tolist())  # These bytes have the seed, the position and some words.
+
     # PyTorch's own seeds have 64 bits. torch.manual_seed() also leaves its seed for CUDA, even if there is no GPU.
     tracker = getattr(torch.cuda, "_lazy_seed_tracker", None)
     is_seeded = not own.initial_seed() >> 32 or torch.cuda.is_initialized() or (tracker and any(tracker.get_calls()))
-    if is_seeded or any(state(own)[_TORCH_POSITION]):
+    if is_seeded or any(state()[_TORCH_POSITION]):
         return None
     torch.manual_seed(seed.of_rank())
-    first = state(own)
-    return lambda: own.initial_seed() == seed.of_rank() and state(own) != first
+    first = state()
+    return lambda: own.initial_seed() == seed.of_rank() and state() != first
 
 
 _STARTERS = {"random": _start_random, "numpy.random": _start_numpy, "torch": _start_torch}

@@ -189,8 +189,8 @@ void WorkWatch::ask_nccl() {
 }
 
 // The first quarter of the window may still contain the last work before a hang, so an extra reading separates that
-// quarter from the rest. That reading and the inspection are repeated for each new window, since the result of an
-// earlier inspection may be out of date. Only a client's last request begins no window.
+// quarter from the rest. A client's first request plans that reading and a fresh inspection, unless another client's
+// are still to come.
 void WorkWatch::sample(Duration window, bool is_last) {
     constexpr Duration kUntilNextRequest = std::chrono::seconds(5);
     if (!watched_) {

@@ -39,7 +39,7 @@ void RankReports::complete(Ranks ranks, const control::ReportRanks& order, std::
         return;
     }
     if (window > Duration::zero()) {
-        work_.sample(*window, stack_bytes > 0);
+        work_.sample(*window, stack_bytes > 0);  // Only a client's last request fetches the stacks.
     }
     std::vector<TraceTarget> targets;
     for (wire::RankStatus& rank : ranks) {

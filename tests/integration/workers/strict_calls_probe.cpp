@@ -1,8 +1,8 @@
-// A program that takes EINTR and a short count for errors: strict_calls_probe sleeps|computes|copies.
+// A program that takes EINTR and a short count for errors: strict_calls_probe sleeps|computes|copies|reads.
 //
 // Its threads stay in the system calls that a stop would cut short, and move too few bytes to count as work. The main
-// thread sleeps or computes meanwhile, or copies large blocks as fast as it can. The program exits with 3 at the first
-// call that was disturbed.
+// thread sleeps or computes meanwhile, copies large blocks as fast as it can, or reads a device in very long calls. The
+// program exits with 3 at the first call that was disturbed.
 #include <fcntl.h>
 #include <sys/epoll.h>
 #include <sys/socket.h>
@@ -77,8 +77,8 @@ std::array<int, 2> small_socket_pair() {
 
 // Each call takes so long that /proc shows no bytes for a while, just as for a thread that waits for a CPU.
 [[noreturn]] void read_in_long_calls(int device) {
-    constexpr int kParts = 512;
-    std::string part(1 << 20, '\0');
+    constexpr int kParts = 1000;
+    std::string part(2 << 20, '\0');
     const std::vector<iovec> parts(kParts, {part.data(), part.size()});
     for (;;) {
         require(::readv(device, parts.data(), kParts) == kParts * std::ssize(part), "a whole readv");
@@ -107,7 +107,6 @@ std::array<int, 2> small_socket_pair() {
             require(::read(random, noise.data(), kBytes) == kBytes, "a whole read");
         }
     }).detach();
-    std::thread(read_in_long_calls, random).detach();
     for (;;) {
         require(::write(ends[0], block.data(), kBytes) == kBytes, "a whole write");
         require(::writev(ends[0], parts.data(), 2) == kBytes, "a whole writev");
@@ -138,6 +137,9 @@ int main(int argc, char** argv) {
     std::fflush(stdout);
     if (argc > 1 && std::string(argv[1]) == "copies") {
         copy_in_a_loop();
+    }
+    if (argc > 1 && std::string(argv[1]) == "reads") {
+        read_in_long_calls(::open("/dev/urandom", O_RDONLY));
     }
     await_data(argc > 1 && std::string(argv[1]) == "computes");
 }
