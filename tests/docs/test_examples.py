@@ -252,6 +252,8 @@ def with_apptainer(on_hosts, cluster, block, recipes, folder, ddlaunch):
     """The image train.sif has a shell, Python and ddlaunch, with the libraries that they need."""
     root, tools = folder / "image", f"{recipes / 'apptainer/bin'}:/usr/bin:/usr/sbin"
     programs = {"bin/sh": "/bin/sh", "usr/bin/python3": "/usr/bin/python3", "usr/local/bin/ddlaunch": ddlaunch}
+    (openssl,) = Path("/usr/lib").glob("*/libssl.so.3")  # ddlaunch loads it on demand, so ldd does not list it
+    programs[str(openssl.relative_to("/"))] = openssl
     libraries = re.findall(r"/(\S+) \(0x", run_checked("ldd", *programs.values()))
     for name, source in {**programs, **{library: f"/{library}" for library in libraries}}.items():
         (root / name).parent.mkdir(parents=True, exist_ok=True)
