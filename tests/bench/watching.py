@@ -50,9 +50,8 @@ PROGRAMS = {"Sleeping Gloo workers": (TORCH_PYTHON, GLOO), "Computing workers": 
 
 def process_seconds(pid):
     """The CPU time of a process, with its ended threads and the children that it has reaped."""
-    clock = (~pid << 3) | 2  # as clock_getcpuclockid(3) makes it, which Python lacks
     children_ticks = sum(map(int, procfs.stat_fields(pid)[13:15]))
-    return time.clock_gettime(clock) + children_ticks / os.sysconf("SC_CLK_TCK")
+    return procfs.own_cpu_seconds(pid) + children_ticks / os.sysconf("SC_CLK_TCK")
 
 
 def sampler_seconds(pid):

@@ -9,7 +9,7 @@ import pytest
 from harness.fixtures import need
 from harness.footprint import peak_bytes
 from harness.launching import agent, launch_on
-from harness.procfs import children, marked, stat_fields, status_value, workers
+from harness.procfs import children, marked, own_cpu_seconds, stat_fields, status_value, workers
 from harness.waiting import wait_until
 from test_what_workers_leave import DEAF, WITH_A_GPU
 
@@ -69,12 +69,8 @@ def test_memory_of_agent_and_guard(run, ddlaunch, mark):
 
 @pytest.mark.release_only
 def test_idle_agent_uses_no_time(run, ddlaunch):
-    """While workers run and nothing happens, the agent gets no processor time worth a tick."""
+    """While workers run and nothing happens, the agent uses less than a tick of processor time in a second."""
     process = running(run, ddlaunch)
-
-    def ticks():
-        fields = stat_fields(process.pid)
-        return int(fields[11]) + int(fields[12])
 
     def switches():
         return status_value(process.pid, "voluntary_ctxt_switches")
@@ -85,10 +81,12 @@ def test_idle_agent_uses_no_time(run, ddlaunch):
         return stat_fields(process.pid)[0] == "S" and switches() == woken
 
     wait_until(rests, "the agent has finished its start")
-    before, woken = ticks(), switches()
-    subprocess.run(["sleep", "1"], check=True)
-    assert ticks() - before <= 1
-    assert switches() - woken <= 5
+    began, used_before, woken_before = time.monotonic(), own_cpu_seconds(process.pid), switches()
+    time.sleep(1)
+    used, woken = own_cpu_seconds(process.pid) - used_before, switches() - woken_before
+    seconds = time.monotonic() - began  # On a busy machine, the test itself may wake late.
+    assert used / seconds < 0.01
+    assert woken / seconds <= 5
 
 
 def test_waiting_for_others_to_leave_polls_nothing(cluster, ddlaunch, tmp_path):

@@ -2,6 +2,7 @@
 import contextlib
 import os
 import signal
+import time
 
 from .waiting import wait_until
 
@@ -20,6 +21,11 @@ def read(path, default=b""):
 def stat_fields(pid):
     """Fields of /proc/<pid>/stat after the command's name: [0] state, [1] parent, [3] session, [19] start time."""
     return read(f"/proc/{pid}/stat").rpartition(b")")[2].decode().split()
+
+
+def own_cpu_seconds(pid):
+    """The exact CPU time of a process and its threads. /proc/<pid>/stat rounds each of its two parts to whole ticks."""
+    return time.clock_gettime((~pid << 3) | 2)  # the clock that clock_getcpuclockid(3) returns, which Python lacks
 
 
 def environment(pid):
