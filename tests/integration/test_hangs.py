@@ -118,7 +118,9 @@ def test_a_hang_uses_a_restart(run, ddlaunch, probe, mark):
 
 
 SILENT = 'echo "rank $RANK begins"; exec sleep 1000'
-TALKATIVE = 'for step in $(seq 20); do [ "$RANK" != 2 ] || echo "step $step"; sleep 0.2; done'
+# Rank 2 prints for longer than the limit. The other host finishes a second after it.
+TALKATIVE = (f'for step in $(seq {15 * TIME_SCALE:.0f}); do [ "$RANK" != 2 ] || echo "step $step"; sleep 0.2; done; '
+             '[ "$RANK" -ge 2 ] || sleep 1')
 
 
 def test_a_silent_job(cluster, ddlaunch, mark):

@@ -26,46 +26,45 @@ wire::Death hang_of_the_job(std::string message, Duration learned_limit = {}) {
 
 }  // namespace
 
-RoundStandstill::RoundStandstill(const Job& job) : opened_at_(job.now) {
+RoundStandstill::RoundStandstill(const Job& job) : output_at_(job.now) {
 }
 
 // Most jobs print on one rank only, so only the time during which all nodes were silent together counts. A node does
 // not report that it prints again. Its silent span simply ends at its last report.
 std::optional<wire::Death> RoundStandstill::on_silent(const Job& job, PeerId id, Duration lasted) {
-    if (silent_.empty()) {
+    if (silent_until_.empty()) {
         for (const PeerId member : job.roster.members()) {
-            note_span(member, {opened_at_, opened_at_});
+            note_silence_until(member, output_at_);
         }
     }
-    note_span(id, {job.now - std::clamp(lasted, Duration::zero(), job.now - opened_at_), job.now});
-    const Span common = common_span(job);
+    output_at_ = std::max(output_at_, job.now - plausible(lasted));
+    note_silence_until(id, job.now);
     const Duration limit = job.settings.terms.hang_timeout;
-    if (limit <= Duration::zero() || common.until - common.since < limit) {
+    if (limit <= Duration::zero() || common_silence(job) < limit) {
         return std::nullopt;
     }
     return hang_of_the_job("no worker printed anything for the --hang-timeout of " + decimal(seconds(limit)) + " s");
 }
 
-void RoundStandstill::note_span(PeerId id, Span span) {
-    const Span before = std::exchange(silent_[id], span);
-    beginnings_.erase({before.since, id});
-    beginnings_.emplace(span.since, id);
-    ends_.erase({before.until, id});
-    ends_.emplace(span.until, id);
+void RoundStandstill::note_silence_until(PeerId id, Instant until) {
+    ends_.erase({std::exchange(silent_until_[id], until), id});
+    ends_.emplace(until, id);
 }
 
-// Returns the time during which all working nodes were silent together.
-RoundStandstill::Span RoundStandstill::common_span(const Job& job) {
+// Returns for how long after the job's latest output all working nodes are known to have been silent.
+Duration RoundStandstill::common_silence(const Job& job) {
     const auto works = [&job](PeerId id) {
         return job.roster.contains(id) && job.roster.at(id).is_working();
     };
-    while (!beginnings_.empty() && !works(beginnings_.rbegin()->second)) {
-        beginnings_.erase(std::prev(beginnings_.end()));
-    }
     while (!ends_.empty() && !works(ends_.begin()->second)) {
         ends_.erase(ends_.begin());
     }
-    return ends_.empty() ? Span{} : Span{beginnings_.rbegin()->first, ends_.begin()->first};
+    return ends_.empty() ? Duration::zero() : ends_.begin()->first - output_at_;
+}
+
+void RoundStandstill::on_finished(Job& job, Ledger& ledger, PeerId id) {
+    output_at_ = job.now;
+    on_pace(job, ledger, id, {});
 }
 
 void RoundStandstill::on_pace(Job& job, Ledger& ledger, PeerId id, const wire::StepPace& pace) {

@@ -25,6 +25,9 @@ public:
     // if all nodes have now been silent together for --hang-timeout.
     [[nodiscard]] std::optional<wire::Death> on_silent(const Job& job, PeerId id, Duration lasted);
     void on_pace(Job& job, Ledger& ledger, PeerId id, const wire::StepPace& pace);
+    // Records that all workers of node `id` have finished. That counts as a step and as output, because the other nodes
+    // may never print, and still need a moment to finish.
+    void on_finished(Job& job, Ledger& ledger, PeerId id);
     [[nodiscard]] std::optional<wire::Death> on_examined(Job& job, Ledger& ledger, const JobExamined& examined,
                                                          bool have_scripts_ended = false);
     void on_time(Job& job) {
@@ -39,13 +42,8 @@ public:
     }
 
 private:
-    struct Span {
-        Instant since{};
-        Instant until{};
-    };
-
-    void note_span(PeerId id, Span span);
-    [[nodiscard]] Span common_span(const Job& job);
+    void note_silence_until(PeerId id, Instant until);
+    [[nodiscard]] Duration common_silence(const Job& job);
 
     std::unordered_set<PeerId> stepping_;
     std::unordered_set<PeerId> paused_;
@@ -56,10 +54,10 @@ private:
     Duration allowed_{};
     HangAlarm alarm_;
 
-    Instant opened_at_;
-    std::map<PeerId, Span> silent_;
-    // These two sets hold the start and end times of the spans in `silent_`, in sorted order.
-    std::set<std::pair<Instant, PeerId>> beginnings_;
+    // The time of the latest output that is known of any node, or of the round's beginning.
+    Instant output_at_;
+    // The time at which each node last reported its silence. The set has the same pairs, sorted by that time.
+    std::map<PeerId, Instant> silent_until_;
     std::set<std::pair<Instant, PeerId>> ends_;
 };
 

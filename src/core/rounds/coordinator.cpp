@@ -252,7 +252,7 @@ bool Coordinator::on_round_report(PeerId id, const wire::Message& message) {
         all || counts(std::get_if<wire::FirstExit>(&message))) {
         job_.roster.update(id, [all](PeerState& peer) { peer.finished |= all; });
         if (all) {
-            round->standstill.on_pace(job_, ledger_, id, {});
+            round->standstill.on_finished(job_, ledger_, id);
         }
         round->growth.freeze();
         round->stragglers.on_success(job_.now);

@@ -53,8 +53,18 @@ TEST_F(SilentRound, IsNotOneInWhichTheyWriteInTurns) {
 
 TEST_F(SilentRound, DoesNotWaitForNodesThatHaveFinished) {
     coordinator_.say(1, wire::Finished{{0, 1}});
+    coordinator_.advance(seconds(100));
     EXPECT_EQ(silent(0, 100, 7), "-") << "of another round";
     EXPECT_EQ(silent(0, 100), "0:stop failure, 1:stop failure");
+}
+
+TEST_F(SilentRound, OutlastsTheOnlyNodeThatPrintsByTheWholeTimeout) {
+    EXPECT_EQ(silent(0, 1000), "-");
+    coordinator_.say(1, wire::Finished{{0, 1}});
+    coordinator_.advance(seconds(99));
+    EXPECT_EQ(silent(0, 1099), "-");
+    coordinator_.advance(seconds(1));
+    EXPECT_EQ(silent(0, 1100), "0:stop failure, 1:stop failure");
 }
 
 TEST_F(SilentRound, EndsTheJobWithTheStacksOfAllRanks) {

@@ -85,20 +85,22 @@ TEST(RoundStandstill, FindsTheHangsThatAWalkFinds) {
         Job job = job_of(4, true);
         job.settings.terms.hang_timeout = 5s;
         RoundStandstill silence(job);
-        std::map<PeerId, std::pair<Instant, Instant>> spans;
+        Instant output_at{};
+        std::map<PeerId, Instant> reported_at;
         for (job.now = second(30); job.now < second(60); job.now += 1s) {
             const auto id = static_cast<PeerId>(random() % 4);
             job.roster.update(id,
                               [&](PeerState& peer) { peer.finished |= id != PeerId::kLocal && random() % 20 == 0; });
             const std::chrono::seconds lasted(random() % 30);
-            spans[id] = {job.now - lasted, job.now};
-            std::pair common(Instant{}, job.now);
+            output_at = std::max(output_at, job.now - lasted);
+            reported_at[id] = job.now;
+            Instant silent_until = job.now;
             for (const auto& [other, peer] : job.roster) {
                 if (peer.is_working()) {
-                    common = {std::max(common.first, spans[other].first), std::min(common.second, spans[other].second)};
+                    silent_until = std::min(silent_until, reported_at[other]);
                 }
             }
-            const bool hung = common.second - common.first >= 5s;
+            const bool hung = silent_until - output_at >= 5s;
             ASSERT_EQ(silence.on_silent(job, id, lasted).has_value(), hung);
             hangs += hung ? 1 : 0;
         }
