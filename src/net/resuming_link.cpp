@@ -69,6 +69,8 @@ void ResumingLink::on_resume(const wire::Resume& resume) {
         }
     } else if (std::optional<std::string> missed = session_->log.unacknowledged(); missed && is_possible) {
         session_->interrupted = false;
+        // The fault was the network's, and it may delay the sentinel for long. The server stops waiting for it too.
+        session_->awaits_sentinel = false;
         link_->send_encoded(std::move(*missed));
     } else {
         end_session("messages were lost with a connection");

@@ -8,7 +8,7 @@
 // An orderly close (FIN) ends the session, because only the peer or its kernel sends one. But a process that dies with
 // unread input causes a reset, which looks like a network fault. So the link opens a second connection, the sentinel,
 // which carries no messages and therefore always closes in an orderly way. Until the server has answered on the
-// sentinel, a refused reconnection is taken as the sign that the server has died.
+// sentinel or has resumed the session, a refused reconnection is taken as the sign that the server has died.
 #pragma once
 
 #include <functional>

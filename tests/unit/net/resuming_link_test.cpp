@@ -5,6 +5,7 @@
 #include <list>
 #include <numeric>
 #include <random>
+#include <utility>
 
 #include "raw_session.hpp"
 
@@ -34,7 +35,9 @@ public:
     // Passes on at most `most` bytes in each direction.
     void turn(std::size_t most = 4096) {
         while (os::Fd fd = listener_.accept()) {
-            if (!refuses) {
+            if (std::exchange(stalls_next, false)) {
+                stalled_.push_back(std::move(fd));
+            } else if (!refuses) {
                 pairs_.push_back({std::move(fd), std::move(RawClient(server_).fd())});
             }
         }
@@ -52,8 +55,15 @@ public:
         close_with_reset(pairs_.front().server);
         pairs_.pop_front();
     }
+    // The server does not notice this reset.
+    void reset_oldest_client() {
+        close_with_reset(pairs_.front().client);
+        stalled_.push_back(std::move(pairs_.front().server));
+        pairs_.pop_front();
+    }
 
-    bool refuses = false;  // it accepts and closes, as a proxy does whose backend is out of reach
+    bool refuses = false;      // it accepts and closes, as a proxy does whose backend is out of reach
+    bool stalls_next = false;  // the next connection stays open, and nothing passes through it
 
 private:
     struct Pair {
@@ -75,6 +85,7 @@ private:
     RawServer listener_;
     std::uint16_t server_;
     std::list<Pair> pairs_;
+    std::vector<os::Fd> stalled_;
 };
 
 class Resuming : public testing::Test {
@@ -219,6 +230,21 @@ TEST_F(ResumingWithoutSentinel, ARefusedConnectionTellsOfTheServersDeath) {
     relay->reset_all();
     relay.reset();
     EXPECT_TRUE(run_until(loop, [this] { return downs == 1; }));
+}
+
+TEST_F(ResumingWithoutSentinel, ARefusedConnectionIsNoDeathOnceTheSessionHasResumed) {
+    relay->stalls_next = true;
+    ASSERT_TRUE(until([this] { return !relay->stalls_next; })) << "the sentinel";
+    relay->refuses = false;
+    relay->reset_oldest_client();
+    hub->send(kAgent, wire::Beat{1});
+    ASSERT_TRUE(until([this] { return to_agent.size() == 2; }));
+
+    relay->reset_oldest_client();
+    relay.reset();
+    ASSERT_TRUE(run_until(loop, [this] { return interruptions == 2; }));
+    run_for(loop, 200ms);
+    EXPECT_EQ(downs, 0);
 }
 
 TEST_F(ResumingWithoutSentinel, AResetTellsOfTheAgentsDeath) {
