@@ -14,11 +14,12 @@ function(ddl_computing_tests)
   set_tests_properties(${ARGN} PROPERTIES PROCESSORS 3)
 endfunction()
 
-# ddl_sanitize_in_full_tier(<test>…): tests/run --full runs these with ASan, too. --release does so with all.
-function(ddl_sanitize_in_full_tier)
-  set_property(TEST ${ARGN} APPEND PROPERTY LABELS sanitized_in_full)
+# ddl_sanitize_in_full_tier(<test> <its program>): tests/run --full runs it with ASan, too. --release does so with all.
+function(ddl_sanitize_in_full_tier test program)
+  set_property(TEST ${test} APPEND PROPERTY LABELS sanitized_in_full)
+  add_dependencies(sanitized_in_full ${program})
 endfunction()
-add_custom_target(unit_tests_sanitized_in_full)
+add_custom_target(sanitized_in_full)
 
 # Test code compiles as fast with -Og as with -O0, which has to emit each of the templates' tiny functions, and it runs
 # much faster.
@@ -58,7 +59,6 @@ function(ddl_unit_test name)
   set_tests_properties(unit/${name} PROPERTIES LABELS unit TIMEOUT ${ddl_unit_timeout} RUN_SERIAL ${ARG_ALONE})
   ddl_computing_tests(unit/${name})
   if(CMAKE_CURRENT_SOURCE_DIR MATCHES "/(base|os|net)$") # raw bytes and descriptors; wire has its fuzz targets
-    ddl_sanitize_in_full_tier(unit/${name})
-    add_dependencies(unit_tests_sanitized_in_full ${name})
+    ddl_sanitize_in_full_tier(unit/${name} ${name})
   endif()
 endfunction()

@@ -32,12 +32,12 @@ function(ddl_fuzz_target name mutations)
   endif()
   set_tests_properties(fuzz/${name} PROPERTIES LABELS fuzz TIMEOUT 300)
   ddl_computing_tests(fuzz/${name})
-  if(DDLAUNCH_SANITIZE AND NOT DDLAUNCH_FUZZERS)
+  # The full tier compiles only these layers with ASan, because the others would take as long again.
+  if(DDLAUNCH_SANITIZE AND NOT DDLAUNCH_FUZZERS AND ARGN MATCHES "^ddl_(base|wire|plan|core|stacks)")
     math(EXPR few_mutations "${mutations} / 10")
     add_test(NAME fuzz/${name}_briefly COMMAND ${name}_fuzz ${corpus}/${name} ${few_mutations})
-    set_tests_properties(fuzz/${name}_briefly PROPERTIES
-      TIMEOUT 300 ENVIRONMENT "DDLAUNCH_MODULE_DIR=${PROJECT_BINARY_DIR}")
-    ddl_sanitize_in_full_tier(fuzz/${name}_briefly)
+    set_tests_properties(fuzz/${name}_briefly PROPERTIES TIMEOUT 300)
+    ddl_sanitize_in_full_tier(fuzz/${name}_briefly ${name}_fuzz)
   endif()
 endfunction()
 

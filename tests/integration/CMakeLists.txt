@@ -189,11 +189,6 @@ foreach(name digits nccl rendezvous run_elastic)
   set_property(TEST integration/${name} APPEND PROPERTY LABELS threads)
 endforeach()
 
-foreach(name console exit_codes files_that_hang metrics nccl node_faults run_elastic signals state terminal token
-             worker_store)
-  ddl_sanitize_in_full_tier(integration/${name})
-endforeach()
-
 # These run the CMake that has made this build.
 get_filename_component(cmake_folder "${CMAKE_COMMAND}" DIRECTORY)
 set_tests_properties(integration/package integration/foreign_builds integration/bootstrap integration/subproject

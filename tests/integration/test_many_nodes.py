@@ -44,6 +44,7 @@ def test_a_store_on_another_node_is_told_networks(ddlaunch, tmp_path, environmen
         job.coordinator.wait_for_text("the workers' store accepts their networks")
 
 
+@pytest.mark.tier("release")
 def test_all_find_a_coordinator_that_is_started_again(ddlaunch, tmp_path, environment):
     with LargeJob(ddlaunch, 2000, tmp_path, environment, PATIENT, "--max-restarts=1") as job:
         job.do("join")

@@ -229,7 +229,7 @@ def configure_parent(folder, way, *options):
 
 @pytest.mark.parametrize("way, options", [
     ("find_package", []), pytest.param("add_subdirectory", [], marks=pytest.mark.tier("release")),
-    ("FetchContent", WITHOUT_PACKAGES)])
+    pytest.param("FetchContent", WITHOUT_PACKAGES, marks=pytest.mark.tier("release"))])
 def test_a_parent_gets_the_library_and_nothing_else(way, options, prefix, tmp_path, run, ddlaunch):
     build = configure_parent(tmp_path, way, f"-DCMAKE_PREFIX_PATH={prefix}", *options)
     checked("ninja", cwd=build)

@@ -4,7 +4,6 @@ import signal
 
 import pytest
 from harness.procfs import marked
-from harness.repeats import in_release
 from harness.simulated_gpu import on_nccl
 from harness.training_test import NATIVE, TORCH, checks_in
 from harness.waiting import wait_until
@@ -60,8 +59,9 @@ def test_a_training_that_cannot_start_fails_the_test(run, ddlaunch):
     assert checks_in(process.out)[NATIVE]["restart"] == "FAILED" and "/proc/absent" in process.out
 
 
+@pytest.mark.tier("release")
 @on_nccl("installed")
-@pytest.mark.parametrize("fault", ["async_copy_error", in_release("no_pinning")])
+@pytest.mark.parametrize("fault", ["async_copy_error", "no_pinning"])
 def test_slower_copies_from_one_of_the_gpus_fail_the_test(cluster, ddlaunch, gpus, fault):
     """The job itself only warns, and resumes with the right bytes."""
     (host,) = cluster(1)

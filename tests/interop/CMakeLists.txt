@@ -10,7 +10,8 @@ foreach(name comparison core_shares ddp_script doors elastic_ddp frameworks jax 
              store_clients store_tls tools torch_culprits torch_faults torch_nccl torch_state trainer_snapshots
              overlapped_copies slow_ranks world lightning_snapshots sharded_trainer trainer_fine_tuning
              unchanged_trainers torch_blame python_histories finished_calls private_names model_parallel torchtitan
-             megatron megatron_objects sick_weights)
+             megatron megatron_objects sick_weights training generated_resumes named_state data_position snapshot_safety
+             python_sweeps trainer_state)
   set_tests_properties(interop/${name} PROPERTIES PROCESSORS 4)
 endforeach()
 # In --release, these may take most of their stage's time.

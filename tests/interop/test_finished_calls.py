@@ -4,7 +4,6 @@ import json
 import pytest
 from harness.fixtures import python_package
 from harness.launching import agent
-from harness.repeats import in_release
 from test_trainer_snapshots import LIMIT_S, MODULES, SCRIPTS, Folder
 
 
@@ -12,8 +11,9 @@ def left_by(folder, rank):
     return [json.loads(line) for line in (folder.path / f"left.{rank}").read_text().splitlines()]
 
 
-@pytest.mark.parametrize("framework", [in_release("trainer"), "lightning"])
-@pytest.mark.parametrize(("venv", "ranks"), [("trainer", 1), in_release("trainer", 2), in_release("older", 1)])
+@pytest.mark.tier("release")
+@pytest.mark.parametrize("framework", ["trainer", "lightning"])
+@pytest.mark.parametrize(("venv", "ranks"), [("trainer", 1), ("trainer", 2), ("older", 1)])
 def test_each_call_leaves_the_same(request, run, ddlaunch, tmp_path, framework, venv, ranks):
     def launch(name, kills="", **env):
         folder = Folder(run, ddlaunch, request.getfixturevalue(f"{venv}_python"), tmp_path / name, framework,

@@ -47,6 +47,7 @@ def test_from_four_ranks_to_four_and_to_three(launch):
     assert "`reader`" in launch("load", 3, elastic)
 
 
+@pytest.mark.tier("release")
 def test_new_ranks_get_only_what_all_ranks_shared(launch):
     cases = [*ELASTIC, *MESHES, "OwnAndShared", "SeededAlike", "InsideAnObject", "UnseededWeights",
              "ObjectThatDiffersLate"]
@@ -56,6 +57,7 @@ def test_new_ranks_get_only_what_all_ranks_shared(launch):
     assert not any(f"`{name}" in lines for name in ("scheduler", "counts.tokens", "average", "common", "model"))
 
 
+@pytest.mark.tier("release")
 def test_state_that_turns_out_to_differ_fixes_the_size(launch):
     cases = ["OptimizerThatDiffers", "FrozenThatDiffers", "Zero", "FlatParameters", "EvaluatedFlatParameters",
              "EvaluatedOriginalParameters", "EvaluatedFsdp", "ObjectThatDiffers"]
@@ -79,6 +81,7 @@ def test_a_program_that_wraps_its_model_only_on_several_ranks(launch, before, af
     launch("load", after, ELASTIC)
 
 
+@pytest.mark.tier("release")
 @on_nccl("installed")
 def test_a_load_needs_no_more_of_the_gpu_than_the_training(launch, gpus):
     cases = ["Offloaded", "MostlyFrozen", "MostlyOptimizer", "Frozen", "OfRelease03", "LargeInsideAnObject",

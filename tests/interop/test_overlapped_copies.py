@@ -41,6 +41,7 @@ def test_on_the_host(check):
     assert "`2.weight`" in job.err
 
 
+@pytest.mark.tier("release")
 @on_nccl("installed")
 def test_on_a_gpu(check, gpus):
     check("cuda", {**ON_ANY_DEVICE, "EditedThroughData": (EARLIER, [0, 6])}, racing=["SwappedAndRestored"],
@@ -53,6 +54,7 @@ def test_a_compiled_optimizer_gets_its_snapshots_at_once(check):
     check("cpu", {"Compiled": (LAST, [0, 0])})
 
 
+@pytest.mark.tier("release")
 def test_all_ranks_copy_replicated_state_and_their_own_shards(check):
     check("cpu", {"Ddp": (LAST, [0, 6]), "Accelerated": (LAST, [0, 6]), "Fsdp": (LAST, [6, 0]),
                   "FlatShard": (LAST, [3, 0])}, ranks=2)

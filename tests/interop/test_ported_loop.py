@@ -91,6 +91,7 @@ def add_newer_run_of_release_0_3(folder):
     return other
 
 
+@pytest.mark.tier("release")
 @pytest.mark.parametrize("release", [RELEASE_0_3])
 def test_of_two_old_runs_the_one_with_the_same_settings_is_continued(launch, recorded, folder):
     other = add_newer_run_of_release_0_3(folder)
@@ -111,6 +112,7 @@ def test_of_two_old_runs_the_advice_names_the_step_of_the_one_with_the_same_sett
     assert other.exists()
 
 
+@pytest.mark.tier("release")
 def test_loops_of_many_shapes_continue_each_of_their_old_snapshots(run, trainer_python):
     cases = run([trainer_python, SCRIPTS / "ported_cases.py"], env={**ENV, "PYTHONPATH": python_package()})
     outcomes = json.loads(cases.expect(0, 120).out)

@@ -15,8 +15,7 @@ PRELOADED = {
     "lightning": "torch._dynamo,scipy.signal,transformers.models.auto.modeling_auto",
 }
 CASES = [(name, history) for name in PRELOADED for history in HISTORIES]
-# In --full, test_finished_calls.py takes Lightning through several trainings.
-CASES_IN_FULL = [("loop", "stages"), ("trainer", "folds-skipped")]
+CASES_IN_FULL = [("loop", "stages")]
 
 
 @pytest.fixture(scope="module")

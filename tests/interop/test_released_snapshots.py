@@ -59,9 +59,10 @@ KINDS = {
 FINISHED_KIND = "training_cpp"  # the folder "finished" has what its undisturbed run has left
 
 CASES = [(release, name) for name, kind in KINDS.items() for release in releases_since(kind.since)]
-# Release 0.3.0 has readers of its own. In later ones, train() and fit() store the same state as --snapshots does.
-CASES_IN_FULL = [(release, kind) for release, kind in CASES if release == RELEASE_0_3]
-CASES_IN_FULL += [(NEWEST_RELEASE, kind) for kind in KINDS if kind not in ("trainer", "lightning")]
+KINDS_IN_FULL = ("cpp", "training_c", "training_cpp", "libtorch", "training", "classes_trainer")
+# Release 0.3.0 has readers of its own.
+CASES_IN_FULL = [(RELEASE_0_3, "cpp"), (RELEASE_0_3, "lightning")]
+CASES_IN_FULL += [(NEWEST_RELEASE, kind) for kind in KINDS_IN_FULL]
 # Releases up to 0.6.0 have recorded these too. test_ported_loop.py resumes them, because their program no longer runs.
 CASES_OF_RESUMABLE = [(release, "resumable") for release in (RELEASE_0_3, RELEASE_0_4, RELEASE_0_5, RELEASE_0_6)]
 

@@ -19,6 +19,7 @@ def launch(run, ddlaunch, tmp_path):
     return on_two_ranks
 
 
+@pytest.mark.tier("release")
 def test_attributes_frozen_weights_and_unsupported_trainers(launch, trainer_python):
     assert "ZeroDivisionError" in launch(trainer_python, "trainer_state_cases.py", flags=["--allow-inexact"]).err
 

@@ -100,7 +100,8 @@ def test_without_ddlaunch_nothing_more_is_imported():
     subprocess.run([PYTHON, "-c", code], env={"PYTHONPATH": python_package()}, check=True)
 
 
-@pytest.mark.parametrize("python", ["trainer_python", in_release("older_python")])
+@RELEASE
+@pytest.mark.parametrize("python", ["trainer_python", "older_python"])
 def test_loops_of_many_shapes_resume_from_each_of_their_snapshots(request, run, env, python):
     cases = run([request.getfixturevalue(python), SCRIPTS / "training_cases.py"],
                 env={**env, "GLOO_SOCKET_IFNAME": "lo"})
@@ -132,6 +133,7 @@ def test_a_debugged_rank_starts_from_a_snapshot_alone(run, ddlaunch, env, tmp_pa
     assert debugged.out.splitlines()[0].replace("begin", "end") in first.out
 
 
+@RELEASE
 def test_only_unnamed_objects_that_lose_state_are_reported(run, env, trainer_python):
     outcomes = json.loads(run([trainer_python, SCRIPTS / "unnamed_cases.py"], env=env).expect(0, 120).out)
     assert outcomes and not any(outcomes.values()), "\n".join(filter(None, outcomes.values()))
@@ -218,6 +220,7 @@ def test_traits_tell_folds_and_trials_apart_and_survive_a_restart(run, env, trai
     assert outcomes and not any(outcomes.values()), "\n".join(filter(None, outcomes.values()))
 
 
+@RELEASE
 def test_fsdp_goes_from_three_nodes_to_two_to_four(cluster, ddlaunch, env, tmp_path):
     hosts, log = cluster(4), Log(tmp_path / "notes")
     job = Job(hosts, ddlaunch, tmp_path, "2:4", workers=1, lease=3 * TIME_SCALE, agents=0,
@@ -310,7 +313,8 @@ def test_trainings_in_a_row_survive_a_fault_in_one_and_a_fault_behind_the_last(l
     assert [path.suffix for path in tmp_path.glob("snapshots/[!.]*")] == [".finished"] * 3
 
 
-@pytest.mark.parametrize(("method", "ranks"), [("fork", 2), in_release("spawn", 1)])
+@RELEASE
+@pytest.mark.parametrize(("method", "ranks"), [("fork", 2), ("spawn", 1)])
 def test_each_child_process_gets_its_own_fold(launch, run, env, method, ranks):
     job = launch("children", restarts=1, ranks=ranks, START_METHOD=method)
     assert told(job, "fold").count(1) in (6, 7), job.err
@@ -331,6 +335,7 @@ def test_another_shape_is_named_and_leaves_the_snapshots(launch, tmp_path, named
     assert before and parts() == before
 
 
+@RELEASE
 def test_new_state_needs_an_explicit_resume(launch):
     launch("sole").wait(120)
     assert "model.count" in launch("sole", DDLAUNCH_TEST_NEW_STATE="1").expect(67, 120).err

@@ -9,6 +9,8 @@ from pathlib import Path
 import tree
 
 LAST_RELEASE = "03fc4e1a2cb8531c831a027e86a9e9e30d1268ee"
+# clang-tidy has passed on this commit. It reads about as slowly as the compiler, so the full tier begins here.
+LAST_TIDIED = "f26a23e5b1737b7beb0d6f0918cf1e4d4834a70b"
 
 _HUNK = re.compile(r"^@@ \S+ \+(\d+)\S* @@.*\n((?:[-+\\].*\n)*)", re.MULTILINE)
 
@@ -31,9 +33,9 @@ def _lines_of(name: Path, patch: str) -> set[int]:
     return lines
 
 
-def changed_lines(top: Path) -> dict[Path, set[int]]:
+def changed_lines(top: Path, since: str = LAST_RELEASE) -> dict[Path, set[int]]:
     """By file. A move is no change; in C and C++, neither is another comment or include."""
-    base = os.environ.get("DDLAUNCH_LINT_BASE", LAST_RELEASE)
+    base = os.environ.get("DDLAUNCH_LINT_BASE", since)
     try:
         diff = _git(top, "diff", "--find-renames", "-l0", "--unified=0", "--no-prefix", "--no-color", "--no-ext-diff",
                     base, "--")

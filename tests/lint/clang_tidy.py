@@ -4,7 +4,8 @@
 
 Every file is read by itself, so this also finds an include that a neighbour in its unity batch makes up for, and an
 unused using-declaration. tests/run --full leaves those two to --release and reads whole batches, because most of the
-time goes into the libraries' headers. It also reuses the findings for batches that have not changed.
+time goes into the libraries' headers. It looks only at the changes since LAST_TIDIED of changes.py, and reuses the
+findings for batches that have not changed.
 """
 
 import json
@@ -98,7 +99,7 @@ def main() -> None:
     top = tree.root()
     if not shutil.which(f"clang-tidy-{VERSION}"):
         tree.skip(f"clang-tidy-{VERSION} is not installed (Debian's package of that name)")
-    changed = changes.changed_lines(top)
+    changed = changes.changed_lines(top, changes.LAST_TIDIED if IN_BATCHES else changes.LAST_RELEASE)
     if named := {Path(word).resolve(strict=True) for word in sys.argv[1:]} - {top}:
         changed = {name: lines for name, lines in changed.items() if top / name in named}
     names = [name for name in tree.code_files(top, "src", "include", "tests", "examples")

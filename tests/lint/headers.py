@@ -2,6 +2,7 @@
 
 Compilers come from CXX and CC (CTest passes those of the build). A header for a library that is not installed is named
 and left out. A header that is the first include of its own source file is proven by the build.
+tests/run --full compiles only the headers of include/, and leaves the others to --release.
 """
 
 import os
@@ -13,6 +14,7 @@ from pathlib import Path
 
 import tree
 
+FOLDERS = ["include"] if os.environ.get("DDLAUNCH_TEST_TIER") == "full" else ["src", "include"]
 WARNINGS = ["-Wall", "-Wextra", "-Wpedantic", "-Werror"]
 # A header that exists to adapt a library needs that library.
 OPTIONAL = {"gloo.hpp": "gloo/context.h"}
@@ -49,7 +51,7 @@ def has_header(header: str) -> bool:
 def main() -> None:
     top = tree.root()
     jobs = []
-    for name in tree.code_files(top, "src", "include"):
+    for name in tree.code_files(top, *FOLDERS):
         needed = OPTIONAL.get(name.name) if name.parts[0] == "include" else None
         if name.suffix not in {".hpp", ".h"} or is_first_in_its_source(top, name) or tree.needs_libtorch(name):
             continue

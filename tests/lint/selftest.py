@@ -166,6 +166,7 @@ class Texts(unittest.TestCase):
 
 
 class Headers(unittest.TestCase):
+    @mock.patch.dict(os.environ, DDLAUNCH_TEST_TIER="release")
     def test_self_contained(self):
         self.assertEqual(run("headers", {"include/ddlaunch/a.hpp": "#pragma once\n#include <string>\nstd::string f();\n"})[0], 0)
         self.assertIn("does not compile alone as c++23",
