@@ -20,6 +20,10 @@ namespace simulated_gpu {
 namespace {
 
 constexpr std::chrono::microseconds kRetryInterval{1000};
+// A real GPU takes none of the host's CPU time while it waits. In a virtual machine, a thread that wakes each
+// millisecond takes several percent of a core, which counts as work. So a device that has stalled wakes less often.
+constexpr std::chrono::milliseconds kStalledAfter{500};
+constexpr std::chrono::microseconds kStalledRetryInterval{5000};
 
 struct Scheduler {
     std::recursive_mutex mutex;  // guards every Stream and Graph
@@ -29,6 +33,7 @@ struct Scheduler {
     std::map<int, StreamPointer> legacy;
     std::set<const void*> handles;
     unsigned long long captures = 0;
+    std::chrono::steady_clock::time_point moved_at;  // when a stream last got or finished some work
 };
 
 Scheduler& scheduler() {
@@ -55,6 +60,7 @@ void advance(const StreamPointer& stream) {
         }
         stream->queue.pop_front();
         ++stream->finished;
+        scheduler().moved_at = std::chrono::steady_clock::now();
     }
     if (stream->queue.empty()) {
         scheduler().busy.erase(stream);
@@ -66,13 +72,18 @@ std::set<StreamPointer> busy_streams() {
     return scheduler().busy;
 }
 
+bool has_stalled() {
+    const std::lock_guard lock(scheduler().mutex);
+    return std::chrono::steady_clock::now() - scheduler().moved_at > kStalledAfter;
+}
+
 void run_device() {
     for (;;) {
         {
             std::unique_lock lock(scheduler().mutex);
             scheduler().changed.wait(lock, [] { return serve_proxy_queues() || !scheduler().busy.empty(); });
         }
-        std::this_thread::sleep_for(kRetryInterval);
+        std::this_thread::sleep_for(has_stalled() ? kStalledRetryInterval : kRetryInterval);
         for (const StreamPointer& stream : busy_streams()) {
             advance(stream);
         }
@@ -181,6 +192,7 @@ void enqueue(const StreamPointer& stream, Work work) {
         add_implicit_order(stream);
         stream->queue.push_back(std::move(work));
         scheduler().busy.insert(stream);
+        scheduler().moved_at = std::chrono::steady_clock::now();
     }
     advance(stream);
 }
