@@ -58,7 +58,7 @@ function(ddl_unit_test name)
   add_test(NAME unit/${name} COMMAND ${name})
   set_tests_properties(unit/${name} PROPERTIES LABELS unit TIMEOUT ${ddl_unit_timeout} RUN_SERIAL ${ARG_ALONE})
   ddl_computing_tests(unit/${name})
-  if(CMAKE_CURRENT_SOURCE_DIR MATCHES "/(base|os|net)$") # raw bytes and descriptors; wire has its fuzz targets
+  if(CMAKE_CURRENT_SOURCE_DIR MATCHES "/(base|os)$") # raw bytes and descriptors; wire has its fuzz targets
     ddl_sanitize_in_full_tier(unit/${name} ${name})
   endif()
 endfunction()

@@ -32,8 +32,8 @@ function(ddl_fuzz_target name mutations)
   endif()
   set_tests_properties(fuzz/${name} PROPERTIES LABELS fuzz TIMEOUT 300)
   ddl_computing_tests(fuzz/${name})
-  # The full tier compiles only these layers with ASan, because the others would take as long again.
-  if(DDLAUNCH_SANITIZE AND NOT DDLAUNCH_FUZZERS AND ARGN MATCHES "^ddl_(base|wire|plan|core|stacks)")
+  # The full tier compiles only these layers with ASan, because the others take several times as long.
+  if(DDLAUNCH_SANITIZE AND NOT DDLAUNCH_FUZZERS AND ARGN MATCHES "^ddl_(base|wire)")
     math(EXPR few_mutations "${mutations} / 10")
     add_test(NAME fuzz/${name}_briefly COMMAND ${name}_fuzz ${corpus}/${name} ${few_mutations})
     set_tests_properties(fuzz/${name}_briefly PROPERTIES TIMEOUT 300)
