@@ -11,6 +11,7 @@ from harness.elf import SONAME, weaknesses
 from harness.fixtures import PYTHON, ROOT, need, program
 from harness.hooked import HOOKED, write_program
 from harness.launching import agent
+from harness.repeats import in_release
 
 pytestmark = [pytest.mark.release_only, pytest.mark.tier("full")]
 
@@ -228,8 +229,7 @@ def configure_parent(folder, way, *options):
 
 
 @pytest.mark.parametrize("way, options", [
-    ("find_package", []), pytest.param("add_subdirectory", [], marks=pytest.mark.tier("release")),
-    pytest.param("FetchContent", WITHOUT_PACKAGES, marks=pytest.mark.tier("release"))])
+    ("find_package", []), in_release("add_subdirectory", []), in_release("FetchContent", WITHOUT_PACKAGES)])
 def test_a_parent_gets_the_library_and_nothing_else(way, options, prefix, tmp_path, run, ddlaunch):
     build = configure_parent(tmp_path, way, f"-DCMAKE_PREFIX_PATH={prefix}", *options)
     checked("ninja", cwd=build)
