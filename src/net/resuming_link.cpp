@@ -69,7 +69,8 @@ void ResumingLink::on_resume(const wire::Resume& resume) {
         }
     } else if (std::optional<std::string> missed = session_->log.unacknowledged(); missed && is_possible) {
         session_->interrupted = false;
-        // The fault was the network's, and it may delay the sentinel for long. The server stops waiting for it too.
+        // A network fault has interrupted the session, and may delay the sentinel connection much longer. So a refused
+        // connection no longer counts as the server's death. The server also stops waiting for the sentinel now.
         session_->awaits_sentinel = false;
         link_->send_encoded(std::move(*missed));
     } else {

@@ -9,7 +9,7 @@ from pathlib import Path
 import tree
 
 LAST_RELEASE = "03fc4e1a2cb8531c831a027e86a9e9e30d1268ee"
-# clang-tidy has passed on this commit. It reads about as slowly as the compiler, so the full tier begins here.
+# clang-tidy has passed on this commit. Because clang-tidy is slow, the full tier checks only the later changes.
 LAST_TIDIED = "f26a23e5b1737b7beb0d6f0918cf1e4d4834a70b"
 
 _HUNK = re.compile(r"^@@ \S+ \+(\d+)\S* @@.*\n((?:[-+\\].*\n)*)", re.MULTILINE)

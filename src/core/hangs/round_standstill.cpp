@@ -51,7 +51,8 @@ void RoundStandstill::note_silence_until(PeerId id, Instant until) {
     ends_.emplace(until, id);
 }
 
-// Returns for how long after the job's latest output all working nodes are known to have been silent.
+// Returns how long all working nodes have been silent together: from the job's latest output until the oldest of their
+// last reports.
 Duration RoundStandstill::common_silence(const Job& job) {
     const auto works = [&job](PeerId id) {
         return job.roster.contains(id) && job.roster.at(id).is_working();

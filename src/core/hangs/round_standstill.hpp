@@ -25,8 +25,8 @@ public:
     // if all nodes have now been silent together for --hang-timeout.
     [[nodiscard]] std::optional<wire::Death> on_silent(const Job& job, PeerId id, Duration lasted);
     void on_pace(Job& job, Ledger& ledger, PeerId id, const wire::StepPace& pace);
-    // Records that all workers of node `id` have finished. That counts as a step and as output, because the other nodes
-    // may never print, and still need a moment to finish.
+    // Records that all workers of node `id` have finished, and treats that like a step and like printed output. This
+    // node may have been the only one that prints, and the other nodes must get time to finish too.
     void on_finished(Job& job, Ledger& ledger, PeerId id);
     [[nodiscard]] std::optional<wire::Death> on_examined(Job& job, Ledger& ledger, const JobExamined& examined,
                                                          bool have_scripts_ended = false);
@@ -54,10 +54,11 @@ private:
     Duration allowed_{};
     HangAlarm alarm_;
 
-    // The time of the latest output that is known of any node, or of the round's beginning.
+    // When a node last printed or finished, as far as the reports tell. At first, this is the round's beginning.
     Instant output_at_;
-    // The time at which each node last reported its silence. The set has the same pairs, sorted by that time.
+    // When each node last reported that its workers print nothing.
     std::map<PeerId, Instant> silent_until_;
+    // The entries of `silent_until_`, with the oldest report first.
     std::set<std::pair<Instant, PeerId>> ends_;
 };
 
