@@ -5,7 +5,6 @@ import signal
 from pathlib import Path
 
 import pytest
-
 from harness.fixtures import ROOT
 from harness.launching import agent
 from harness.libtorch import compile_probe, errors
@@ -112,6 +111,8 @@ def test_libtorch_example_ends_as_with_gloo(run, ddlaunch, tmp_path):
     python = os.environ.get("TORCH_PYTHON") or ROOT / ".venvs/torch/bin/python"
     if not os.access(python, os.X_OK):
         pytest.skip("set TORCH_PYTHON, or run tests/run --full")
+    if "C10D_PROBE_BIN" not in os.environ and not (Path(ddlaunch).parent / "src/worker").exists():
+        pytest.skip("the probe is compiled against a build of ddlaunch, and with the newest PyTorch")
     example = compile_probe(ddlaunch, python, tmp_path)
     (expected,) = errors(run([example, "gloo"]).expect(0, 60))
     process = run(agent(ddlaunch, [example, "nccl"], workers_here=len(GPUS))).expect(0, 180)
