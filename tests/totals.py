@@ -1,9 +1,10 @@
-"""Adds up the ctest runs of tests/run: prints skips and then failures with their reasons, and the closing line.
+"""Adds up the ctest runs of tests/run: prints their times, the skips, the failures, and the closing line.
 
 Counted are test cases: where a test's output has the summary of GoogleTest, pytest or unittest its cases count one by
 one, so that a case skipped inside a passing program is seen; any other program counts as one. With --strict a skip is a
-failure, except in tests labelled gpu. Reads NAME.xml (JUnit by ctest), NAME.json (labels) and extra.txt (lines
-"passed|failed what") of one folder. Exit status 0 when nothing failed and something passed.
+failure, except in tests labelled gpu. Reads NAME.xml (JUnit by ctest), NAME.json (labels), extra.txt (lines
+"passed|failed what") and times.txt (lines "seconds stage") of one folder. Exit status 0 when nothing failed and
+something passed.
 """
 
 import argparse
@@ -16,6 +17,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 CAUSE_LINES = 20
+SLOWEST_TESTS = 20
 
 
 @dataclass
@@ -134,13 +136,32 @@ def add_up(folder: Path, strict: bool) -> tuple[Outcome, list[str]]:
     return total, higher_tiers + skips + failures
 
 
+def stage_times(folder: Path) -> list[str]:
+    """Returns a table of the stages' minutes, in the order in which the stages have ended."""
+    path = folder / "times.txt"
+    rows = []
+    for line in path.read_text(encoding="utf-8").splitlines() if path.exists() else []:
+        seconds, _, stage = line.partition(" ")
+        rows.append(f"{int(seconds) / 60:7.1f}  {stage}")
+    return ["Minutes  Stage", *rows] if rows else []
+
+
+def slowest_tests(folder: Path) -> list[str]:
+    """Returns a table of the slowest CTest tests. Their times overlap, since tests run side by side."""
+    times = [(float(case.get("time", "0")), f"{path.stem}: {case.get('name', '?')}")
+             for path in folder.glob("*.xml") for case in ElementTree.parse(path).getroot().iter("testcase")]
+    rows = [f"{seconds:7.1f}  {name}" for seconds, name in sorted(times, reverse=True)[:SLOWEST_TESTS]]
+    return ["Seconds  Slowest tests", *rows] if rows else []
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--strict", action="store_true")
     parser.add_argument("folder", type=Path)
     arguments = parser.parse_args()
     total, lines = add_up(arguments.folder, arguments.strict)
-    for line in lines:
+    # The failures stay next to the closing line, since a CI's log is often cut to its end.
+    for line in [*stage_times(arguments.folder), *slowest_tests(arguments.folder), *lines]:
         print(line)
     print(f"{total.passed} passed, {total.failed} failed, {len(total.skips)} skipped")
     return 0 if total.failed == 0 and total.passed > 0 else 1

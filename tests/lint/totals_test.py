@@ -1,5 +1,6 @@
 """tests/totals.py counts cases as GoogleTest, pytest and unittest print them, and loses no failure."""
 
+import subprocess
 import sys
 import tempfile
 import unittest
@@ -130,6 +131,28 @@ class Sums(unittest.TestCase):
             (Path(name) / "a.xml").write_text("<testsuite/>", encoding="utf-8")
             sum_, lines = totals.add_up(Path(name), strict=False)
             self.assertEqual((sum_.failed, lines), (1, ["FAILED  a: no tests were found"]))
+
+
+class Times(unittest.TestCase):
+    def printed(self, files: dict[str, str]) -> list[str]:
+        with tempfile.TemporaryDirectory() as folder:
+            for name, text in files.items():
+                (Path(folder) / name).write_text(text, encoding="utf-8")
+            command = [sys.executable, "-B", totals.__file__, folder]
+            return subprocess.run(command, capture_output=True, text=True, check=False).stdout.splitlines()
+
+    def test_the_tables_come_before_the_failures_and_the_closing_line(self):
+        quick = "".join(f'<testcase name="t{number}" status="run" time="{number}"/>' for number in range(25))
+        lines = self.printed({"times.txt": "90 building release\n6 a\n", "a.xml": f"<testsuite>{quick}</testsuite>",
+                              "b.xml": '<testsuite><testcase name="slow" status="fail" time="100.52"/></testsuite>'})
+        self.assertEqual(lines, ["Minutes  Stage", "    1.5  building release", "    0.1  a",
+                                 "Seconds  Slowest tests", "  100.5  b: slow",
+                                 *[f"{number:5}.0  a: t{number}" for number in range(24, 5, -1)],
+                                 "FAILED  b: slow", "25 passed, 1 failed, 0 skipped"])
+
+    def test_empty_tables_are_left_out(self):
+        self.assertEqual(self.printed({"extra.txt": "failed build release\n"}),
+                         ["FAILED  build release", "0 passed, 1 failed, 0 skipped"])
 
 
 if __name__ == "__main__":
