@@ -49,7 +49,7 @@ fill_tools() {
 # What training programs commonly import, and JAX.
 fill_trainer() {
     share_torch trainer &&
-        pip_into trainer transformers==5.24.1 accelerate==1.16.0 datasets==5.2.0 lightning==2.6.6 hydra-core==1.3.8 \
+        pip_into trainer transformers==5.24.1 accelerate==1.16.0 datasets==5.3.0 lightning==2.6.6 hydra-core==1.3.8 \
             jax==0.10.2 jaxlib==0.10.2 torchdata==0.11.0
 }
 

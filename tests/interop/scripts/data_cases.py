@@ -35,7 +35,8 @@ from torch.utils.data import DataLoader, DistributedSampler
 CASES, lines = {}, []
 EPOCHS = 3
 LONG = ("jumps:", "keeps_its_buffer", "is_replayed")
-QUICK = ("jumps: workers", "keeps_its_buffer: generator", "is_replayed: a counter without workers")
+QUICK = ("jumps: workers", "keeps_its_buffer: generator", "keeps_its_buffer: workers",
+         "is_replayed: a counter without workers")
 
 
 def case(function):
@@ -329,6 +330,28 @@ def a_long_stream_keeps_its_buffer():
         return DataLoader(loaders.generated(2600).shuffle(seed=1, buffer_size=300), 25, collate_fn=loaders.masked)
 
     jumps(make, most=1000)
+
+
+@case
+def streams_that_have_not_begun_keep_their_epoch():
+    def loop(run, data):
+        for epoch in range(data.epoch, EPOCHS):
+            for stream in data.loader.dataset.streams:
+                stream.set_epoch(epoch)
+            for index, batch in enumerate(data, data.index):
+                run.train(batch, epoch)
+                if (epoch, index) == (1, 7):
+                    run.step_done()
+
+    for kind in (DataLoader, loaders.StatefulDataLoader):
+        def make(kind=kind):
+            return kind(loaders.Chained(), 2, collate_fn=loaders.masked)
+
+        for marks in (with_frequent_marks(), contextlib.nullcontext()):
+            with marks:
+                whole = Run(make, loop)
+                again = Run(make, loop, whole.snapshots[0])
+            assert (again.log, again.mismatch, lines) == (whole.log, "", []), (kind, again.mismatch, lines)
 
 
 def is_replayed(make):

@@ -1,5 +1,6 @@
 """Loaders of many kinds for data_cases.py."""
 import functools
+import itertools
 import multiprocessing
 import random
 import types
@@ -230,6 +231,23 @@ class Forwarding(IterableDataset):
 
     def __iter__(self):
         yield from self.stream
+
+
+class Chained(IterableDataset):
+    """Reads two streams of `datasets` in turn. Until the second begins, its state is that of the previous epoch."""
+
+    def __init__(self):
+        self.streams = [generated(5, 5, 5, 5), generated(3, 3, 3)]
+
+    def __iter__(self):
+        return itertools.chain(*self.streams)
+
+    def state_dict(self):
+        return {"streams": [stream.state_dict() for stream in self.streams]}
+
+    def load_state_dict(self, state):
+        for number, stream in enumerate(self.streams):
+            stream.load_state_dict(state["streams"][number])
 
 
 class Warming(Prefetcher):

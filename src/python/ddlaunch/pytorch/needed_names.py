@@ -25,7 +25,7 @@ LOADERS = {
     "torch.utils.data.DataLoader": """
         _iterator _get_iterator _index_sampler _index_queues _get_data _dataset_fetcher _send_idx""",
     "torchdata.stateful_dataloader.StatefulDataLoader": "_initial_iter_for_state_dict _finished _num_yielded",
-    "datasets.IterableDataset": "_ex_iterable _state_dict _prepare_ex_iterable_for_iteration",
+    "datasets.IterableDataset": "_ex_iterable _state_dict _starting_state_dict _prepare_ex_iterable_for_iteration",
     **dict.fromkeys(_FABRICS, "_FabricDataLoader._num_iter_calls"),
 }
 STATE = {

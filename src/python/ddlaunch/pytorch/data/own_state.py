@@ -4,9 +4,11 @@ It also knows what the states of torchdata and of the `datasets` library leave o
 """
 from __future__ import annotations
 
+import contextlib
 import copy
 import inspect
 import itertools
+import sys
 from collections.abc import Iterator
 from typing import Any
 
@@ -44,6 +46,33 @@ def has_shuffle_buffer(loader: Loader) -> bool:
     return any(map(shuffles_in, loader.objects.values()))
 
 
+@contextlib.contextmanager
+def keeping_epochs() -> Iterator[None]:
+    """Keeps load_state_dict() from moving a stream of the `datasets` library back to an earlier epoch.
+
+    Until a stream is read, its state_dict() describes its previous pass. Releases before 5.3 ignore a state of another
+    epoch, but later ones call set_epoch() with it. That call cannot be undone afterwards, since all workers share the
+    epoch. The program's own calls of set_epoch() still have their effect.
+    """
+    library = sys.modules.get("datasets.iterable_dataset")
+    if library is None:
+        yield
+        return
+    original = library.IterableDataset.set_epoch
+
+    def set_epoch(stream: Any, epoch: int) -> None:
+        is_called_by_library = sys._getframe(1).f_globals is vars(library)
+        if not is_called_by_library or epoch >= stream.epoch:
+            original(stream, epoch)
+
+    library.IterableDataset.set_epoch = set_epoch
+    try:
+        yield
+    finally:
+        library.IterableDataset.set_epoch = original
+
+
+@keeping_epochs()
 def load(loader: Loader, state: Any, is_prepared: bool = False) -> None:
     keeper(loader).load_state_dict(copy.deepcopy(state))
     if is_prepared:
@@ -63,12 +92,17 @@ def end_pass(loader: Loader, state: Any) -> None:
 
 
 def forget(loader: Loader) -> None:
-    """Clears the loaded state of each stream of the `datasets` library.
-
-    Otherwise the stream would begin each later pass of the same epoch at the loaded state.
-    """
+    """Clears the loaded state of each stream of the `datasets` library."""
     for stream in filter(is_of_datasets, loader.parts.values()):
-        stream.load_state_dict(None)
+        forget_in(stream)
+
+
+def forget_in(stream: Any) -> None:
+    """Clears the loaded state of a stream of the `datasets` library, which has no public method for that.
+
+    Before release 5.3, the stream would otherwise begin each later pass of the same epoch at the loaded state.
+    """
+    stream._starting_state_dict = None
 
 
 def has_stream_ended(batches: Iterator[Any]) -> bool:

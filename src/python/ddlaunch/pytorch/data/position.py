@@ -408,6 +408,7 @@ class Pass:
     def _note_early_end(self) -> None:
         self._difference = f"it ended after {self.index - 1} batches, but {index_of(self._saved)} were done"
 
+    @own_state.keeping_epochs()  # torchdata passes a loaded state on to its stream only when the pass begins.
     def _load_own_state(self) -> None:
         saved = self._saved
         number = saved["batch"] - saved.get("repeated", 0)

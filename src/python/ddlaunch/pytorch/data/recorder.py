@@ -11,7 +11,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any, TypedDict
 
-from . import random_state, reachable
+from . import own_state, random_state, reachable
 from .loader import has_state, is_of_datasets
 from .packing import MAX_BYTES, pack, unpack
 from .shuffle_buffer import ShuffledStream, shuffles_in
@@ -92,7 +92,7 @@ class Recorder:
         """Clears the loaded state of each stream that has begun, or it would begin there in each later pass too."""
         for stream, former in self._loaded_streams:
             if stream._state_dict is not former:
-                stream.load_state_dict(None)
+                own_state.forget_in(stream)
         self._loaded_streams = [(one, former) for one, former in self._loaded_streams if one._state_dict is former]
 
     def _load_observed(self, index: Any) -> Any:
@@ -175,6 +175,7 @@ class Recorder:
             raise TypeError("the stream has no state_dict()")
         return states
 
+    @own_state.keeping_epochs()
     def _restore_data(self, data: Any) -> None:
         is_stream = hasattr(self._fetcher, "dataset_iter")
         if is_stream:

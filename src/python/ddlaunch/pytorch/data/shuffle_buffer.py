@@ -124,16 +124,18 @@ class ShuffledStream:
     def restore(self, state: dict[str, Any]) -> None:
         """Makes the stream's next iterator continue at `state`."""
         stream, self.loaded = self._stream, state
+        stream.load_state_dict(state["stream"])
         if get_worker_info() is None:
-            stream.load_state_dict(state["stream"])
             return
 
-        # A worker would first load its state into the stages of the whole stream, where it may not fit, and only then
-        # into those of its own shards. So the stream gets the state between the two.
+        # Before release 5.3, a worker first loads its state into the stages of the whole stream, where it may not fit,
+        # and only then into those of its own shards. So the state is hidden during the first step. Later releases
+        # have already hidden it themselves.
         def prepare() -> Any:
             del stream._prepare_ex_iterable_for_iteration
+            hidden, stream._starting_state_dict = stream._starting_state_dict, None
             stages = stream._prepare_ex_iterable_for_iteration()
-            stream.load_state_dict(state["stream"])
+            stream._starting_state_dict = hidden
             return stages
 
         stream._prepare_ex_iterable_for_iteration = prepare

@@ -6,7 +6,7 @@ from typing import Any, TypedDict
 
 from torch.utils.data import DistributedSampler
 
-from . import random_state, workers
+from . import own_state, random_state, workers
 from .loader import PARTS_IN_WORKERS, Loader, has_state, is_of_accelerate, is_of_datasets, is_of_fabric
 
 
@@ -60,7 +60,8 @@ def rewind(loader: Loader, start: PassStart) -> None:
         _start_workers(inner, states)
     for path, part in stateful_parts(loader).items():
         if path in start.get("states", {}):
-            part.load_state_dict(copy.deepcopy(start["states"][path]))
+            with own_state.keeping_epochs():
+                part.load_state_dict(copy.deepcopy(start["states"][path]))
     if loader.sampler and "sampler" in start:
         loader.sampler.seek(start["sampler"])
     loader.all_generators.restore(start.get("generators", {}))
