@@ -22,6 +22,12 @@ def read_marks(folder, what=None):
     return [mark for mark in map(json.loads, lines) if what in (None, mark["what"])]
 
 
+def quoted_line(death, words):
+    """Returns the last line with these words among those that the result file quotes for a failure, or ""."""
+    lines = [*death["stderr_tail"], *death["message"].splitlines()]
+    return next((line for line in reversed(lines) if words in line), "")
+
+
 class Job:
     """Starts the agents in `folder`. `run` is the fixture of that name, and `port` is the endpoint of two agents."""
 

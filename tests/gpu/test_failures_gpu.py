@@ -9,7 +9,7 @@ import time
 
 import pytest
 from harness.real_gpus import needs_a_gpu
-from jobs import IS_ON_CPU
+from jobs import IS_ON_CPU, quoted_line
 
 pytestmark = [] if IS_ON_CPU else needs_a_gpu
 
@@ -36,16 +36,18 @@ def test_a_silent_job_is_ended_and_its_place_is_named(launch_script, judged, kin
 
 
 @needs_a_gpu
-@pytest.mark.parametrize(("kind", "in_message", "in_hint"), [("failed_assertion", "assert", ""),
-                                                             ("out_of_memory", "out of memory", "GPU's memory")])
+@pytest.mark.parametrize(("kind", "in_message", "in_hint"), [
+    pytest.param("failed_assertion", "device-side assert", "", id="failed_assertion"),
+    pytest.param("out_of_memory", "out of memory", "GPU's memory", id="out_of_memory"),
+])
 def test_an_error_is_named(launch_script, judged, kind, in_message, in_hint):
     job = launch_script(f"trouble.py {kind}")
     result = job.result()
     assert job.marks("trouble") and result["deaths"], job.describe()
     first = result["deaths"][0]
-    judged(f"{first['kind']}: {first['message'][:120]}; hint: {first['hint']}")
+    judged(f"{first['kind']}: {quoted_line(first, in_message)[:90]}; hint: {first['hint']}")
     assert result["origin"] == "worker" and first["rank"] == 0, job.describe()
-    assert in_message in first["message"].lower() and in_hint in (first["hint"] or ""), job.describe()
+    assert quoted_line(first, in_message) and in_hint in first["hint"], job.describe()
 
 
 @needs_a_gpu

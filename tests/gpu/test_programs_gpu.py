@@ -4,6 +4,7 @@ from pathlib import Path
 
 import pytest
 from harness.real_gpus import needs_a_gpu
+from jobs import quoted_line
 
 PROGRAMS = Path(os.environ.get("GPU_PROGRAMS", ""))
 
@@ -33,5 +34,5 @@ def test_two_agents_get_the_right_sums(launch):
 def test_the_rank_with_a_failed_assertion_is_named(launch, judged):
     job = launch(PROGRAMS / "sums", "assert", agents=2)
     first = job.result()["deaths"][0]
-    judged(f"{first['kind']}, rank {first['rank']}: {first['message']}")
-    assert first["rank"] == 1 and "assert" in first["message"].lower(), job.describe()
+    judged(f"{first['kind']}, rank {first['rank']}: {quoted_line(first, 'Assertion')[-120:]}")
+    assert first["rank"] == 1 and quoted_line(first, "Assertion"), job.describe()

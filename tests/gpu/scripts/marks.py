@@ -30,7 +30,9 @@ def make_context():
     """Returns this rank's device."""
     import torch
     device = torch.device("cpu") if IS_ON_CPU else torch.device("cuda", int(os.environ["LOCAL_RANK"]))
-    if not IS_ON_CPU:
+    if IS_ON_CPU:
+        torch.set_num_threads(1)
+    else:
         torch.cuda.set_device(device)
     torch.zeros(1, device=device).item()
     mark("context")

@@ -2,8 +2,8 @@
 
 Each kind is a function of this file. Every kernel ends by itself.
 """
+import subprocess
 import sys
-import threading
 import time
 
 import marks
@@ -11,16 +11,8 @@ import marks
 SECONDS = 120
 FASTEST_GPU_HERTZ = 2e9
 
-
-def print_until(event):
-    while not event.wait(1):
-        print("starting", flush=True)
-
-
 # On a busy machine, the start takes longer than the silence that a test's --hang-timeout allows.
-has_started = threading.Event()
-printer = threading.Thread(target=print_until, args=(has_started,), daemon=True)
-printer.start()
+printer = subprocess.Popen(["sh", "-c", "while sleep 1; do echo starting; done"])
 
 import torch  # noqa: E402
 import torch.distributed as dist  # noqa: E402
@@ -86,8 +78,8 @@ if "--busy-start" in sys.argv:
     keep_memory_busy(7)
 for _ in range(20):
     step()
-has_started.set()
-printer.join()
+printer.kill()
+printer.wait()
 marks.mark("trouble")
 if dist.get_rank() == dist.get_world_size() - 1:
     globals()[sys.argv[1]]()
