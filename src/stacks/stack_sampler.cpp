@@ -165,7 +165,12 @@ private:
         }
         if (is_asked_ && core::take_if_due(read_native_at_, os::now()) && !frames.empty() &&
             core::wait_in(frames) == core::Wait::kNone && !waits_for_file_system(pid_, pid_)) {
-            native_wait_ = native_wait_in(native.ask(pid_, threads.empty() ? pid_ : 0));
+            const StackAnswer answer = native.ask(pid_, threads.empty() ? pid_ : 0);
+            native_wait_ = native_wait_in(answer);
+            // On a busy machine the thread may not have stopped in time, so its stack is requested again.
+            if (answer.threads.empty() && answer.error.empty()) {
+                read_native_at_ = os::now() + std::chrono::seconds(1);
+            }
         }
         frames.insert(frames.begin(), native_wait_.begin(), native_wait_.end());
         return frames;
