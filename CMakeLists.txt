@@ -8,7 +8,7 @@ if(CMAKE_SOURCE_DIR STREQUAL CMAKE_CURRENT_SOURCE_DIR
    OR DDLAUNCH_LAUNCHER OR DDLAUNCH_TESTS OR DDLAUNCH_EXAMPLES OR DDLAUNCH_INSTALL)
   set(ddl_languages C CXX)
 endif()
-project(ddlaunch VERSION 0.7.0 LANGUAGES ${ddl_languages}
+project(ddlaunch VERSION 0.8.0 LANGUAGES ${ddl_languages}
         DESCRIPTION "Starts, supervises and restarts the workers of a distributed training job")
 
 set(ddl_oldest_GNU 16)

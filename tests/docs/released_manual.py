@@ -12,11 +12,8 @@ from harness.releases import NEWEST_RELEASE
 from pages import ROOT, Page, all_pages
 
 # What this version has given up because its users gain by that. Each key is the name under which the changelog shows
-# the upgrade step, and each value finds the programs that need it.
-GIVEN_UP = {
-    "`resumable`": re.compile(r"\bresumable\("),
-    "`Checkpoints.keep`": re.compile(r"(\.|->|ddl_checkpoints_)keep\("),
-}
+# the upgrade step, and each value is a regular expression that finds the programs that need it.
+GIVEN_UP = {}
 
 
 def git(*arguments):
@@ -32,7 +29,7 @@ def released_text(name):
 
 
 def is_given_up(text):
-    return any(pattern.search(text) for pattern in GIVEN_UP.values())
+    return any(re.search(pattern, text) for pattern in GIVEN_UP.values())
 
 
 @functools.cache

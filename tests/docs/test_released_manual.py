@@ -37,9 +37,10 @@ def test_the_examples_that_have_changed_compile_as_they_were(released):
 
 
 @pytest.mark.usefixtures("released")
-@pytest.mark.parametrize("name", GIVEN_UP)
-def test_what_was_given_up_has_an_upgrade_step(name):
+def test_what_was_given_up_has_an_upgrade_step():
+    """This loops, because pytest would count an empty list of parameters as a skip."""
     newest_entry = (ROOT / "CHANGELOG.md").read_text().split("\n## ")[1]
-    assert name in newest_entry.split("\n### ")[1]
-    word = name.strip("`").rpartition(".")[2]
-    assert any(word in page.prose for page in released_pages()), "the last release lacks it too, so remove the entry"
+    for name in GIVEN_UP:
+        assert name in newest_entry.split("\n### ")[1]
+        word = name.strip("`").rpartition(".")[2]
+        assert any(word in page.prose for page in released_pages()), f"the last release lacks {name} too, so remove it"

@@ -1,7 +1,7 @@
 """Files that released versions wrote still open whole, and today's files still have their keys.
 
 tests/data/releases/COMMIT holds what that release's own programs wrote. tests/record_release.py adds a release.
-The recorded token protects nothing.
+The recorded tokens protect nothing.
 """
 import json
 import shutil
@@ -69,6 +69,10 @@ def record(build, folder):
     assert start("--standalone", "--no-python", state_probe, *saves) == 0
     assert start("--standalone", "--nproc-per-node=2", "--no-python", sys.executable, "-c", SAVE_SHARDS) == 0
     assert start("token", "--output", "job.token") == 0
+    with reserved_port() as port:  # a job that may have several nodes makes the automatic token
+        elastic_job = agent(ddlaunch, ["--no-python", "/bin/true"], "--rdzv-conf=last_call_timeout=0", nodes="1:2",
+                            endpoint=f"127.0.0.1:{port}")
+        subprocess.run(elastic_job, cwd=folder, env={**environment, "XDG_CONFIG_HOME": f"{folder}/config"}, check=True)
 
 
 def shape(value, path=""):
@@ -163,5 +167,21 @@ def test_a_token_file_admits_only_its_whole_secret(folder, run, ddlaunch, tmp_pa
         endpoint = f"127.0.0.1:{port}"
         first = node("--token-file=job.token", "--rdzv-conf=is_host=1")
         assert "token" in node("--rdzv-conf=is_host=0", DDLAUNCH_TOKEN=secret[:-1]).expect(2).err
+        node("--rdzv-conf=is_host=0", DDLAUNCH_TOKEN=secret).expect(0)
+        first.expect(0)
+
+
+@each_release_with("config")
+def test_an_automatic_token_admits_its_secret_without_the_mark(folder, run, ddlaunch, tmp_path):
+    def node(*flags, **variables):
+        return run(agent(ddlaunch, ["--no-python", "/bin/true"], *flags, nodes=2, endpoint=endpoint), env=variables)
+
+    shutil.copytree(folder / "config", tmp_path / "config")
+    token = tmp_path / "config/ddlaunch/token"
+    token.chmod(0o600)  # git does not keep the mode
+    _, secret = token.read_text().strip().split(":")
+    with reserved_port() as port:
+        endpoint = f"127.0.0.1:{port}"
+        first = node("--rdzv-conf=is_host=1", XDG_CONFIG_HOME=f"{tmp_path}/config")
         node("--rdzv-conf=is_host=0", DDLAUNCH_TOKEN=secret).expect(0)
         first.expect(0)

@@ -10,6 +10,7 @@ newer framework changes them, record again with the same release.
 import dataclasses
 import json
 import os
+import re
 import shutil
 import subprocess
 import tempfile
@@ -20,7 +21,8 @@ from harness.builds import ccache_basedir, checked, compiled, current_sources  #
 from harness.environment import clean_environment
 from harness.fixtures import ROOT, python_package
 from harness.launching import agent
-from harness.releases import NEWEST_RELEASE, RELEASE_0_3, RELEASE_0_4, RELEASE_0_5, RELEASE_0_6, releases_since
+from harness.releases import (NEWEST_RELEASE, RELEASE_0_3, RELEASE_0_4, RELEASE_0_5, RELEASE_0_6, RELEASE_0_7,
+                              releases_since)
 from harness.repeats import mostly_in_release
 
 pytestmark = pytest.mark.release_only
@@ -55,6 +57,10 @@ KINDS = {
     # These two snapshots hold objects of the script's own classes, most of which do not exist before the first step.
     "classes_trainer": Kind(RELEASE_0_6, "output/_snapshots", ranks=1, flags=("--snapshots",)),
     "classes_lightning": Kind(RELEASE_0_6, "_snapshots", ranks=1, flags=("--snapshots",)),
+    # These three cover the marks of loaders, the seed that a training keeps, and the file that ends in ".finite".
+    "loaders": Kind(RELEASE_0_7, ranks=1),
+    "unseeded": Kind(RELEASE_0_7),
+    "not_finite": Kind(RELEASE_0_7, ranks=1),
 }
 FINISHED_KIND = "training_cpp"  # the folder "finished" has what its undisturbed run has left
 
@@ -145,15 +151,23 @@ def test_a_released_snapshot_is_listed_and_verified(release, kind, run, ddlaunch
     directory = KINDS[kind].directory if kind in KINDS else "ddlaunch-snapshots"
     shutil.copytree(records_of(release) / kind / directory, folder)
     newest = run([ddlaunch, "snapshots", "list", folder]).expect(0).out.splitlines()[1]
-    assert newest.split()[0] == str(RECORDED_STEP) and " complete " in newest
+    assert newest.split()[0] == str(RECORDED_STEP) and re.search(" complete[ ,]", newest)
     assert release == RELEASE_0_3 or f"with_{kind}" in newest, "the command comes from the training's record"
     verdict = run([ddlaunch, "snapshots", "verify", folder]).expect(0).out.splitlines()[0]
     assert verdict.startswith(f"step {RECORDED_STEP} ") and verdict.endswith("intact")
 
 
+@pytest.mark.parametrize("release", releases_since(RELEASE_0_7))
+def test_the_last_finite_snapshot_is_still_preserved(release, run, ddlaunch, folder):
+    shutil.copytree(records_of(release) / "not_finite/snapshots", folder)
+    (training,) = json.loads(run([ddlaunch, "snapshots", "list", "--json", folder]).expect(0).out)["trainings"]
+    assert training["snapshots"][0]["remarks"] == ["preserved"]
+
+
 def record(kind, build, python, records):
     """Runs one of the programs in `records` twice with a release's build: to its end, and until it fails."""
     environment = clean_environment(**ENV, PYTHONPATH=str(build / "python"))
+    left_out = shutil.ignore_patterns(".gitignore")  # it would keep the recorded files out of Git
     with tempfile.TemporaryDirectory() as name:
         job = shutil.copytree(records / "programs", Path(name) / "job")
         directory = job / KINDS[kind].directory
@@ -163,7 +177,7 @@ def record(kind, build, python, records):
         steps = sorted(steps_in(job), key=lambda line: int(line.split()[0]))
         if kind == FINISHED_KIND:
             shutil.rmtree(records / "finished", ignore_errors=True)
-            shutil.copytree(directory, records / "finished" / KINDS[kind].directory)
+            shutil.copytree(directory, records / "finished" / KINDS[kind].directory, ignore=left_out)
         shutil.rmtree(directory, ignore_errors=True)
         directory.mkdir(parents=True)  # a trainer's snapshots would lie beside an empty output folder
         shutil.rmtree(job / ".output.snapshots", ignore_errors=True)
@@ -171,5 +185,5 @@ def record(kind, build, python, records):
         environment["STOP_IN_STEP"] = str(RECORDED_STEP + 1)
         assert subprocess.run(command, cwd=job, env=environment, check=False).returncode == 3
         assert list(directory.glob(f"*-step{RECORDED_STEP}-*")), os.listdir(directory)
-        shutil.copytree(directory, records / kind / KINDS[kind].directory)
+        shutil.copytree(directory, records / kind / KINDS[kind].directory, ignore=left_out)
         (records / kind / "steps.txt").write_text("\n".join(steps) + "\n")

@@ -8,9 +8,9 @@ from pathlib import Path
 
 import tree
 
-LAST_RELEASE = "03fc4e1a2cb8531c831a027e86a9e9e30d1268ee"
+LAST_RELEASE = "4f9e5fd4b641dccba802facbece629ee760568a2"
 # clang-tidy has passed on this commit. Because clang-tidy is slow, the full tier checks only the later changes.
-LAST_TIDIED = "f26a23e5b1737b7beb0d6f0918cf1e4d4834a70b"
+LAST_TIDIED = "4f9e5fd4b641dccba802facbece629ee760568a2"
 
 _HUNK = re.compile(r"^@@ \S+ \+(\d+)\S* @@.*\n((?:[-+\\].*\n)*)", re.MULTILINE)
 
