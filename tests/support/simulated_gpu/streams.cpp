@@ -21,9 +21,10 @@ namespace {
 
 constexpr std::chrono::microseconds kRetryInterval{1000};
 // A real GPU takes none of the host's CPU time while it waits. In a virtual machine, a thread that wakes each
-// millisecond takes several percent of a core, which counts as work. So a device that has stalled wakes less often.
+// millisecond takes several percent of a core, which counts as work. So after a stall, the device and the
+// threads that wait for it wake less often.
 constexpr std::chrono::milliseconds kStalledAfter{500};
-constexpr std::chrono::microseconds kStalledRetryInterval{5000};
+constexpr std::chrono::microseconds kStalledRetryInterval{20000};
 
 struct Scheduler {
     std::recursive_mutex mutex;  // guards every Stream and Graph
@@ -72,9 +73,10 @@ std::set<StreamPointer> busy_streams() {
     return scheduler().busy;
 }
 
-bool has_stalled() {
+std::chrono::microseconds retry_interval() {
     const std::lock_guard lock(scheduler().mutex);
-    return std::chrono::steady_clock::now() - scheduler().moved_at > kStalledAfter;
+    const bool has_stalled = std::chrono::steady_clock::now() - scheduler().moved_at > kStalledAfter;
+    return has_stalled ? kStalledRetryInterval : kRetryInterval;
 }
 
 void run_device() {
@@ -83,7 +85,7 @@ void run_device() {
             std::unique_lock lock(scheduler().mutex);
             scheduler().changed.wait(lock, [] { return serve_proxy_queues() || !scheduler().busy.empty(); });
         }
-        std::this_thread::sleep_for(has_stalled() ? kStalledRetryInterval : kRetryInterval);
+        std::this_thread::sleep_for(retry_interval());
         for (const StreamPointer& stream : busy_streams()) {
             advance(stream);
         }
@@ -240,7 +242,7 @@ void wait_for(const Marker& marker) {
         advance(marker.stream);
     }
     while (!is_reached(marker) && context_error() == cudaSuccess) {
-        std::this_thread::sleep_for(kRetryInterval);
+        std::this_thread::sleep_for(retry_interval());
     }
 }
 
