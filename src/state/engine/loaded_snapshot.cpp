@@ -70,11 +70,12 @@ void LoadedSnapshot::read(SnapshotPart part, std::size_t offset, const std::vect
     if (size_of_all(buffers) > rest.size()) {
         refuse_size(step(), rest.size(), size_of_all(buffers));
     }
-    DeviceMemory memory;
+    std::vector<ByteCopy> copies;
     for (const Buffer& buffer : buffers) {
-        memory.fill({buffer.data(), buffer.size()}, rest);
+        copies.push_back({buffer.data(), rest.substr(0, buffer.size())});
         rest.remove_prefix(buffer.size());
     }
+    DeviceMemory().fill(copies);
 }
 
 void LoadedSnapshot::fill(const std::vector<Buffer>& buffers) const {

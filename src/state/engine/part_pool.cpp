@@ -15,6 +15,9 @@
 namespace ddl::state {
 namespace {
 
+// prepare() allocates this much between two looks at whether it has been cancelled.
+constexpr std::uint64_t kPrepareStepBytes = std::uint64_t{256} << 20U;
+
 // Returns whether the agent is writing this buffer to disk. The agent's writer holds a read lock on the file meanwhile.
 bool is_being_written(const StateBuffer& buffer) {
     struct flock lock {};
@@ -70,13 +73,14 @@ void PartPool::prepare(const std::atomic<bool>& is_cancelled) try {
             continue;
         }
         StateBuffer buffer(space());
-        const std::string zeros(std::min<std::uint64_t>(size, kChunkBytes), '\0');
-        while (buffer.size() < size && !buffer.is_on_disk() && !is_cancelled) {
-            buffer.append(std::string_view(zeros).substr(0, size - buffer.size()));
+        while (buffer.size() < size && !is_cancelled &&
+               buffer.extend(std::min(size - buffer.size(), kPrepareStepBytes))) {
         }
         if (!buffer.is_on_disk()) {
-            // reset() also maps the buffer's pages, which saves the next snapshot that work.
-            buffer.reset();
+            // Mapping the buffer's pages now saves the next snapshot that work.
+            if (SharedMapping* const mapping = buffer.mapping()) {
+                mapping->populate(0, mapping->end());
+            }
             give_back(index, std::move(buffer));
         }
     }

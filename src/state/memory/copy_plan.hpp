@@ -11,6 +11,11 @@
 
 namespace ddl::state {
 
+struct ByteCopy {
+    char* to = nullptr;
+    std::string_view from;
+};
+
 struct PlannedCopy {
     // The program's memory that is to be copied. It is never empty.
     std::string_view from;
