@@ -62,7 +62,6 @@ typedef struct ddl_training_options {
     int overlap;
     int keep_world_size;
     int64_t timeout_ms;
-    int copy_within_gpu;
 } ddl_training_options;
 
 /* These functions open a training and load its newest snapshot into the state. They copy the `state` array and its

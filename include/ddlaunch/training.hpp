@@ -49,9 +49,6 @@ struct TrainingOptions {
     // does not grow, and waits for a lost node.
     bool keep_world_size = false;
     Store::Timeout timeout = Store::kDefault;  // limits the constructor's wait for the other ranks (default 300 s)
-    // Copy the state into spare memory of its GPU if there is enough, and from there to the host while the next steps
-    // compute. That is about forty times as fast, but the program cannot allocate that memory meanwhile.
-    bool copy_within_gpu = false;
 };
 
 class DDLAUNCH_API Training {

@@ -1,4 +1,7 @@
-"""What snapshots and the Python package assume of a real GPU and its driver."""
+"""What snapshots and the Python package assume of a real GPU and its driver.
+
+None of these cases has run on a GPU yet, so a failure may also mean that a limit here is wrong.
+"""
 import json
 import os
 import shutil
@@ -67,11 +70,12 @@ def test_thousands_of_tensors_are_copied_and_sampled_within_a_second(costs):
 
 
 @pytest.mark.alone
-def test_the_program_takes_back_the_memory_of_a_copy_within_the_gpu(train):
-    script = ROOT / "tests/interop/scripts/spare_gpu_memory.py"
-    process, _ = train(script, 2048 * MIB, flags=["--max-restarts=1"], PYTORCH_ALLOC_CONF="expandable_segments:True")
-    *snapshots, resume = map(json.loads, process.out.splitlines())
-    assert snapshots == 3 * [{"has_copy": True, "counts": True}] and resume == {"step": 3, "is_right": True}
+def test_all_ranks_pin_many_pieces_at_once(costs):
+    """A rank's two buffers have up to 128 pieces each. The state takes at most a sixteenth of the host's memory."""
+    memory = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
+    pieces = min(128, memory // 16 // len(GPUS) // (64 * MIB))
+    seconds = costs(pieces, 64 * MIB, ranks=len(GPUS))
+    assert 2 * len(GPUS) * pieces * 64 * MIB / seconds["first_snapshots"] > 0.5e9
 
 
 def test_compiled_shards_with_cuda_graphs_resume(train):

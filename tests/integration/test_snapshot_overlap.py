@@ -121,14 +121,15 @@ def test_the_program_goes_on_while_the_device_copies(overlap, gpus, memory):
 @on_nccl("installed")
 @pytest.mark.parametrize("take", ["at-once", "own copied"])
 @pytest.mark.parametrize("can_pin", [True, False])
-def test_the_ring_is_pinned_once_and_filled_in_large_pieces(overlap, gpus, take, can_pin):
+def test_each_buffer_is_pinned_once_and_filled_in_large_pieces(overlap, gpus, take, can_pin):
     overlap.use_gpus(gpus)
     gpus.inject(None, 0, "no_pinning", int(not can_pin))
     assert overlap.start(5 * f"next {take} " + "next wait").verdicts() == ["counts"]
     (calls,) = gpus.copy_calls().values()
-    assert 1 <= calls.count("register") <= 6, "the state fills six slots, and each thread pins one pair"
+    assert 2 <= calls.count("register") <= 3, "a third buffer is needed while one is written to disk"
+    assert calls.count("unregister") == (calls.count("register") if can_pin else 0)
     assert overlap.process.err.count("cuMemHostRegister") == (0 if can_pin else 1)
-    assert take != "at-once" or calls.count("to_host") == 5 * 6
+    assert take != "at-once" or calls.count("to_host") == 5 * 2
     assert overlap.resumed_step() == 5
 
 
@@ -148,6 +149,8 @@ def test_a_second_rank_copies_its_slice(overlap, gpus, cluster, ending, verdict,
         overlap.paused(2, 0)  # the first rank does not wait for the second
         overlap.go(2)
     assert overlap.verdicts() == [verdict]
+    calls = gpus.copy_calls()[second]
+    assert calls.count("register") == calls.count("unregister") == 1
     assert overlap.resumed_step() == step
 
 

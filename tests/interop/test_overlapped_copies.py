@@ -5,7 +5,6 @@ from pathlib import Path
 import pytest
 from harness.fixtures import python_package
 from harness.launching import agent
-from harness.repeats import in_release
 from harness.simulated_gpu import on_nccl
 
 SCRIPT = Path(__file__).resolve().parent / "scripts/overlap_cases.py"
@@ -59,15 +58,3 @@ def test_a_compiled_optimizer_gets_its_snapshots_at_once(check):
 def test_all_ranks_copy_replicated_state_and_their_own_shards(check):
     check("cpu", {"Ddp": (LAST, [0, 6]), "Accelerated": (LAST, [0, 6]), "Fsdp": (LAST, [6, 0]),
                   "FlatShard": (LAST, [3, 0])}, ranks=2)
-
-
-@on_nccl("installed")
-@pytest.mark.parametrize(("used_by_others", "has_copy"), [(0, True), in_release(8 << 30, False)])
-def test_a_copy_within_the_gpu_never_costs_the_program_memory(run, ddlaunch, trainer_python, gpus, used_by_others,
-                                                              has_copy):
-    gpus.inject(None, 0, "used", used_by_others)
-    command = agent(ddlaunch, [SCRIPT.with_name("spare_gpu_memory.py"), 48 << 20], "--max-restarts=1",
-                    workers_here=1)
-    env = {**gpus.environment(pinned_speed=2e7), "PYTHONPATH": python_package(), "PYTHON_EXEC": trainer_python}
-    *snapshots, resume = map(json.loads, run(command, env=env).expect(0, 180).out.splitlines())
-    assert snapshots == 3 * [{"has_copy": has_copy, "counts": True}] and resume == {"step": 3, "is_right": True}

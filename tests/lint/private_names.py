@@ -25,7 +25,7 @@ UNCHECKED = {
     "only for a warning, or to tell trainings apart":
         "_BaseDataLoaderIter _sampler_iter _get_sequence_nr "
         "_config _scale _schedulers _indices _name_or_path _rand _bit_generator _seed_seq _add_backup_optimizer_state",
-    "used where a failure is caught": "_internal_call _C _cuda_hasPrimaryContext _cuda_releasePool _StridedShard",
+    "used where a failure is caught": "_internal_call _C _cuda_hasPrimaryContext _StridedShard",
     "without it, nothing is left to do": "_distributed_excepthook _iter_arrow _last_loaded_step _lazy_seed_tracker "
                                          "_ddp_params_and_buffers_to_ignore",
 }

@@ -93,16 +93,6 @@ typedef struct ddl_expected_sum {
 DDL_API ddl_status ddl_snapshots_expect_sums(ddl_snapshots* snapshots, ddl_snapshot_part part,
                                              const ddl_expected_sum* sums, size_t count);
 
-/* Returns how many of the program's buffers the background copy of the open snapshot will read. */
-DDL_API size_t ddl_snapshots_count_planned_copies(const ddl_snapshots* snapshots);
-
-/* These calls let snapshots use spare memory of a GPU, as src/state/memory/gpu_copy.hpp describes. The last two have
- * the signatures that torch.cuda.CUDAPluggableAllocator expects. */
-DDL_API void ddl_snapshots_permit_gpu_copies(ddl_snapshots* snapshots, int is_permitted);
-DDL_API int ddl_has_tripwire(int device);
-DDL_API void* ddl_allocate_tripwire(size_t size, int device, void* stream);
-DDL_API void ddl_free_tripwire(void* start, size_t size, int device, void* stream);
-
 /* A planned stop of the job normally comes right after its snapshot. ddl_snapshots_delay_stop() lets the program run on
  * after its next snapshot, until it calls ddl_snapshots_allow_stop(). */
 DDL_API void ddl_snapshots_delay_stop(ddl_snapshots* snapshots);

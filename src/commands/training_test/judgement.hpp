@@ -13,7 +13,7 @@
 namespace ddl::commands::training_test {
 
 // The test waits for this many snapshots, so that it covers each way of taking one. The first snapshot of PyTorch's
-// state does not overlap with training, the first two allocate new host memory, and the third reuses it.
+// state does not overlap with training, the first two pin new host memory, and the third reuses pinned memory.
 inline constexpr std::size_t kWantedSnapshots = 3;
 
 // Watches the status of the test job during its first round (before the restart), to decide when to kill a worker.

@@ -62,7 +62,6 @@ ddlaunch::TrainingOptions training_options_of(const ddl_training_options* given)
             given->disk_interval_s != 0 ? std::chrono::seconds(given->disk_interval_s) : options.disk_interval;
         options.first_step = given->first_step;
         options.overlap = given->overlap != 0;
-        options.copy_within_gpu = given->copy_within_gpu != 0;
         options.keep_world_size = given->keep_world_size != 0;
         options.timeout = given->timeout_ms != 0 ? c::limit(given->timeout_ms) : options.timeout;
     }

@@ -142,30 +142,6 @@ ddl_status ddl_snapshots_expect_sums(ddl_snapshots* snapshots, ddl_snapshot_part
     });
 }
 
-size_t ddl_snapshots_count_planned_copies(const ddl_snapshots* snapshots) {
-    return snapshots != nullptr ? snapshots->training->engine().count_planned_copies() : 0;
-}
-
-void ddl_snapshots_permit_gpu_copies(ddl_snapshots* snapshots, int is_permitted) {
-    using Permission = ddl::state::GpuCopyPermission;
-    if (snapshots != nullptr) {
-        snapshots->training->engine().permit_gpu_copies(is_permitted != 0 ? Permission::kWithTripwire
-                                                                          : Permission::kNone);
-    }
-}
-
-int ddl_has_tripwire(int device) {
-    return ddl::state::has_tripwire(device) ? 1 : 0;
-}
-
-void* ddl_allocate_tripwire(size_t size, int device, void* /*stream*/) {
-    return ddl::state::allocate_tripwire(size, device);
-}
-
-void ddl_free_tripwire(void* start, size_t size, int device, void* /*stream*/) {
-    ddl::state::free_tripwire(start, size, device);
-}
-
 void ddl_snapshots_delay_stop(ddl_snapshots* snapshots) {
     c::status_of(snapshots, [&] { snapshots->training->lifecycle().delay_stop(); });
 }

@@ -20,7 +20,7 @@ void append_from_any_memory(std::string& to, std::string_view from, DeviceMemory
     }
     const std::size_t offset = to.size();
     to.resize(offset + from.size());
-    memory.add_copy(&to[offset], from);
+    memory.start_copy(&to[offset], from);
     memory.finish_copies();
 }
 

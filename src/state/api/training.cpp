@@ -65,9 +65,6 @@ struct __attribute__((visibility("hidden"))) Training::State {
           training(std::move(opened)),
           timing(options.overlap ? state::CopyTiming::kOverlapped : state::CopyTiming::kAtOnce),
           step(options.first_step) {
-        if (options.copy_within_gpu) {
-            engine.permit_gpu_copies(state::GpuCopyPermission::kAlways);
-        }
         describe(options);
         // A named Sampler gives the loop its position, as step() does.
         has_read_step = engine.enabled() && world.rank == 0 && has_sampler(state::list_state(named, world.rank));

@@ -47,12 +47,13 @@ void read_blocks(std::string& to, std::string_view tensor, std::size_t wanted, D
     for (char* target = to.data(); const std::size_t block : blocks) {
         const std::string_view source = tensor.substr(block * kBlockBytes, kBlockBytes);
         if (is_on_device) {
-            memory.add_copy(target, source);
+            memory.start_copy(target, source);
         } else {
             source.copy(target, source.size());
         }
         target += kBlockBytes;
     }
+    memory.finish_copies();
 }
 
 std::vector<Sample> take_samples(std::span<const CheckedTensor> tensors, DeviceMemory& memory) {
@@ -68,7 +69,6 @@ std::vector<Sample> take_samples(std::span<const CheckedTensor> tensors, DeviceM
             read_blocks(sample.bytes, bytes, kBlocksOfAllTensors / samples.size(), memory);
         }
     }
-    memory.finish_copies();
     return samples;
 }
 

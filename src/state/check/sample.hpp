@@ -55,7 +55,7 @@ void fields(auto& archive, Sample& sample) {
 inline constexpr std::size_t kBlockBytes = 32;
 
 // Copies up to `wanted` sampled blocks of the tensor into `to`, without waiting for a device's queued work. If the
-// tensor's last block is short, it is padded with zeros. The copy is complete after memory.finish_copies().
+// tensor's last block is short, it is padded with zeros.
 void read_blocks(std::string& to, std::string_view tensor, std::size_t wanted, DeviceMemory& memory);
 // Samples the tensors, after waiting for the queued work of each device that holds one of them. Throws CheckpointError
 // if a device fails.

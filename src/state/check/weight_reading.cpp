@@ -1,7 +1,6 @@
 #include "state/check/weight_reading.hpp"
 
 #include <algorithm>
-#include <mutex>
 
 #include "base/concat.hpp"
 #include "state/check/sample.hpp"
@@ -18,76 +17,60 @@ constexpr std::size_t kWatchedBlocksOnDevice = 256;
 // At a snapshot, a weight on a GPU is read whole up to this size. A larger one has a sum from its GPU, or else samples.
 constexpr std::size_t kMaxWholeOnDevice = std::size_t{64} << 10U;
 constexpr std::size_t kBlocksInPlaceOfSum = 8;
+constexpr std::size_t kScannedBytesAtOnce = std::size_t{4} << 20U;
 
 Finiteness finiteness_of(std::string_view type, std::string_view bytes) {
     const std::optional<FloatFormat> format = FloatFormat::of(type);
     return format ? format->finiteness(bytes) : Finiteness::kFinite;
 }
 
-// Returns the worst kind of value in each of the tensors.
-std::vector<Finiteness> scan_whole(const std::vector<const WatchedTensor*>& tensors) {
-    std::vector<std::string_view> buffers;
-    buffers.reserve(tensors.size());
-    for (const WatchedTensor* const tensor : tensors) {
-        buffers.push_back(tensor->bytes);
+// Returns the bytes in host memory. Those of a GPU are copied into `copy`.
+std::string_view on_host(std::string_view bytes, std::string& copy, DeviceMemory& memory) {
+    if (!memory.await_work(bytes)) {
+        return bytes;
     }
-    std::vector<Finiteness> worst(tensors.size(), Finiteness::kFinite);
-    std::mutex mutex;
-    DeviceMemory().read(buffers, [&tensors, &worst, &mutex](std::size_t index, std::size_t, std::string_view bytes) {
-        const Finiteness found = finiteness_of(tensors[index]->role.type, bytes);
-        const std::lock_guard lock(mutex);
-        worst[index] = std::max(worst[index], found);
-    });
+    copy.resize(bytes.size());
+    memory.start_copy(copy.data(), bytes);
+    memory.finish_copies();
+    return copy;
+}
+
+Finiteness scan_whole(const WatchedTensor& tensor, std::string& copy, DeviceMemory& memory) {
+    Finiteness worst = Finiteness::kFinite;
+    for (std::size_t offset = 0; offset < tensor.bytes.size(); offset += kScannedBytesAtOnce) {
+        const std::string_view bytes = on_host(tensor.bytes.substr(offset, kScannedBytesAtOnce), copy, memory);
+        worst = std::max(worst, finiteness_of(tensor.role.type, bytes));
+    }
     return worst;
 }
 
-// Holds what a reading takes of one tensor. The copies from a GPU arrive with DeviceMemory::finish_copies(), so that
-// all tensors share one wait.
-struct TensorExcerpt {
-    std::string sample;
-    // The digest covers this many bytes of the sample, unless the tensor is read whole.
-    std::size_t compared_bytes = 0;
-    std::optional<std::string_view> whole;
-    std::string copy_of_whole;
-};
-
 // A digest must not depend on the other tensors of the list, which may differ between ranks. So on a GPU it covers
 // only the blocks that every reading has.
-void read_excerpt(TensorExcerpt& to, const WatchedTensor& tensor, bool is_whole, std::size_t share,
-                  DeviceMemory& memory) {
+void read_tensor(TensorReading& to, const WatchedTensor& tensor, bool is_whole, std::size_t share,
+                 DeviceMemory& memory) {
     const bool is_on_device = memory.enter(tensor.bytes);
+    std::string sample;
     const std::size_t on_device =
         is_whole && tensor.device_sum == 0 && tensor.bytes.size() > kMaxWholeOnDevice ? kBlocksInPlaceOfSum : 1;
     const std::size_t compared = is_on_device ? on_device : kWatchedBlocksOnHost;
-    read_blocks(to.sample, tensor.bytes, is_on_device ? std::max(compared, share) : compared, memory);
-    to.compared_bytes = compared * kBlockBytes;
-    if (is_whole && !is_on_device) {
-        to.whole = tensor.bytes;
-    } else if (is_whole && tensor.bytes.size() <= kMaxWholeOnDevice) {
-        to.copy_of_whole.resize(tensor.bytes.size());
-        memory.add_copy(to.copy_of_whole.data(), tensor.bytes);
-        to.whole = to.copy_of_whole;
+    read_blocks(sample, tensor.bytes, is_on_device ? std::max(compared, share) : compared, memory);
+    to.now = finiteness_of(tensor.role.type, sample);
+    to.digest = checksum_of(std::string_view(sample).substr(0, compared * kBlockBytes)) + tensor.device_sum;
+    if (is_whole && (!is_on_device || tensor.bytes.size() <= kMaxWholeOnDevice)) {
+        to.digest = sum_of_words(on_host(tensor.bytes, sample, memory));
     }
-}
-
-void judge_excerpt(TensorReading& to, const WatchedTensor& tensor, const TensorExcerpt& excerpt) {
-    to.now = finiteness_of(tensor.role.type, excerpt.sample);
-    const std::string_view compared = std::string_view(excerpt.sample).substr(0, excerpt.compared_bytes);
-    to.digest = excerpt.whole ? sum_of_words(*excerpt.whole) : checksum_of(compared) + tensor.device_sum;
 }
 
 }  // namespace
 
 // A weight that cannot be read is tried again at the next call.
 bool WeightReader::note_initial(std::span<const WatchedTensor> tensors) try {
-    std::vector<const WatchedTensor*> unseen;
+    DeviceMemory memory;
+    std::string copy;
     for (const WatchedTensor& tensor : tensors) {
         if (tensor.role.is_weight && FloatFormat::of(tensor.role.type) && !at_start_.contains(tensor.role.name)) {
-            unseen.push_back(&tensor);
+            at_start_.emplace(tensor.role.name, scan_whole(tensor, copy, memory));
         }
-    }
-    for (std::size_t index = 0; const Finiteness found : scan_whole(unseen)) {
-        at_start_.emplace(unseen[index++]->role.name, found);
     }
     const auto with_nan =
         std::ranges::count_if(at_start_, [](const auto& one) { return one.second == Finiteness::kNan; });
@@ -111,7 +94,6 @@ WeightReading WeightReader::read(std::uint64_t step, std::span<const WatchedTens
     try {
         DeviceMemory memory(depth == Depth::kWithoutWaiting ? DeviceMemory::Ways::kOnlyFast
                                                             : DeviceMemory::Ways::kFastOrPlain);
-        std::vector<TensorExcerpt> excerpts(tensors.size());
         for (std::size_t index = 0; index < tensors.size(); ++index) {
             const WatchedTensor& tensor = tensors[index];
             if (depth == Depth::kWithoutWaiting) {
@@ -121,11 +103,7 @@ WeightReading WeightReader::read(std::uint64_t step, std::span<const WatchedTens
             }
             const bool is_whole = depth == Depth::kSnapshot && tensor.role.is_weight && tensor.role.source >= 0;
             const std::size_t share = depth == Depth::kSnapshot ? 1 : kWatchedBlocksOnDevice / tensors.size();
-            read_excerpt(excerpts[index], tensor, is_whole, share, memory);
-        }
-        memory.finish_copies();
-        for (std::size_t index = 0; index < tensors.size(); ++index) {
-            judge_excerpt(reading.tensors[index], tensors[index], excerpts[index]);
+            read_tensor(reading.tensors[index], tensor, is_whole, share, memory);
         }
         reading.is_comparable = true;
     } catch (const ddlaunch::CheckpointError&) {  // NOLINT(bugprone-empty-catch): the reading is not comparable

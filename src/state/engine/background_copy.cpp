@@ -10,10 +10,9 @@
 namespace ddl::state {
 namespace {
 
-// The thread copies in batches that take a few milliseconds each, so that a cancellation and a rank that asks for its
-// slice wait no longer. Several threads share a batch from a device.
-constexpr std::uint64_t kHostBatchBytes = std::uint64_t{16} << 20U;
-constexpr std::uint64_t kDeviceBatchBytes = std::uint64_t{256} << 20U;
+// The thread copies in batches of this size. A cancellation, a rank that asks for its slice, and the program's own
+// copies from the device therefore wait for one batch at most.
+constexpr std::uint64_t kCopyBatchBytes = std::uint64_t{16} << 20U;
 constexpr std::chrono::milliseconds kLookAtLoans(100);
 // If the node's first rank is late in lending a slice of its buffer, this rank blocks its program for it only as long
 // as copying the slice would take at this speed.
@@ -25,7 +24,7 @@ std::vector<ExpectedSum> read_samples(const CopyPlan& plan) {
     DeviceMemory memory;
     for (std::size_t index = 0; index < samples.size(); ++index) {
         bytes[index].resize(samples[index].from.size());
-        memory.add_copy(bytes[index].data(), samples[index].from);
+        memory.start_copy(bytes[index].data(), samples[index].from);
     }
     memory.finish_copies();
     std::vector<ExpectedSum> sums;
@@ -102,7 +101,7 @@ void BackgroundCopy::repeat_failed_batches(DeviceMemory::Ways ways) {
     for (const FailedBatch& batch : failed_) {
         for (const PlannedCopy& piece : batch.plan) {
             memory.await_work(piece.from);
-            memory.add_copy(*batch.to, piece.position, piece.from);
+            memory.start_copy(*batch.to, piece.position, piece.from);
         }
         memory.finish_copies();
     }
@@ -191,14 +190,13 @@ void BackgroundCopy::copy_borrowed_slice(DeviceMemory& memory, CopyPlan slice) {
     const auto gives_up = [this, &deadline] {
         return is_cancelled_ || (is_awaited_ && deadline.passed());
     };
-    if (SharedMapping* const mapping = borrower_.borrow(name_of_offers(), local_rank_, slice, gives_up)) {
+    if (PinnableMapping* const mapping = borrower_.borrow(name_of_offers(), local_rank_, slice, gives_up)) {
         copy(memory, slice, *mapping);
     }
 }
 
-void BackgroundCopy::copy(DeviceMemory& memory, const CopyPlan& plan, SharedMapping& to) {
-    const bool ends_on_device = memory.enter(plan.back().from);
-    for (const CopyPlan& batch : batches_of(plan, ends_on_device ? kDeviceBatchBytes : kHostBatchBytes)) {
+void BackgroundCopy::copy(DeviceMemory& memory, const CopyPlan& plan, PinnableMapping& to) {
+    for (const CopyPlan& batch : batches_of(plan, kCopyBatchBytes)) {
         if (is_cancelled_) {
             throw_checkpoint_error("the copy was cancelled");
         }
@@ -207,7 +205,7 @@ void BackgroundCopy::copy(DeviceMemory& memory, const CopyPlan& plan, SharedMapp
         }
         try {
             for (const PlannedCopy& piece : batch) {
-                growth_time_ += memory.add_copy(to, piece.position, piece.from);
+                growth_time_ += memory.start_copy(to, piece.position, piece.from);
             }
             memory.finish_copies();
         } catch (const CopyFailed& error) {

@@ -46,14 +46,14 @@ private:
     using Samples = std::array<std::vector<ExpectedSum>, 2>;
     struct FailedBatch {
         CopyPlan plan;
-        SharedMapping* to;
+        PinnableMapping* to;
         std::string error;
     };
 
     void run();
     void copy_draft();
     void copy_borrowed_slice(DeviceMemory& memory, CopyPlan slice);
-    void copy(DeviceMemory& memory, const CopyPlan& plan, SharedMapping& to);
+    void copy(DeviceMemory& memory, const CopyPlan& plan, PinnableMapping& to);
     void repeat_failed_batches(DeviceMemory::Ways ways);
     void await_thread();
     void end_draft(bool is_confirmed);
@@ -76,7 +76,7 @@ private:
     bool is_copying_ = false;
     std::vector<FailedBatch> failed_;
     SliceBorrower borrower_;
-    // The time that the thread has spent on page faults for the current draft.
+    // The time that the thread has spent on allocating and pinning pages for the current draft.
     std::chrono::nanoseconds growth_time_{};
     std::thread thread_;
 };

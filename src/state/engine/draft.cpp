@@ -26,30 +26,6 @@ void collect_slices(SnapshotDraft& draft, SnapshotDraft::Part& part) {
     }
 }
 
-void move_gpu_copies_to_host(SnapshotDraft& draft) {
-    for (SnapshotDraft::Part& part : draft.parts) {
-        for (const std::unique_ptr<GpuCopy>& copy : std::exchange(part.gpu_copies, {})) {
-            if (draft.failure.empty()) {
-                draft.failure = copy->move_to_host();
-            }
-        }
-    }
-}
-
-// Appends the host's buffers, which have the given positions, and leaves gaps for those of a device up to `end`.
-// Returns false if the buffer could not grow in memory. It then ends before the first gap that is missing.
-bool lay_out(StateBuffer& buffer, CopyPlan on_host, std::uint64_t end, int ranks_on_node) {
-    on_host.push_back({{}, end});
-    return std::ranges::all_of(on_host, [&buffer, ranks_on_node](const PlannedCopy& copy) {
-        const std::uint64_t gap = copy.position - kCheckpointHeaderBytes - buffer.size();
-        if (gap > 0 && !buffer.extend_without_pages(gap, ranks_on_node)) {
-            return false;
-        }
-        buffer.append(copy.from);
-        return true;
-    });
-}
-
 bool has_expected_sums(SnapshotDraft::Part& part) {
     const std::string_view bytes = part.buffer->data();
     return std::ranges::all_of(part.expected, [bytes](const ExpectedSum& sum) { return sum.holds_for(bytes); });
@@ -87,46 +63,6 @@ void refuse_overlap(SnapshotDraft& draft, std::string_view reason) {
     }
 }
 
-bool copy_within_gpu(SnapshotDraft::Part& part, const std::vector<std::string_view>& buffers, DeviceMemory& memory,
-                     const GpuCopyOptions& options) {
-    if (options.permission == GpuCopyPermission::kNone) {
-        return false;
-    }
-    const std::uint64_t begin = part.buffer ? part.buffer->size() : 0;
-    std::uint64_t end = kCheckpointHeaderBytes + begin;
-    CopyPlan on_device;
-    CopyPlan on_host;
-    CudaDriver::Location location;
-    for (const std::string_view buffer : buffers) {
-        const bool is_device = memory.await_work(buffer);
-        if (is_device && !on_device.empty() && memory.scope().location() != location) {
-            return false;
-        }
-        location = is_device ? memory.scope().location() : location;
-        (is_device ? on_device : on_host).push_back({buffer, end});
-        end += buffer.size();
-    }
-    if (on_device.empty() || bytes_in(on_host) > options.max_host_bytes) {
-        return false;
-    }
-    if (!part.buffer) {
-        return GpuCopy::is_possible(memory.scope(), bytes_in(on_device), options.permission);
-    }
-    std::unique_ptr<GpuCopy> copy = GpuCopy::allocate(memory.scope(), on_device, options.permission);
-    if (!copy) {
-        return false;
-    }
-    if (lay_out(*part.buffer, std::move(on_host), end, options.ranks_on_node) && copy->fill(on_device)) {
-        part.gpu_copies.push_back(std::move(copy));
-        return true;
-    }
-    for (std::uint64_t offset = begin; const std::string_view buffer : buffers) {
-        memory.write_at(*part.buffer, offset, buffer);
-        offset += buffer.size();
-    }
-    return true;
-}
-
 void plan_copies(SnapshotDraft::Part& part, const std::vector<std::string_view>& buffers, DeviceMemory& memory) {
     std::uint64_t size = 0;
     for (const std::string_view buffer : buffers) {
@@ -152,13 +88,7 @@ void plan_copies(SnapshotDraft::Part& part, const std::vector<std::string_view>&
 bool prepare_background_copy(SnapshotDraft& draft) try {
     bool has_plan = false;
     for (SnapshotDraft::Part& part : draft.parts) {
-        if (!draft.failure.empty()) {
-            continue;
-        }
-        for (const std::unique_ptr<GpuCopy>& copy : part.gpu_copies) {
-            copy->set_target(*part.buffer);
-        }
-        if (part.plan.empty()) {
+        if (!draft.failure.empty() || part.plan.empty()) {
             continue;
         }
         if (!part.buffer || part.buffer->mapping() != nullptr) {
@@ -177,7 +107,6 @@ bool prepare_background_copy(SnapshotDraft& draft) try {
 }
 
 std::uint64_t pack_draft(SnapshotDraft& draft) {
-    move_gpu_copies_to_host(draft);
     std::uint64_t folder_bytes = 0;
     for (SnapshotDraft::Part& part : draft.parts) {
         if (part.lender) {

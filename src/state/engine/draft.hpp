@@ -17,7 +17,6 @@
 #include "state/format/piece.hpp"
 #include "state/memory/buffer.hpp"
 #include "state/memory/device_memory.hpp"
-#include "state/memory/gpu_copy.hpp"
 #include "state/memory/slice_loans.hpp"
 
 namespace ddl::state {
@@ -25,8 +24,6 @@ namespace ddl::state {
 struct SnapshotDraft {
     struct Part {
         std::optional<StateBuffer> buffer;
-        // The copies within the GPU that still have to move into `buffer`. They are destroyed before it.
-        std::vector<std::unique_ptr<GpuCopy>> gpu_copies;
         std::unique_ptr<StagingFolder> folder;
         // The number of bytes that the program has written, not counting the files in `folder`.
         std::uint64_t bytes = 0;
@@ -58,10 +55,10 @@ struct SnapshotDraft {
     // refuse_overlap() sets this flag to turn off background copies for later snapshots. The flag must outlive the
     // draft. The pointer may be null.
     std::atomic<bool>* is_overlap_unsafe = nullptr;
-    // The part of the wait for the background copy that was due to allocating new pages.
+    // The part of the wait for the background copy that was due to allocating and pinning new pages.
     std::chrono::nanoseconds awaited_growth{};
 
-    // Returns the total time for which allocating new pages has blocked the training thread.
+    // Returns the total time for which allocating and pinning new pages has blocked the training thread.
     [[nodiscard]] std::chrono::nanoseconds growth_time() const;
 };
 
@@ -69,26 +66,15 @@ struct SnapshotDraft {
 // copied synchronously.
 void refuse_overlap(SnapshotDraft& draft, std::string_view reason);
 
-struct GpuCopyOptions {
-    GpuCopyPermission permission = GpuCopyPermission::kNone;
-    int ranks_on_node = 1;
-    std::uint64_t max_host_bytes = UINT64_MAX;
-};
-// Appends the buffers to the part through a GpuCopy, and copies those in host memory at once. The program may then
-// change all of them. Returns false, and appends nothing, if no such copy is possible, or if more than `max_host_bytes`
-// lie in host memory. If the part has no buffer, nothing is copied, and the result says whether a copy would be
-// possible. Throws NoRoom and CheckpointError.
-[[nodiscard]] bool copy_within_gpu(SnapshotDraft::Part& part, const std::vector<std::string_view>& buffers,
-                                   DeviceMemory& memory, const GpuCopyOptions& options);
 // Appends the buffers to the part's plan. What cannot be copied in the background is copied at once. Throws NoRoom and
 // CheckpointError.
 void plan_copies(SnapshotDraft::Part& part, const std::vector<std::string_view>& buffers, DeviceMemory& memory);
-// Gives the copies within the GPU their targets, and performs the planned copies at once for any buffer that has moved
-// to disk since plan_copies(). Returns whether any planned copies are left for the background thread.
+// Performs the planned copies at once for any buffer that has moved to disk since plan_copies(). Returns whether any
+// copies are left for the background thread.
 [[nodiscard]] bool prepare_background_copy(SnapshotDraft& draft);
-// Prepares the draft for sealing: moves the copies within the GPU to the host, waits for the slices that the node's
-// other ranks copy, checks the expected sums, moves the staged files and the tables into the buffers, and checksums the
-// buffers. Returns the total size of the files. The Copier's thread calls it for every draft.
+// Prepares the draft for sealing: waits for the slices that the node's other ranks copy, checks the expected sums,
+// moves the staged files and the tables into the buffers, and checksums the buffers. Returns the total size of the
+// files. The Copier's thread calls it for every draft.
 std::uint64_t pack_draft(SnapshotDraft& draft);
 
 }  // namespace ddl::state

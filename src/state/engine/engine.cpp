@@ -27,8 +27,6 @@ constexpr std::chrono::milliseconds kLookAtRound(20);
 constexpr std::chrono::seconds kLongestClose(2);
 constexpr std::chrono::seconds kLongestStop(2);
 constexpr int kBuffersPerPart = 2;
-// With a copy within the GPU, write_async() copies its host buffers at once. So they may total at most this size.
-constexpr std::uint64_t kMaxHostBytesAtOnce = std::uint64_t{16} << 20U;
 
 // The number of unfinished trainings in this process. await_stop() lets a planned stop proceed only if there is no
 // other, because an engine cannot know whether another still has to take its snapshot.
@@ -228,18 +226,8 @@ bool SnapshotEngine::writes(SnapshotPart part) const noexcept {
 
 void SnapshotEngine::write(SnapshotPart part, const std::vector<std::string_view>& buffers) {
     if (SnapshotDraft::Part* const open = open_part(part)) {
-        add_to_draft([this, open, &buffers](DeviceMemory& memory) {
-            if (!copy_within_gpu(*open, buffers, memory, gpu_copy_options())) {
-                memory.append(*open->buffer, buffers);
-            }
-        });
+        add_to_draft([open, &buffers](DeviceMemory& memory) { memory.append(*open->buffer, buffers); });
     }
-}
-
-// Before a stop, no step follows that would gain from a copy within the GPU.
-GpuCopyOptions SnapshotEngine::gpu_copy_options() const {
-    return {.permission = draft_->is_before_stop ? GpuCopyPermission::kNone : gpu_copy_permission_,
-            .ranks_on_node = session_.world.local_world_size};
 }
 
 // Before a stop, the own part is copied synchronously, since no step follows that a copy could overlap. The replicated
@@ -251,18 +239,8 @@ void SnapshotEngine::write_async(SnapshotPart part, const std::vector<std::strin
         write(part, buffers);
     } else if (is_enabled_ && draft_->failure.empty()) {
         SnapshotDraft::Part& planned = draft_->parts[is_own ? 0 : 1];
-        GpuCopyOptions options = gpu_copy_options();
-        options.max_host_bytes = kMaxHostBytesAtOnce;
-        add_to_draft([&planned, &buffers, &options](DeviceMemory& memory) {
-            if (!copy_within_gpu(planned, buffers, memory, options)) {
-                plan_copies(planned, buffers, memory);
-            }
-        });
+        add_to_draft([&planned, &buffers](DeviceMemory& memory) { plan_copies(planned, buffers, memory); });
     }
-}
-
-std::size_t SnapshotEngine::count_planned_copies() const {
-    return draft_ ? draft_->parts[0].plan.size() + draft_->parts[1].plan.size() : 0;
 }
 
 // Returns the staging folder for the part's files. An empty buffer first releases its pages, so that the files can use
@@ -540,8 +518,8 @@ void SnapshotEngine::fail_draft(const std::string& reason) {
     }
 }
 
-// Hands the draft and its measured stall to the copier. For the first use of each buffer, the time for allocating
-// pages is subtracted from the stall, because later snapshots will not have that cost.
+// Hands the draft and its measured stall to the copier. For the first use of each buffer, the time for allocating and
+// pinning pages is subtracted from the stall, because later snapshots will not have that cost.
 void SnapshotEngine::submit() {
     SnapshotDraft whole = std::move(open_draft());
     whole.fixed_size_cause = fixed_size_cause_;
@@ -555,7 +533,7 @@ void SnapshotEngine::submit() {
     if (taken_ <= kBuffersPerPart) {
         whole.stall -= std::min(whole.growth_time(), whole.stall);
     }
-    whole.stall += std::exchange(check_time_, {}) + take_time_at_tripwires();
+    whole.stall += std::exchange(check_time_, {});
     is_abandoned_ = !whole.failure.empty();
     report_end_of_snapshot();
     copier_->submit(std::move(whole));

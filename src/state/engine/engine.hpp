@@ -87,14 +87,8 @@ public:
     // snapshot.
     void begin(std::uint64_t step, const std::function<void()>& prepare);
     [[nodiscard]] bool writes(ddlaunch::SnapshotPart part) const noexcept;
-    // Says whether later writes may use spare memory of the GPU, as gpu_copy.hpp describes.
-    void permit_gpu_copies(GpuCopyPermission permission) noexcept {
-        gpu_copy_permission_ = permission;
-    }
     void write(ddlaunch::SnapshotPart part, const std::vector<std::string_view>& buffers);
     void write_async(ddlaunch::SnapshotPart part, const std::vector<std::string_view>& buffers);
-    // Returns how many of the program's buffers write_async() has left to be read after done().
-    [[nodiscard]] std::size_t count_planned_copies() const;
     [[nodiscard]] std::string folder(ddlaunch::SnapshotPart part);
     void set_pieces(ddlaunch::SnapshotPart part, unsigned section, std::span<const Piece> pieces);
     void expect_sum(ddlaunch::SnapshotPart part, const ExpectedSum& sum);
@@ -127,7 +121,6 @@ private:
     Copier::Progress await_copier();
     SnapshotDraft& open_draft();
     SnapshotDraft::Part* open_part(ddlaunch::SnapshotPart which);
-    [[nodiscard]] GpuCopyOptions gpu_copy_options() const;
     void attach_tables();
     void add_to_draft(const std::function<void(DeviceMemory&)>& add);
     void start_planned_copies();
@@ -146,7 +139,6 @@ private:
     std::optional<ddlaunch::Round> round_;
     // Whether background copies have proved unsafe for this program. It is atomic because the copier may set it too.
     std::atomic<bool> is_overlap_unsafe_ = false;
-    GpuCopyPermission gpu_copy_permission_ = GpuCopyPermission::kNone;
     std::optional<PartServer> server_;
     std::optional<Copier> copier_;
     std::optional<Pacer> pacer_;

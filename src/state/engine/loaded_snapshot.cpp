@@ -70,12 +70,11 @@ void LoadedSnapshot::read(SnapshotPart part, std::size_t offset, const std::vect
     if (size_of_all(buffers) > rest.size()) {
         refuse_size(step(), rest.size(), size_of_all(buffers));
     }
-    std::vector<ByteCopy> copies;
+    DeviceMemory memory;
     for (const Buffer& buffer : buffers) {
-        copies.push_back({buffer.data(), rest.substr(0, buffer.size())});
+        memory.fill({buffer.data(), buffer.size()}, rest);
         rest.remove_prefix(buffer.size());
     }
-    DeviceMemory().fill(copies);
 }
 
 void LoadedSnapshot::fill(const std::vector<Buffer>& buffers) const {

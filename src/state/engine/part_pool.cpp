@@ -15,9 +15,6 @@
 namespace ddl::state {
 namespace {
 
-// prepare() allocates this much between two looks at whether it has been cancelled.
-constexpr std::uint64_t kPrepareStepBytes = std::uint64_t{256} << 20U;
-
 // Returns whether the agent is writing this buffer to disk. The agent's writer holds a read lock on the file meanwhile.
 bool is_being_written(const StateBuffer& buffer) {
     struct flock lock {};
@@ -73,14 +70,13 @@ void PartPool::prepare(const std::atomic<bool>& is_cancelled) try {
             continue;
         }
         StateBuffer buffer(space());
-        while (buffer.size() < size && !is_cancelled &&
-               buffer.extend(std::min(size - buffer.size(), kPrepareStepBytes))) {
+        const std::string zeros(std::min<std::uint64_t>(size, kChunkBytes), '\0');
+        while (buffer.size() < size && !buffer.is_on_disk() && !is_cancelled) {
+            buffer.append(std::string_view(zeros).substr(0, size - buffer.size()));
         }
         if (!buffer.is_on_disk()) {
-            // Mapping the buffer's pages now saves the next snapshot that work.
-            if (SharedMapping* const mapping = buffer.mapping()) {
-                mapping->populate(0, mapping->end());
-            }
+            // reset() also maps the buffer's pages, which saves the next snapshot that work.
+            buffer.reset();
             give_back(index, std::move(buffer));
         }
     }

@@ -197,9 +197,9 @@ unexpected<Error> unusable_copy(const AgentParts& agent, const PartSource& sourc
     return fail(concat({place_of_copy(agent, source), " is damaged or cannot be fetched: ", reason}));
 }
 
-Result<Image> checked_image(os::Fd file, const wire::PartName& name) try {
+Result<Image> checked_image(os::Fd file) try {
     Image image(std::move(file));
-    return image.is_intact(name) ? Result<Image>(std::move(image)) : fail("it has a wrong checksum");
+    return image.is_intact() ? Result<Image>(std::move(image)) : fail("it has a wrong checksum");
 } catch (const ddlaunch::CheckpointError&) {
     return fail("its header is damaged");
 }
@@ -216,10 +216,10 @@ Result<Image> read_part(SnapshotSession& session, const PartSource& source, cons
             ByteStream stream(os::Fd(::fcntl(file.get(), F_DUPFD_CLOEXEC, 0)), "it");
             return Image::read(stream, stamp_of(source.part.snapshot), limit, {session.pool.space().memory_room});
         } catch (const NoRoom&) {
-            return checked_image(std::move(file), source.part);
+            return checked_image(std::move(file));
         }
     }
-    return checked_image(std::move(file), source.part);
+    return checked_image(std::move(file));
 }
 
 // Makes one attempt to fetch a part. An error has `is_missing` set if the transfer failed, and not if the bytes arrived
@@ -364,7 +364,7 @@ std::string PartServer::take_copy(ByteStream& caller, const wire::PartName& name
     WaitLimit limit = session_.in_background();
     limit.should_stop = worker::is_node_leaving;
     limit.check_round();
-    if (os::Fd held = session_.agent.get(name); held && checked_image(std::move(held), name)) {
+    if (os::Fd held = session_.agent.get(name); held && checked_image(std::move(held))) {
         return std::string(kHasIt);
     }
     send_text(caller, std::string(kSendIt), session_.in_background());

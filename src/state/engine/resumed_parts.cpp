@@ -127,12 +127,9 @@ PieceTable ResumedParts::read_table(std::uint64_t part) {
 
 void ResumedParts::read(std::uint64_t part, const std::vector<PartStretch>& stretches, const PartReader::Fill& fill) {
     if (const auto whole = whole_.find(part); whole != whole_.end()) {
-        std::vector<ByteCopy> copies;
-        copies.reserve(stretches.size());
         for (const PartStretch& stretch : stretches) {
-            copies.push_back({stretch.target, whole->second.bytes.substr(stretch.position, stretch.size)});
+            fill(stretch.target, whole->second.bytes.substr(stretch.position, stretch.size));
         }
-        fill(copies);
         return;
     }
     read_or_throw(part, [&stretches, &fill](PartReader& reader) { return reader.read(stretches, fill); });

@@ -8,7 +8,7 @@
 namespace ddl::state {
 namespace {
 
-// The first round trip allocates the host buffer and pins the ring, and the later ones reuse both.
+// The first round trip pins the host buffer, and the later ones reuse it.
 constexpr std::size_t kRoundTrips = 3;
 
 std::string pattern_of_trip(std::size_t trip, std::size_t size) {
@@ -36,7 +36,7 @@ Result<RoundTrip> try_round_trip(std::span<char> device_memory) try {
     for (std::size_t trip = 0; trip < kRoundTrips; ++trip) {
         const std::string pattern = pattern_of_trip(trip, device_memory.size());
         DeviceMemory memory;
-        memory.fill({{{device_memory.data(), pattern}}});
+        memory.fill(device_memory, pattern);
         part.buffer->reset();
         part.plan.clear();
         const auto began = std::chrono::steady_clock::now();
@@ -51,7 +51,8 @@ Result<RoundTrip> try_round_trip(std::span<char> device_memory) try {
             return fail("other bytes have come back");
         }
     }
-    result.is_pinned = !has_unpinned_slots();
+    const PinnableMapping* const mapping = part.buffer->mapping();
+    result.is_pinned = mapping != nullptr && mapping->is_pinned();
     return result;
 } catch (const std::exception& error) {
     return fail(error.what());

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "base/concat.hpp"
 #include "base/text.hpp"
 #include "wire/words.hpp"
 
@@ -33,16 +32,6 @@ std::string checksum_blocks(std::string_view bytes, Checksum& whole) {
         checksums += wire::encode_words({checksum_of(block)});
     }
     return checksums;
-}
-
-Result<void> verify_blocks(std::uint64_t position, std::string_view bytes, std::string_view checksums) {
-    for (std::uint64_t done = 0; done < bytes.size(); done += kPartBlockBytes) {
-        const std::uint64_t block = (position + done) / kPartBlockBytes;
-        if (checksum_of(bytes.substr(done, kPartBlockBytes)) != wire::word_at(checksums, block)) {
-            return fail(concat({"its block ", std::to_string(block), " is damaged"}));
-        }
-    }
-    return {};
 }
 
 PartIndex index_of_sections(std::uint64_t position, std::string_view table, std::string_view block_checksums) {

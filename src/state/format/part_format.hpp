@@ -12,7 +12,6 @@
 #include <string_view>
 #include <vector>
 
-#include "base/result.hpp"
 #include "state/format/checkpoint_format.hpp"
 #include "state/format/checksum.hpp"
 #include "wire/snapshot_name.hpp"
@@ -61,8 +60,6 @@ struct PartContents {
 // Returns the encoded checksums of each kPartBlockBytes block of `bytes`. It also adds each block to the overall
 // checksum `whole`, while the block is still in the CPU cache.
 [[nodiscard]] std::string checksum_blocks(std::string_view bytes, Checksum& whole);
-// Compares `bytes`, which begin with the block at `position`, with their entries in the checksums of all blocks.
-[[nodiscard]] Result<void> verify_blocks(std::uint64_t position, std::string_view bytes, std::string_view checksums);
 // Returns the index for a part in which `table` starts at `position` and `block_checksums` follows it directly.
 [[nodiscard]] PartIndex index_of_sections(std::uint64_t position, std::string_view table,
                                           std::string_view block_checksums);

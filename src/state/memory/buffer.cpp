@@ -5,6 +5,10 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
+#ifdef __SSE2__
+#include <emmintrin.h>
+#endif
+
 #include <algorithm>
 #include <cerrno>
 #include <filesystem>
@@ -13,7 +17,6 @@
 #include "base/concat.hpp"
 #include "os/durable_file.hpp"
 #include "state/format/checksum.hpp"
-#include "state/memory/pages.hpp"
 
 namespace ddl::state {
 namespace {
@@ -24,6 +27,31 @@ constexpr std::size_t kGrowthPieceBytes = std::size_t{1} << 20U;
 
 std::string reason_of_errno() {
     return std::generic_category().message(errno);
+}
+
+// Copies with non-temporal stores, which bypass the CPU cache. memcpy() uses those only for a piece that is about as
+// large as the cache. A state consists of many smaller pieces, for which memcpy() would read each cache line of the
+// target before writing it.
+void copy_past_cache(char* to, std::string_view from) {
+#ifdef __SSE2__
+    constexpr std::size_t kLineBytes = 64;
+    constexpr std::size_t kSmallestBytes = std::size_t{16} << 10U;
+    if (from.size() >= kSmallestBytes) {
+        const std::size_t head = from.copy(to, -reinterpret_cast<std::uintptr_t>(to) % kLineBytes);
+        const std::size_t end = from.size() - (from.size() - head) % kLineBytes;
+        for (std::size_t line = head; line < end; line += kLineBytes) {
+#pragma GCC unroll 4
+            for (std::size_t at = 0; at < kLineBytes; at += sizeof(__m128i)) {
+                _mm_stream_si128(reinterpret_cast<__m128i*>(to + line + at),
+                                 _mm_loadu_si128(reinterpret_cast<const __m128i*>(from.data() + line + at)));
+            }
+        }
+        _mm_sfence();
+        to += end;
+        from.remove_prefix(end);
+    }
+#endif
+    from.copy(to, from.size());
 }
 
 }  // namespace
@@ -95,7 +123,7 @@ void StateBuffer::map(bool populates) {
     if (mapping_) {
         mapping_->set_end(file_size_);
     } else if (file_size_ > 0) {
-        mapping_ = SharedMapping::open(fd(), 0, file_size_, populates && !is_on_disk_);
+        mapping_ = PinnableMapping::open(fd(), 0, file_size_, populates && !is_on_disk_);
     }
 }
 
@@ -104,7 +132,7 @@ char* StateBuffer::mapped(std::uint64_t position, std::uint64_t size) const {
     return fits && !is_on_disk_ ? mapping_->at(position) : nullptr;
 }
 
-SharedMapping* StateBuffer::mapping() {
+PinnableMapping* StateBuffer::mapping() {
     map(false);
     return mapped(0, file_size_) != nullptr ? mapping_.get() : nullptr;
 }
@@ -123,13 +151,7 @@ void StateBuffer::move_to_disk() {
     on_disk.is_on_disk_ = true;
     on_disk.space_ = space_;
     try {
-        // Reading through the mapping would allocate the pages that extend_without_pages() has left out.
-        on_disk.append(size_, [this](std::span<char> piece, std::uint64_t offset) {
-            const auto position = static_cast<off_t>(kCheckpointHeaderBytes + offset);
-            if (TEMP_FAILURE_RETRY(::pread(fd(), piece.data(), piece.size(), position)) != std::ssize(piece)) {
-                throw NoRoom("cannot read a file in memory: " + reason_of_errno());
-            }
-        });
+        on_disk.append(data());
     } catch (const NoRoom&) {
         release();
         throw;
@@ -212,22 +234,21 @@ void StateBuffer::append(std::uint64_t size, const std::function<void(std::span<
     }
 }
 
-// Allocates the file's pages up to `end`. It stops early if the buffer moves to disk or the allocation fails. That
-// failure is not reported here, because the following write reports any lasting error.
+// Allocates the file's pages up to `end`. It stops early if the buffer moves to disk or fallocate() fails. That failure
+// is not reported here, because the following write reports any lasting error.
 void StateBuffer::allocate(std::uint64_t end) {
     const auto began = std::chrono::steady_clock::now();
     while (file_size_ < end && !is_on_disk_) {
-        make_room(std::min(end, file_size_ + kGrowthPieceBytes));
-        const std::uint64_t next = space_.memory_room ? std::min(end, granted_) : end;
+        const std::uint64_t size = std::min<std::uint64_t>(end - file_size_, kGrowthPieceBytes);
+        make_room(file_size_ + size);
         if (is_on_disk_) {
             return;
         }
-        make_room(next);
-        if (!allocate_pages(fd(), file_size_, next)) {
-            [[maybe_unused]] const int ignored = ::ftruncate(fd(), static_cast<off_t>(file_size_));
+        if (::fallocate(fd(), 0, static_cast<off_t>(file_size_), static_cast<off_t>(size)) == 0) {
+            file_size_ += size;
+        } else if (errno != EINTR) {
             break;
         }
-        file_size_ = next;
     }
     growth_time_ += std::chrono::steady_clock::now() - began;
 }
@@ -240,17 +261,6 @@ bool StateBuffer::extend(std::uint64_t size) {
     }
     size_ += size;
     return true;
-}
-
-bool StateBuffer::extend_without_pages(std::uint64_t size, int ranks) {
-    const std::uint64_t end = kCheckpointHeaderBytes + size_ + size;
-    if (end > file_size_ && !is_on_disk_ && space_.memory_room &&
-        end - file_size_ <= space_.memory_room() / static_cast<std::uint64_t>(ranks)) {
-        granted_ = std::max(granted_, end);
-        make_room(end);
-        file_size_ = ::ftruncate(fd(), static_cast<off_t>(end)) == 0 ? end : file_size_;
-    }
-    return extend(size);
 }
 
 std::string_view StateBuffer::data() {

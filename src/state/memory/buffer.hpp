@@ -19,7 +19,7 @@
 #include "os/fd.hpp"
 #include "state/format/checkpoint_format.hpp"
 #include "state/io/byte_stream.hpp"
-#include "state/memory/shared_mapping.hpp"
+#include "state/memory/pinnable_mapping.hpp"
 
 namespace ddl::state {
 
@@ -51,7 +51,7 @@ public:
 
     // Empties the buffer, but keeps its pages for the next state if they can be reused.
     void reset();
-    // Empties the buffer, and frees its memory.
+    // Empties the buffer, and unpins and frees its memory.
     void release();
 
     // The following methods throw NoRoom if space runs out. Offsets count from the end of the file's header. Writing
@@ -66,12 +66,9 @@ public:
     // Appends `size` bytes that the caller fills later through mapping(). Returns false, and appends nothing, if those
     // bytes cannot be allocated and mapped in memory.
     bool extend(std::uint64_t size);
-    // Works like extend(), but the caller must call allocate_pages() before it fills the bytes. The pages are left to
-    // the caller only if the free memory is enough for `ranks` ranks that all do this at once.
-    bool extend_without_pages(std::uint64_t size, int ranks);
     // Returns the mapping of the whole file, including the header. It is valid until the buffer changes. Returns null
     // if the file is on disk or cannot be mapped.
-    [[nodiscard]] SharedMapping* mapping();
+    [[nodiscard]] PinnableMapping* mapping();
     // Returns the data without the header. The view is valid until the buffer changes.
     [[nodiscard]] std::string_view data();
     void seal(const Stamp& stamp, std::uint64_t checksum, std::uint64_t format = kCheckpointFormat);
@@ -82,16 +79,13 @@ public:
     [[nodiscard]] std::uint64_t size() const {
         return size_;
     }
-    [[nodiscard]] const Space& space() const {
-        return space_;
-    }
     [[nodiscard]] int fd() const {
         return fd_.get();
     }
     [[nodiscard]] bool is_on_disk() const {
         return is_on_disk_;
     }
-    // Returns the time spent on allocating new pages since the last reset().
+    // Returns the time spent on allocating and pinning new pages since the last reset().
     [[nodiscard]] std::chrono::nanoseconds growth_time() const {
         return growth_time_;
     }
@@ -111,7 +105,7 @@ private:
 
     Space space_;
     os::Fd fd_;
-    std::unique_ptr<SharedMapping> mapping_;
+    std::unique_ptr<PinnableMapping> mapping_;
     std::uint64_t size_ = 0;
     std::uint64_t file_size_ = 0;
     // The file may grow up to this size before make_room() checks the available memory again.

@@ -11,11 +11,6 @@
 
 namespace ddl::state {
 
-struct ByteCopy {
-    char* to = nullptr;
-    std::string_view from;
-};
-
 struct PlannedCopy {
     // The program's memory that is to be copied. It is never empty.
     std::string_view from;

@@ -1,7 +1,7 @@
 // CopyWay decides whether a process keeps using the fast way of copying from its GPUs or falls back to the plain way.
 // It also words the warnings about failed copies.
 //
-// The fast way uses separate CUDA streams and the pinned ring, and may overlap the training. The plain way is the
+// The fast way uses a separate CUDA stream and pinned memory, and may overlap the training. The plain way is the
 // driver's blocking copy into ordinary memory. DeviceMemory reports the calls that it had to repeat, and the engine
 // reports the end of each snapshot. This class does no I/O, and any thread may call it.
 #pragma once

@@ -38,23 +38,11 @@ bool find_call(void* library, const char* name, Function& function) {
     return function != nullptr;
 }
 
-bool find_calls_for_gpu_copies(void* library, CudaDriver& driver) {
-    return find_call(library, "cuMemcpyDtoDAsync_v2", driver.within_device) &&
-           find_call(library, "cuMemGetInfo_v2", driver.get_free_memory) &&
-           find_call(library, "cuMemCreate", driver.create_memory) &&
-           find_call(library, "cuMemRelease", driver.release_memory) &&
-           find_call(library, "cuMemAddressReserve", driver.reserve_addresses) &&
-           find_call(library, "cuMemAddressFree", driver.free_addresses) &&
-           find_call(library, "cuMemMap", driver.map) && find_call(library, "cuMemUnmap", driver.unmap) &&
-           find_call(library, "cuMemSetAccess", driver.set_access);
-}
-
 bool find_calls(CudaDriver& driver) {
     void* const library = ::dlopen("libcuda.so.1", RTLD_LAZY | RTLD_NOLOAD);
     // This function is optional, because only the fallback after a failed asynchronous copy uses it.
     find_call(library, "cuMemcpyDtoH_v2", driver.to_host_blocking);
     find_call(library, "cuDeviceGetName", driver.get_name);
-    driver.can_copy_within_gpu = find_calls_for_gpu_copies(library, driver);
     return find_call(library, "cuPointerGetAttributes", driver.get_attributes) &&
            find_call(library, "cuDeviceGet", driver.get_device) &&
            find_call(library, "cuCtxGetCurrent", driver.get_current_context) &&
@@ -70,9 +58,9 @@ bool find_calls(CudaDriver& driver) {
            find_call(library, "cuStreamDestroy_v2", driver.destroy_stream) &&
            find_call(library, "cuStreamSynchronize", driver.synchronize_stream) &&
            find_call(library, "cuMemHostRegister_v2", driver.pin) &&
+           find_call(library, "cuMemHostUnregister", driver.unpin) &&
            find_call(library, "cuMemcpyDtoHAsync_v2", driver.to_host) &&
-           find_call(library, "cuMemcpyHtoDAsync_v2", driver.to_device) &&
-           find_call(library, "cuMemcpyHtoD_v2", driver.to_device_blocking);
+           find_call(library, "cuMemcpyHtoD_v2", driver.to_device);
 }
 
 }  // namespace

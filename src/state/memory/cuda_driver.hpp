@@ -1,6 +1,6 @@
 // Declares the functions of the CUDA driver that snapshots use, and the constants that they need from cuda.h.
 //
-// The driver is used only if the program has already loaded it. This code never loads or
+// DeviceMemory calls them. The driver is used only if the program has already loaded it. This code never loads or
 // initializes the driver.
 #pragma once
 
@@ -31,21 +31,6 @@ struct CudaDriver {
         friend bool operator==(const Location&, const Location&) = default;
     };
 
-    // These are CUmemAllocationProp and CUmemAccessDesc, with the values for ordinary memory of one device.
-    struct MemoryProperties {
-        int type = 1;
-        int handle_types = 0;
-        int location_type = 1;
-        int device = 0;
-        void* windows_metadata = nullptr;
-        std::uint64_t flags = 0;
-    };
-    struct MemoryAccess {
-        int location_type = 1;
-        int device = 0;
-        int may_read_and_write = 3;
-    };
-
     // Returns the driver's functions, or null if the program has not loaded a usable driver. All memory is then treated
     // as host memory.
     [[nodiscard]] static const CudaDriver* find();
@@ -66,28 +51,13 @@ struct CudaDriver {
     int (*destroy_stream)(void* stream) = nullptr;
     int (*synchronize_stream)(void* stream) = nullptr;
     int (*pin)(void* start, std::size_t size, unsigned flags) = nullptr;
-    // A device address is passed like a pointer, so these declarations use one in place of CUdeviceptr.
-    int (*to_host)(void* to, const void* from, std::size_t size, void* stream) = nullptr;
-    int (*to_device)(void* to, const void* from, std::size_t size, void* stream) = nullptr;
-    int (*to_device_blocking)(void* to, const void* from, std::size_t size) = nullptr;
-
-    // The remaining functions are optional, and stay null if the driver lacks them.
-    int (*to_host_blocking)(void* to, const void* from, std::size_t size) = nullptr;
+    int (*unpin)(void* start) = nullptr;
+    int (*to_host)(void* to, std::uintptr_t from, std::size_t size, void* stream) = nullptr;
+    // This function is optional, and stays null if the driver lacks it.
+    int (*to_host_blocking)(void* to, std::uintptr_t from, std::size_t size) = nullptr;
+    // This function is optional too.
     int (*get_name)(char* name, int size, int device) = nullptr;
-
-    // Only GpuCopy needs these functions. The flag says whether the driver has all of them.
-    bool can_copy_within_gpu = false;
-    int (*within_device)(void* to, const void* from, std::size_t size, void* stream) = nullptr;
-    int (*get_free_memory)(std::size_t* free, std::size_t* total) = nullptr;
-    int (*create_memory)(std::uint64_t* handle, std::size_t size, const MemoryProperties*,
-                         std::uint64_t flags) = nullptr;
-    int (*release_memory)(std::uint64_t handle) = nullptr;
-    int (*reserve_addresses)(char** start, std::size_t size, std::size_t alignment, void* requested_address,
-                             std::uint64_t flags) = nullptr;
-    int (*free_addresses)(char* start, std::size_t size) = nullptr;
-    int (*map)(char* start, std::size_t size, std::size_t offset, std::uint64_t handle, std::uint64_t flags) = nullptr;
-    int (*unmap)(char* start, std::size_t size) = nullptr;
-    int (*set_access)(char* start, std::size_t size, const MemoryAccess* access, std::size_t count) = nullptr;
+    int (*to_device)(std::uintptr_t to, const void* from, std::size_t size) = nullptr;
 };
 
 // Throws CopyFailed if `result` is an error, or a CheckpointError if that error has broken the context.

@@ -5,14 +5,22 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <atomic>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <utility>
 
+#include "base/concat.hpp"
 #include "worker/agent_notes.hpp"
 
 namespace ddl::state {
 namespace {
+
+// A copy below this size does not pin its target. Otherwise a few small values on a device would cause a large state
+// that is mostly in host memory to be pinned.
+constexpr std::size_t kMinBytesToPin = std::size_t{64} << 10U;
+constexpr std::size_t kUnmappedPieceBytes = std::size_t{4} << 20U;
 
 // Pre-faults the pages of `memory`. A resume often loads into memory that was never touched, and one madvise() call is
 // cheaper than a page fault for each page. Before Linux 5.14 the call fails, and the copy faults the pages in.
@@ -35,20 +43,12 @@ bool copy_through_kernel(char* to, std::string_view from) {
     return ::process_vm_writev(::getpid(), &source, 1, &target, 1, 0) == std::ssize(from);
 }
 
-// Reads from the device with the driver's blocking call, into ordinary memory. The pinning of the ring's slots may be
-// the reason why the fast way has failed.
-void read_plainly(const CudaDriver& driver, std::span<const ByteCopy> copies, const SegmentReader& reader) {
-    if (driver.to_host_blocking == nullptr) {
-        throw CopyFailed("a fast copy has failed, and the driver lacks cuMemcpyDtoH");
-    }
-    std::string piece;
-    for (const SlotLoad& load : pack_into_slots(copies)) {
-        for (const SlotSegment& segment : load) {
-            piece.resize(segment.size);
-            const char* const from = copies[segment.buffer].from.data() + segment.offset;
-            check_driver(driver.to_host_blocking(piece.data(), from, piece.size()), "cuMemcpyDtoH");
-            reader(segment.buffer, segment.offset, piece);
-        }
+void warn_of_refused_pin(int error) {
+    static std::atomic<bool> has_warned = false;
+    if (!has_warned.exchange(true)) {
+        worker::tell_user(LogLevel::kWarning,
+                          concat({"snapshots: copies from the GPU are slower, because host memory cannot be pinned: ",
+                                  "cuMemHostRegister failed with CUDA error ", std::to_string(error)}));
     }
 }
 
@@ -87,26 +87,114 @@ bool can_copy_host_memory_safely() {
     return copy_through_kernel(&target, "x");
 }
 
+// Keeps a CUDA context current for its lifetime. It also switches the thread to the relaxed capture mode, which allows
+// our driver calls while another thread captures a CUDA graph.
+class DeviceMemory::Scope {
+public:
+    Scope(const CudaDriver& driver, const CudaDriver::Location& location) : driver_(driver), location_(location) {
+        void* const context = location.context != nullptr ? location.context : context_of_device();
+        check_driver(driver_.push_context(context), "cuCtxPushCurrent");
+        driver_.exchange_capture_mode(&capture_mode_);
+    }
+    Scope(const Scope&) = delete;
+    Scope& operator=(const Scope&) = delete;
+    ~Scope() {
+        drop_stream();
+        driver_.exchange_capture_mode(&capture_mode_);
+        void* popped = nullptr;
+        driver_.pop_context(&popped);
+        if (retained_device_) {
+            driver_.release_primary_context(*retained_device_);
+        }
+    }
+
+    [[nodiscard]] const CudaDriver::Location& location() const {
+        return location_;
+    }
+
+    void start_copy(char* to, std::string_view from) {
+        if (stream_ == nullptr) {
+            check_driver(driver_.create_stream(&stream_, CudaDriver::kNonBlockingStream), "cuStreamCreate");
+        }
+        const auto address = reinterpret_cast<std::uintptr_t>(from.data());
+        check_driver(driver_.to_host(to, address, from.size(), stream_), "cuMemcpyDtoHAsync");
+    }
+
+    void finish_copies() {
+        if (stream_ != nullptr) {
+            check_driver(driver_.synchronize_stream(stream_), "cuStreamSynchronize");
+        }
+    }
+
+    // Waits for the copies that were started, ignores their errors, and destroys the stream.
+    void drop_stream() noexcept {
+        if (void* const stream = std::exchange(stream_, nullptr)) {
+            driver_.synchronize_stream(stream);
+            driver_.destroy_stream(stream);
+        }
+    }
+
+    void await_context() const {
+        check_driver(driver_.synchronize_context(), "cuCtxSynchronize");
+    }
+
+    // Copies from the device with the driver's blocking call. The bytes pass through a buffer on the heap, because the
+    // target may be pinned, and that pinning may be the reason why the asynchronous copy failed.
+    void copy_plainly(char* to, std::string_view from) const {
+        if (driver_.to_host_blocking == nullptr) {
+            throw CopyFailed("a fast copy has failed, and the driver lacks cuMemcpyDtoH");
+        }
+        std::string piece;
+        for (std::size_t done = 0; done < from.size(); done += piece.size()) {
+            piece.resize(std::min(from.size() - done, kUnmappedPieceBytes));
+            const auto address = reinterpret_cast<std::uintptr_t>(from.data() + done);
+            check_driver(driver_.to_host_blocking(piece.data(), address, piece.size()), "cuMemcpyDtoH");
+            piece.copy(to + done, piece.size());
+        }
+    }
+
+private:
+    // Returns the thread's context if that is on the memory's device, and otherwise the device's primary context.
+    void* context_of_device() {
+        int device = 0;
+        check_driver(driver_.get_device(&device, location_.ordinal), "cuDeviceGet");
+        void* context = nullptr;
+        int current = 0;
+        const bool has_context = driver_.get_current_context(&context) == 0 && context != nullptr;
+        if (has_context && driver_.get_current_device(&current) == 0 && current == device) {
+            return context;
+        }
+        check_driver(driver_.retain_primary_context(&context, device), "cuDevicePrimaryCtxRetain");
+        retained_device_ = device;
+        return context;
+    }
+
+    const CudaDriver& driver_;
+    const CudaDriver::Location location_;
+    std::optional<int> retained_device_;
+    // The constructor swaps this value with the thread's capture mode, and the destructor swaps it back.
+    int capture_mode_ = CudaDriver::kRelaxedCaptureMode;
+    void* stream_ = nullptr;
+};
+
 DeviceMemory::DeviceMemory(Ways ways)
     : driver_(CudaDriver::find()),
       ways_(ways),
       is_plain_(driver_ != nullptr && ways == Ways::kFastOrPlain && copy_way().is_plain()) {
 }
 
-CudaDriver::Location DeviceMemory::locate(std::string_view buffer) const {
-    CudaDriver::Location location;
-    if (driver_ != nullptr && !buffer.empty()) {
-        repeat_if_refused([this, &location, buffer] { location = driver_->locate(&buffer.front()); });
-    }
-    return location;
-}
+DeviceMemory::~DeviceMemory() = default;
 
 bool DeviceMemory::enter(std::string_view buffer) {
-    const CudaDriver::Location location = locate(buffer);
+    if (driver_ == nullptr || buffer.empty()) {
+        return false;
+    }
+    CudaDriver::Location location;
+    repeat_if_refused([this, &location, buffer] { location = driver_->locate(&buffer.front()); });
     if (location.is_device && (!scope_ || scope_->location() != location)) {
         finish_copies();
         scope_.reset();
-        repeat_if_refused([this, &location] { scope_ = std::make_unique<CudaScope>(*driver_, location); });
+        repeat_if_refused([this, &location] { scope_ = std::make_unique<Scope>(*driver_, location); });
     }
     return location.is_device;
 }
@@ -115,88 +203,108 @@ bool DeviceMemory::await_work(std::string_view buffer) {
     const bool is_device = enter(buffer);
     if (is_device && std::ranges::count(idle_, scope_->location()) == 0) {
         const auto began = std::chrono::steady_clock::now();
-        repeat_if_refused([this] { scope_->await_work(); });
+        repeat_if_refused([this] { scope_->await_context(); });
         time_waited_ += std::chrono::steady_clock::now() - began;
         idle_.push_back(scope_->location());
     }
     return is_device;
 }
 
-void DeviceMemory::add_copy(char* to, std::string_view from) {
-    if (enter(from)) {
-        unfinished_.push_back({to, from});
-    } else if (!copy_through_kernel(to, from)) {
-        throw_checkpoint_error("memory was freed before wait_copied()");
+// Pins the pages, and returns a handle that unpins them. Returns null if the driver refuses, which only makes copies
+// slower. The handle looks up the context again when it unpins, because the program may have destroyed the context, and
+// the pages' registration with it.
+std::shared_ptr<void> DeviceMemory::pin(std::span<char> pages) {
+    if (const int error = driver_->pin(pages.data(), pages.size(), CudaDriver::kPinForAllContexts); error != 0) {
+        warn_of_refused_pin(error);
+        return nullptr;
+    }
+    const auto unpin = [driver = driver_](char* start) {
+        std::optional<Scope> scope;
+        try {
+            if (const CudaDriver::Location location = driver->locate(start); location.context != nullptr) {
+                scope.emplace(*driver, location);
+            }
+        } catch (const ddlaunch::CheckpointError&) {  // NOLINT(bugprone-empty-catch): the context has failed
+        }
+        driver->unpin(start);
+    };
+    return {pages.data(), unpin};
+}
+
+void DeviceMemory::on_fast_way_failed(const CopyFailed& error) {
+    if (ways_ == Ways::kOnlyFast) {
+        throw error;
+    }
+    is_plain_ = true;
+    failure_ = error.what();
+}
+
+void DeviceMemory::start_copy(char* to, std::string_view from) {
+    if (!enter(from)) {
+        if (!copy_through_kernel(to, from)) {
+            throw_checkpoint_error("memory was freed before wait_copied()");
+        }
+        return;
+    }
+    unfinished_.push_back({to, from});
+    try {
+        if (!is_plain_) {
+            scope_->start_copy(to, from);
+        }
+    } catch (const CopyFailed& error) {
+        on_fast_way_failed(error);
     }
 }
 
-std::chrono::nanoseconds DeviceMemory::add_copy(SharedMapping& to, std::uint64_t position, std::string_view from) {
-    const auto began = std::chrono::steady_clock::now();
+// The copy is split at the borders of the pinned ranges. CUDA refuses a copy that crosses such a border, even if the
+// next range is pinned too.
+std::chrono::nanoseconds DeviceMemory::start_copy(PinnableMapping& to, std::uint64_t position, std::string_view from) {
+    const bool is_worth_pinning = from.size() >= kMinBytesToPin && !is_plain_;
+    auto began = std::chrono::steady_clock::now();
     to.populate(position, from.size());
-    const std::chrono::nanoseconds growth_time = std::chrono::steady_clock::now() - began;
-    add_copy(to.at(position), from);
+    std::chrono::nanoseconds growth_time = std::chrono::steady_clock::now() - began;
+    while (!from.empty()) {
+        if (is_worth_pinning && to.wants_pin(position) && enter(from)) {
+            finish_copies();
+            began = std::chrono::steady_clock::now();
+            to.pin(position, [this](std::span<char> pages) { return pin(pages); });
+            growth_time += std::chrono::steady_clock::now() - began;
+        }
+        const std::string_view piece = from.substr(0, to.next_border(position) - position);
+        start_copy(to.at(position), piece);
+        position += piece.size();
+        from.remove_prefix(piece.size());
+    }
     return growth_time;
 }
 
+// Waits for the started copies. An error may belong to any copy on the stream, so all unfinished copies are then
+// repeated.
 void DeviceMemory::finish_copies() {
-    const std::vector<ByteCopy> copies = std::exchange(unfinished_, {});
-    read_in_any_way(copies, copy_to_targets(copies));
-}
-
-// An error of the fast way may belong to any of the copies, so all of them are repeated.
-void DeviceMemory::read_in_any_way(std::span<const ByteCopy> copies, const SegmentReader& reader) {
-    if (copies.empty()) {
-        return;
-    }
-    if (is_plain_) {
-        read_plainly(*driver_, copies, reader);
-        return;
-    }
+    const std::vector<StartedCopy> copies = std::exchange(unfinished_, {});
     try {
-        read_from_device(*scope_, copies, reader, Urgency::kAwaited);
+        if (scope_ && !is_plain_) {
+            scope_->finish_copies();
+        }
     } catch (const CopyFailed& error) {
-        if (ways_ == Ways::kOnlyFast) {
-            throw;
-        }
-        is_plain_ = true;
-        read_plainly(*driver_, copies, reader);
-        report_repeated_copy(error.what());
+        on_fast_way_failed(error);
+    }
+    if (!is_plain_) {
+        return;
+    }
+    const std::string failure = std::exchange(failure_, {});
+    if (!failure.empty()) {
+        scope_->drop_stream();
+    }
+    for (const auto& [to, from] : copies) {
+        scope_->copy_plainly(to, from);
+    }
+    if (!failure.empty()) {
+        report_repeated_copy(failure);
     }
 }
 
-void DeviceMemory::read(std::span<const std::string_view> buffers, const SegmentReader& reader) {
-    std::vector<ByteCopy> on_devices(buffers.size());
-    for (std::size_t index = 0; index < buffers.size(); ++index) {
-        if (await_work(buffers[index])) {
-            on_devices[index].from = buffers[index];
-        } else {
-            reader(index, 0, buffers[index]);
-        }
-    }
-    for_each_device(
-        on_devices, [](const ByteCopy& copy) { return copy.from; },
-        [this, &reader](std::span<const ByteCopy> copies) { read_in_any_way(copies, reader); });
-}
-
-// Calls `transfer` once for each context, while that context is current. It gets a list that is as long as `copies`,
-// in which the copies of all other contexts are empty. `device_side` returns the memory of a copy that is on a device.
-void DeviceMemory::for_each_device(std::vector<ByteCopy> copies, std::string_view (*device_side)(const ByteCopy&),
-                                   const std::function<void(std::span<const ByteCopy>)>& transfer) {
-    for (std::size_t first = 0; first < copies.size(); ++first) {
-        if (!enter(device_side(copies[first]))) {
-            continue;
-        }
-        std::vector<ByteCopy> of_context(copies.size());
-        for (std::size_t index = first; index < copies.size(); ++index) {
-            if (index == first || locate(device_side(copies[index])) == scope_->location()) {
-                std::swap(of_context[index], copies[index]);
-            }
-        }
-        transfer(of_context);
-    }
-}
-
-// If any buffer is on a device, the target is extended to its final size first, so that all copies can run together.
+// If any buffer is on a device, the target is extended to its final size first, so that it is pinned in few pieces.
 void DeviceMemory::append(StateBuffer& to, const std::vector<std::string_view>& buffers) {
     std::uint64_t size = 0;
     bool has_device_memory = false;
@@ -209,61 +317,43 @@ void DeviceMemory::append(StateBuffer& to, const std::vector<std::string_view>& 
         to.extend(size);
     }
     for (const std::string_view buffer : buffers) {
-        start_writing(to, offset, buffer);
+        write_at(to, offset, buffer);
         offset += buffer.size();
     }
-    finish_copies();
 }
 
 void DeviceMemory::write_at(StateBuffer& to, std::uint64_t offset, std::string_view from) {
-    start_writing(to, offset, from);
-    finish_copies();
-}
-
-void DeviceMemory::start_writing(StateBuffer& to, std::uint64_t offset, std::string_view from) {
     if (!await_work(from)) {
         to.write_at(offset, from);
         return;
     }
-    if (SharedMapping* const mapping = offset + from.size() <= to.size() ? to.mapping() : nullptr) {
-        to.add_growth_time(add_copy(*mapping, kCheckpointHeaderBytes + offset, from));
+    if (PinnableMapping* const mapping = offset + from.size() <= to.size() ? to.mapping() : nullptr) {
+        to.add_growth_time(start_copy(*mapping, kCheckpointHeaderBytes + offset, from));
+        finish_copies();
         return;
     }
     std::string piece;
     for (std::size_t done = 0; done < from.size(); done += piece.size()) {
-        piece.resize(std::min(from.size() - done, kSlotBytes));
-        add_copy(piece.data(), from.substr(done, piece.size()));
+        piece.resize(std::min(from.size() - done, kUnmappedPieceBytes));
+        start_copy(piece.data(), from.substr(done, piece.size()));
         finish_copies();
         to.write_at(offset + done, piece);
     }
 }
 
-void DeviceMemory::fill(std::span<const ByteCopy> copies) {
-    const auto target_of = [](const ByteCopy& copy) {
-        return std::string_view(copy.to, copy.from.size());
-    };
-    std::vector<ByteCopy> to_devices;
-    for (const ByteCopy& copy : copies) {
-        if (await_work(target_of(copy))) {
-            to_devices.push_back(copy);
-        } else {
-            populate_for_writing({copy.to, copy.from.size()});
-            copy.from.copy(copy.to, copy.from.size());
-        }
-    }
-    for_each_device(std::move(to_devices), target_of, std::bind_front(&DeviceMemory::fill_device, this));
-}
-
-// The plain way synchronizes the context, because cuMemcpyHtoD from pageable memory may return before the data has
+// The context is synchronized after the copy, because cuMemcpyHtoD from pageable memory may return before the data has
 // reached the device.
-void DeviceMemory::fill_device(std::span<const ByteCopy> copies) try {
-    write_to_device(*scope_, copies);
-} catch (const CopyFailed& error) {
-    for (const auto& [to, from] : copies) {
-        check_driver(from.empty() ? 0 : driver_->to_device_blocking(to, from.data(), from.size()), "cuMemcpyHtoD");
+void DeviceMemory::fill(std::span<char> to, std::string_view from) {
+    if (!await_work({to.data(), to.size()})) {
+        populate_for_writing(to);
+        from.copy(to.data(), to.size());
+        return;
     }
-    scope_->await_work();
-    report_repeated_copy(error.what());
+    const auto address = reinterpret_cast<std::uintptr_t>(to.data());
+    repeat_if_refused([this, address, from, size = to.size()] {
+        check_driver(driver_->to_device(address, from.data(), size), "cuMemcpyHtoD");
+        scope_->await_context();
+    });
 }
 
 }  // namespace ddl::state

@@ -5,37 +5,17 @@
 #include <sys/stat.h>
 
 #include <algorithm>
-#include <atomic>
 #include <cerrno>
 #include <utility>
 
 #include "base/concat.hpp"
 #include "state/format/checksum.hpp"
-#include "state/format/part_format.hpp"
-#include "state/io/threads.hpp"
-#include "state/memory/pages.hpp"
 #include "wire/words.hpp"
 
 namespace ddl::state {
 namespace {
 
 constexpr char kImageName[] = "the copy in memory";
-constexpr std::size_t kVerifyingThreads = 16;
-constexpr std::size_t kVerifiedBytesAtOnce = 128 * kPartBlockBytes;
-
-bool has_intact_blocks(std::string_view bytes, std::string_view checksums) {
-    std::atomic<bool> is_intact = true;
-    const std::size_t tasks = (bytes.size() + kVerifiedBytesAtOnce - 1) / kVerifiedBytesAtOnce;
-    share_tasks(tasks, kVerifyingThreads, [bytes, checksums, &is_intact](const NextTask& next) {
-        while (const auto task = next()) {
-            const std::size_t position = *task * kVerifiedBytesAtOnce;
-            if (!verify_blocks(position, bytes.substr(position, kVerifiedBytesAtOnce), checksums)) {
-                is_intact = false;
-            }
-        }
-    });
-    return is_intact;
-}
 
 }  // namespace
 
@@ -48,11 +28,11 @@ Image::Image(os::Fd file) : fd_(std::move(file)) {
     const auto size = static_cast<std::size_t>(facts.st_size);
     // The mapping is writable because the program may build a tensor directly on it. It is private, so a write changes
     // only this process's copy of the page.
-    char* const start = map_pages(fd(), 0, size, MAP_PRIVATE | MAP_NORESERVE);
-    if (start == nullptr) {
+    void* const start = ::mmap(nullptr, size, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_NORESERVE, fd(), 0);
+    if (start == MAP_FAILED) {
         throw_with_errno(kImageName);
     }
-    mapping_ = {start, Unmap{size}};
+    mapping_ = {static_cast<char*>(start), Unmap{size}};
     const auto header = decode_header(bytes());
     if (!header || !has_known_format(*header)) {
         throw_checkpoint_error("the copy in memory is damaged, or has an unknown format");
@@ -75,24 +55,6 @@ bool Image::is_intact() const {
     const std::string_view data = bytes().substr(kCheckpointHeaderBytes);
     const auto header = decode_header(bytes());
     return header && header->size == data.size() && header->checksum == checksum_of(data);
-}
-
-// The checksums of the blocks, of the two sections and of the trailer cover all data, unless the part holds files.
-bool Image::is_intact(const wire::PartName& name) const {
-    const std::string_view data = bytes().substr(kCheckpointHeaderBytes);
-    const std::optional<PartTrailer> trailer = decode_trailer(name, data);
-    if (!trailer || !name.snapshot.has(wire::SnapshotId::kHasPieces) || trailer->bytes > data.size()) {
-        return is_intact();
-    }
-    const auto& [table, blocks] = trailer->index;
-    const std::string_view rest = data.substr(trailer->bytes, data.size() - trailer->bytes - kPiecesTrailerBytes);
-    if (table.position != trailer->bytes || table.size > rest.size() || blocks.size != rest.size() - table.size) {
-        return is_intact();
-    }
-    return decode_header(bytes()).value_or(CheckpointHeader()).size == data.size() &&
-           checksum_of(rest.substr(0, table.size)) == table.checksum &&
-           checksum_of(rest.substr(table.size)) == blocks.checksum &&
-           has_intact_blocks(data.substr(0, trailer->bytes), rest.substr(table.size));
 }
 
 int shard_count(const Image& list) {

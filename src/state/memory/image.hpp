@@ -12,7 +12,6 @@
 #include "state/format/checkpoint_format.hpp"
 #include "state/io/io.hpp"
 #include "state/memory/buffer.hpp"
-#include "wire/snapshot_name.hpp"
 
 namespace ddl::state {
 
@@ -28,9 +27,6 @@ public:
 
     // Returns whether the size and the checksum in the header match the data. This reads the whole image.
     [[nodiscard]] bool is_intact() const;
-    // Verifies the image of a snapshot's part. If its blocks have checksums, several threads compare those, in place of
-    // the header's checksum of all data.
-    [[nodiscard]] bool is_intact(const wire::PartName& name) const;
     [[nodiscard]] int fd() const {
         return fd_.get();
     }

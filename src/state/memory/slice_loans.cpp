@@ -113,8 +113,8 @@ bool SliceLender::await_borrowers(const std::atomic<bool>& is_cancelled) {
     });
 }
 
-SharedMapping* SliceBorrower::borrow(const std::string& name, int index, CopyPlan& slice,
-                                     const std::function<bool()>& gives_up) {
+PinnableMapping* SliceBorrower::borrow(const std::string& name, int index, CopyPlan& slice,
+                                       const std::function<bool()>& gives_up) {
     os::Fd connection = connect_to_lender(socket_of_slice(name, static_cast<std::size_t>(index)), gives_up);
     std::string positions(slice.size() * wire::kWordBytes, '\0');
     os::Fd file;
@@ -129,7 +129,7 @@ SharedMapping* SliceBorrower::borrow(const std::string& name, int index, CopyPla
 }
 
 // The mapping of an earlier loan of this file is reused if that loan is still open, since its pages are still valid.
-SharedMapping& SliceBorrower::map(int file, const CopyPlan& slice) {
+PinnableMapping& SliceBorrower::map(int file, const CopyPlan& slice) {
     struct stat status {};
     const std::uint64_t file_size = ::fstat(file, &status) == 0 ? static_cast<std::uint64_t>(status.st_size) : 0;
     std::uint64_t end = 0;
@@ -139,8 +139,8 @@ SharedMapping& SliceBorrower::map(int file, const CopyPlan& slice) {
         }
         end = copy.position + copy.from.size();
     }
-    const std::uint64_t begin = SharedMapping::start_of_block(slice.front().position);
-    end = std::min(SharedMapping::start_of_block(end) + SharedMapping::kBlockBytes, file_size);
+    const std::uint64_t begin = PinnableMapping::start_of_block(slice.front().position);
+    end = std::min(PinnableMapping::start_of_block(end) + PinnableMapping::kBlockBytes, file_size);
 
     drop_ended_loans();
     const auto known = std::ranges::find(loans_, status.st_ino, &Loan::inode);
@@ -150,7 +150,7 @@ SharedMapping& SliceBorrower::map(int file, const CopyPlan& slice) {
     if (loan.mapping && loan.mapping->begin() == begin) {
         loan.mapping->set_end(end);
     } else {
-        loan.mapping = SharedMapping::open(file, begin, end, false);
+        loan.mapping = PinnableMapping::open(file, begin, end, false);
     }
     if (!loan.mapping || loan.mapping->end() != end) {
         throw_checkpoint_error("cannot map the buffer of the node's first rank");

@@ -4,7 +4,7 @@
 // The lender listens on one Unix socket for each slice. A borrower that connects receives the buffer's file descriptor
 // and the positions to copy to. When it has stopped writing, it answers with one byte that says whether its program has
 // confirmed the copy. The lender itself copies every slice that nobody has asked for, so it does not depend on any
-// help. The connection stays open for as long as the borrower may keep the pages mapped. Only one thread at
+// help. The connection stays open for as long as the borrower may keep the pages mapped and pinned. Only one thread at
 // a time may use an object.
 #pragma once
 
@@ -17,7 +17,7 @@
 
 #include "os/fd.hpp"
 #include "state/memory/copy_plan.hpp"
-#include "state/memory/shared_mapping.hpp"
+#include "state/memory/pinnable_mapping.hpp"
 
 namespace ddl::state {
 
@@ -60,8 +60,8 @@ public:
     // success it sets the positions in `slice`, and returns the mapping to copy into. It returns null if the slice was
     // not lent, in which case the lender copies the slice. Throws CheckpointError. Call answer() afterwards in any
     // case.
-    [[nodiscard]] SharedMapping* borrow(const std::string& name, int index, CopyPlan& slice,
-                                        const std::function<bool()>& gives_up);
+    [[nodiscard]] PinnableMapping* borrow(const std::string& name, int index, CopyPlan& slice,
+                                          const std::function<bool()>& gives_up);
     void answer(bool is_confirmed);
 
     void drop_ended_loans();
@@ -73,10 +73,10 @@ private:
     struct Loan {
         std::shared_ptr<os::Fd> connection;
         std::uint64_t inode = 0;
-        std::unique_ptr<SharedMapping> mapping;
+        std::unique_ptr<PinnableMapping> mapping;
     };
 
-    [[nodiscard]] SharedMapping& map(int file, const CopyPlan& slice);
+    [[nodiscard]] PinnableMapping& map(int file, const CopyPlan& slice);
 
     std::shared_ptr<os::Fd> unanswered_;
     // There is one loan for each of the lender's buffers.

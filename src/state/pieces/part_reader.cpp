@@ -8,6 +8,7 @@
 
 #include "base/concat.hpp"
 #include "os/fd.hpp"
+#include "wire/words.hpp"
 
 namespace ddl::state {
 namespace {
@@ -29,6 +30,16 @@ std::vector<ByteRange> blocks_under(const std::vector<PartStretch>& stretches, s
         }
     }
     return ranges;
+}
+
+Result<void> verify_blocks(std::uint64_t position, std::string_view bytes, std::string_view checksums) {
+    for (std::uint64_t done = 0; done < bytes.size(); done += kPartBlockBytes) {
+        const std::uint64_t block = (position + done) / kPartBlockBytes;
+        if (checksum_of(bytes.substr(done, kPartBlockBytes)) != wire::word_at(checksums, block)) {
+            return fail(concat({"its block ", std::to_string(block), " is damaged"}));
+        }
+    }
+    return {};
 }
 
 }  // namespace
@@ -150,15 +161,12 @@ Result<void> PartReader::read(std::vector<PartStretch> stretches, const Fill& fi
         if (Result<void> intact = verify_blocks(start, bytes, block_checksums_); !intact) {
             return intact;
         }
-        std::vector<ByteCopy> copies;
         for (auto stretch = unfinished.begin(); stretch != unfinished.end() && stretch->position < end; ++stretch) {
             const std::uint64_t first = std::max(start, stretch->position);
             if (const std::uint64_t last = stretch->position + stretch->size; first < last) {
-                copies.push_back(
-                    {stretch->target + (first - stretch->position), bytes.substr(first - start, last - first)});
+                fill(stretch->target + (first - stretch->position), bytes.substr(first - start, last - first));
             }
         }
-        fill(copies);
         while (!unfinished.empty() && unfinished.front().position + unfinished.front().size <= end) {
             unfinished = unfinished.subspan(1);
         }

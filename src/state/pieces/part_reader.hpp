@@ -8,7 +8,6 @@
 
 #include "state/format/part_format.hpp"
 #include "state/format/piece.hpp"
-#include "state/memory/copy_plan.hpp"
 #include "state/pieces/byte_ranges.hpp"
 
 namespace ddl::state {
@@ -30,15 +29,13 @@ struct PartStretch {
     char* target = nullptr;
 };
 
-inline void fill_host_memory(std::span<const ByteCopy> copies) {
-    for (const auto& [to, from] : copies) {
-        from.copy(to, from.size());
-    }
+inline void fill_host_memory(char* target, std::string_view bytes) {
+    bytes.copy(target, bytes.size());
 }
 
 class PartReader {
 public:
-    using Fill = std::function<void(std::span<const ByteCopy>)>;
+    using Fill = std::function<void(char* target, std::string_view bytes)>;
     using Warn = std::function<void(const std::string& line)>;
 
     // `copies` are tried in order. `warn` is called once, the first time that the reader falls back from a damaged

@@ -71,7 +71,7 @@ void PieceReader::load(int owner, std::span<const Piece> wanted, std::span<void*
         }
     }
     fill_targets(on_host, fill_host_memory);
-    fill_targets(on_device, std::bind_front(&DeviceMemory::fill, &device));
+    fill_targets(on_device, [&device](char* to, std::string_view bytes) { device.fill({to, bytes.size()}, bytes); });
     for (const Target& target : scattered_on_device) {
         fill_through_host(owner, target, device);
     }
@@ -116,7 +116,7 @@ void PieceReader::fill_through_host(int owner, const Target& target, DeviceMemor
         bytes.resize(slab.bytes());
         const Target on_host{&slab, bytes.data(), find(owner, slab)};
         fill_targets({&on_host, 1}, fill_host_memory);
-        device.fill({{{next, bytes}}});
+        device.fill({next, bytes.size()}, bytes);
         next += bytes.size();
     }
 }

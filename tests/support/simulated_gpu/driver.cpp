@@ -220,39 +220,6 @@ CUresult cuDriverGetVersion(int* version) {
     return CUDA_SUCCESS;
 }
 
-// ddlaunch's library finds these calls for virtual memory by their symbols.
-CUresult cuMemCreate(CUmemGenericAllocationHandle* handle, size_t size, const CUmemAllocationProp* properties,
-                     unsigned long long /*flags*/) {
-    return simulated_gpu::create_memory(reinterpret_cast<simulated_gpu::SharedMemory**>(handle), size, properties);
-}
-
-CUresult cuMemRelease(CUmemGenericAllocationHandle handle) {
-    return simulated_gpu::release_memory(reinterpret_cast<simulated_gpu::SharedMemory*>(handle));
-}
-
-CUresult cuMemAddressReserve(CUdeviceptr* address, size_t size, size_t /*alignment*/, CUdeviceptr /*wish*/,
-                             unsigned long long /*flags*/) {
-    return simulated_gpu::reserve(reinterpret_cast<void**>(address), size);
-}
-
-CUresult cuMemAddressFree(CUdeviceptr address, size_t size) {
-    return simulated_gpu::free_addresses(reinterpret_cast<void*>(address), size);
-}
-
-CUresult cuMemMap(CUdeviceptr address, size_t size, size_t offset, CUmemGenericAllocationHandle handle,
-                  unsigned long long /*flags*/) {
-    return simulated_gpu::map(reinterpret_cast<void*>(address), size, offset,
-                              reinterpret_cast<simulated_gpu::SharedMemory*>(handle));
-}
-
-CUresult cuMemSetAccess(CUdeviceptr address, size_t size, const CUmemAccessDesc* /*access*/, size_t /*count*/) {
-    return simulated_gpu::set_access(reinterpret_cast<void*>(address), size);
-}
-
-CUresult cuMemUnmap(CUdeviceptr address, size_t size) {
-    return simulated_gpu::unmap(reinterpret_cast<void*>(address), size);
-}
-
 // The form of CUDA 11, which the oldest NCCL looks up. cuda.h gives its name to a later form.
 #undef cuGetProcAddress
 extern "C" CUresult cuGetProcAddress(const char* name, void** function) {

@@ -77,21 +77,3 @@ CUresult cuMemcpyHtoD(CUdeviceptr address, const void* from, size_t size) {
     DDL_REQUIRE(start_copy(copy, CU_STREAM_LEGACY, fault_of_copy_to_device()));
     return allocation_at(from) ? cuStreamSynchronize(CU_STREAM_LEGACY) : CUDA_SUCCESS;
 }
-
-CUresult cuMemcpyHtoDAsync(CUdeviceptr address, const void* from, size_t size, CUstream stream) {
-    DDL_REQUIRE(check_context());
-    DDL_REQUIRE(check_stream(stream));
-    const Copy copy{reinterpret_cast<void*>(address), from, size};
-    DDL_REQUIRE(check_sides(copy.to, from));
-    log_call("to_device");
-    return start_copy(copy, stream, fault_of_copy_to_device());
-}
-
-CUresult cuMemcpyDtoDAsync(CUdeviceptr to, CUdeviceptr from, size_t size, CUstream stream) {
-    DDL_REQUIRE(check_context());
-    DDL_REQUIRE(check_stream(stream));
-    const Copy copy{reinterpret_cast<void*>(to), reinterpret_cast<const void*>(from), size};
-    DDL_REQUIRE(valid_if(is_device_memory(copy.to) && is_device_memory(copy.from)));
-    log_call("within_device");
-    return start_copy(copy, stream, {});
-}

@@ -240,15 +240,6 @@ std::optional<MemoryUse> use_memory(const void* address, size_t size) {
     return use;
 }
 
-size_t allocated_bytes(int device) {
-    const std::lock_guard lock(allocations().mutex);
-    size_t bytes = 0;
-    for (const auto& [base, one] : allocations().by_base) {
-        bytes += one.kind == MemoryKind::kDevice && one.device == device ? one.size : 0;
-    }
-    return bytes;
-}
-
 bool is_device_memory(const void* address) {
     const auto allocation = allocation_at(address);
     return allocation && allocation->kind == MemoryKind::kDevice;

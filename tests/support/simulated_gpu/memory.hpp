@@ -85,9 +85,6 @@ using MemoryUse = std::vector<std::shared_ptr<void>>;
 // Returns nothing if CUDA refuses the bytes as one side of a copy.
 std::optional<MemoryUse> use_memory(const void* address, size_t size);
 
-// The bytes that this process has allocated or mapped on the device.
-size_t allocated_bytes(int device);
-
 bool is_device_memory(const void* address);
 // The allocation that contains the address.
 std::optional<Allocation> allocation_at(const void* address);

@@ -1,7 +1,6 @@
 // The CUDA runtime's calls that allocate, copy and share memory.
 #include <driver_types.h>
 
-#include <algorithm>
 #include <cstdlib>
 #include <cstring>
 
@@ -18,8 +17,7 @@ namespace {
 
 size_t free_memory() {
     const int device = current_device();
-    const size_t of_others = is_device(device) ? static_cast<size_t>(fault_value(visible_gpus()[device], "used")) : 0;
-    return kMemoryBytes - std::min(of_others + allocated_bytes(device), kMemoryBytes);
+    return kMemoryBytes - (is_device(device) ? static_cast<size_t>(fault_value(visible_gpus()[device], "used")) : 0);
 }
 
 cudaError_t allocate_into(void** address, size_t size, MemoryKind kind, bool is_from_pool = false) {

@@ -1,4 +1,4 @@
-// The plans, loans and checks of a copy that overlaps the training.
+// The plans, pins, loans and checks of a copy that overlaps the training.
 #include <gmock/gmock.h>
 
 #include <filesystem>
@@ -8,7 +8,7 @@
 namespace ddl::state {
 namespace {
 
-constexpr std::size_t kBlock = SharedMapping::kBlockBytes;
+constexpr std::size_t kBlock = PinnableMapping::kBlockBytes;
 
 std::string varied_bytes(std::size_t size) {
     std::string bytes;
@@ -75,6 +75,64 @@ TEST(ExpectedSum, WrapsAndStaysInsideThePart) {
     EXPECT_FALSE((ExpectedSum{UINT64_MAX, 2, 0}.holds_for(part)));
 }
 
+class PinnedBuffer : public testing::Test {
+protected:
+    PinnedBuffer() {
+        use(3 * kBlock + 9000);
+        pin(0);
+    }
+    void pin(std::uint64_t position) {
+        ASSERT_TRUE(buffer_.mapping()->wants_pin(position));
+        buffer_.mapping()->pin(position, [this](std::span<char> pages) {
+            pinned_ += pages.size();
+            return std::shared_ptr<void>(pages.data(), [this, pages](void*) {
+                pages.back() = 1;  // this crashes if the page has gone already
+                pinned_ -= pages.size();
+            });
+        });
+    }
+    void use(std::size_t size) {
+        buffer_.reset();
+        ASSERT_TRUE(buffer_.extend(size));
+        buffer_.seal({1, 1, 1}, 0);
+    }
+
+    std::size_t pinned_ = 0;
+    StateBuffer buffer_;
+};
+
+TEST_F(PinnedBuffer, StaysPinnedWhileItsSizeVariesALittle) {
+    use(3 * kBlock);
+    use(3 * kBlock + 90'000);
+    EXPECT_EQ(pinned_, 3 * kBlock);
+    EXPECT_FALSE(buffer_.mapping()->wants_pin(3 * kBlock));
+}
+
+TEST_F(PinnedBuffer, IsUnpinnedBeforeItShrinks) {
+    use(2 * kBlock);
+    EXPECT_EQ(pinned_, 0U);
+    EXPECT_TRUE(buffer_.mapping()->wants_pin(0));
+}
+
+TEST_F(PinnedBuffer, KeepsItsPiecesAsItGrowsAndLosesOnlyThoseThatAreCut) {
+    constexpr std::size_t kPiece = PinnableMapping::kMaxPieceBytes;
+    use(kPiece + 2 * kBlock);
+    pin(kPiece + kBlock);
+    EXPECT_EQ(pinned_, 5 * kBlock);
+    pin(9 * kBlock);
+    EXPECT_EQ(pinned_, kPiece + 2 * kBlock);
+    EXPECT_EQ(buffer_.mapping()->next_border(1), 3 * kBlock);
+    EXPECT_EQ(buffer_.mapping()->next_border(3 * kBlock), kPiece);
+    EXPECT_EQ(buffer_.mapping()->next_border(kPiece), kPiece + 2 * kBlock);
+    use(kPiece + kBlock);
+    EXPECT_EQ(pinned_, kPiece);
+}
+
+TEST_F(PinnedBuffer, IsUnpinnedBeforeItIsReleased) {
+    buffer_.release();
+    EXPECT_EQ(pinned_, 0U);
+}
+
 class PlannedDraft : public testing::Test {
 protected:
     PlannedDraft() {
@@ -92,7 +150,7 @@ protected:
     }
 
     // The lender answers whenever the borrower waits.
-    SharedMapping* lend(CopyPlan slice) {
+    PinnableMapping* lend(CopyPlan slice) {
         part_.lender = std::make_shared<SliceLender>(name_, part_.buffer->fd(), slices_of(part_.plan, 2));
         return borrower_.borrow(name_, 1, slice, [this] {
             part_.lender->serve();
@@ -142,13 +200,14 @@ TEST_F(PlannedDraft, IsCopiedAtOnceAfterItHasMovedToDisk) {
     EXPECT_TRUE(part_.buffer->data() == "head" + state_ + state_);
 }
 
-TEST_F(PlannedDraft, ABorrowerKeepsItsMappingUntilTheBufferShrinks) {
-    const SharedMapping* first = nullptr;
-    for (int snapshot = 0; snapshot < 3; ++snapshot) {
-        const SharedMapping* const mapping = lend(second_slice());
+TEST_F(PlannedDraft, ABorrowerKeepsItsPinUntilTheBufferShrinks) {
+    for (const bool is_first : {true, false, false}) {
+        PinnableMapping* const mapping = lend(second_slice());
         ASSERT_NE(mapping, nullptr);
-        first = snapshot == 0 ? mapping : first;
-        EXPECT_EQ(mapping, first);
+        EXPECT_EQ(mapping->wants_pin(mapping->begin()), is_first);
+        if (is_first) {
+            mapping->pin(mapping->begin(), [](std::span<char>) { return nullptr; });
+        }
         EXPECT_FALSE(part_.lender->withdraw_offer());
         borrower_.answer(true);
         pack_draft(draft_);

@@ -7,7 +7,6 @@
 #include <random>
 
 #include "state/engine/draft.hpp"
-#include "state/memory/image.hpp"
 
 namespace ddl::state {
 namespace {
@@ -68,26 +67,6 @@ struct StoredPart {
     std::string file;
     std::uint64_t bytes_read = 0;
 };
-
-TEST(PartImage, IsIntactOnlyIfNoByteOfAnySectionHasChanged) {
-    const StoredPart part((300 * kPartBlockBytes) + 7);
-    const std::string data = part.file.substr(kCheckpointHeaderBytes);
-    const std::uint64_t checksum = checksum_of(data);
-    const auto is_intact = [checksum](const std::string& stored) {
-        StateBuffer buffer;
-        buffer.append(stored);
-        buffer.seal(stamp_of(kPartOfPieces.snapshot), checksum);
-        return Image(buffer).is_intact(kPartOfPieces);
-    };
-    EXPECT_TRUE(is_intact(data));
-    const std::size_t trailer = data.size() - kPiecesTrailerBytes;
-    for (const std::size_t position :
-         {std::size_t{0}, part.bytes.size() - 1, part.bytes.size(), trailer - 1, trailer}) {
-        std::string damaged = data;
-        damaged[position] ^= 1;
-        EXPECT_FALSE(is_intact(damaged)) << position;
-    }
-}
 
 TEST(PartReader, ReadsOnlyTheBlocksUnderItsStretches) {
     StoredPart part(20 * kPartBlockBytes + 7);

@@ -23,7 +23,6 @@ from .deepspeed_engine import Engine
 from .discovery import assign_loose_parameters, find_holders, mark_trained
 from .flattening import FlatState
 from .frozen import FrozenWeights, without_gradients
-from .gpu_copy_permission import may_copy_within_gpu
 from .holder import LAYOUT, FirstTensor, Holder
 from .inspection import Inspection
 from .loader import RecordLoad
@@ -227,7 +226,6 @@ class NamedState:
             self.weights.show(Occasion.SNAPSHOT, states)
             idle = {one.name: one.dummy_steps.idle for one in self.holders if one.dummy_steps.idle}
             states.append(FlatState(self._own, {"": values, _IDLE: idle}))
-            library.ddl_snapshots_permit_gpu_copies(self._snapshots._handle, may_copy_within_gpu(self.device))
             self._writer.write(writer, states, rules)
             for state in states:
                 _warn_of_what_will_not_load(state)

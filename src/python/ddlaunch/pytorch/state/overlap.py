@@ -27,7 +27,7 @@ from typing import Any
 
 import torch
 
-from ..._library import Error, library
+from ..._library import Error
 from ..._snapshots import PartWriter, Snapshots, SnapshotWriter
 from .copy_errors import CopyFailed, copying, warn_on_this_rank
 from .guard import StateGuard
@@ -139,10 +139,7 @@ class Overlap:
             if not is_candidate:
                 part.write_memory(run)
                 continue
-            planned = library.ddl_snapshots_count_planned_copies(self._snapshots._handle)
             part.write_memory_async(run)
-            if library.ddl_snapshots_count_planned_copies(self._snapshots._handle) == planned:
-                continue  # The library has copied the tensors already, as it does within a GPU that has room.
             for address, size in run:
                 watched = self._candidates[address, size]
                 self._copying.append(watched)
@@ -240,7 +237,7 @@ class Overlap:
         if watched and not self._have_sums_failed:
             try:
                 with copying(watched[0].tensor.device):
-                    return _sums_of([local_of(one.tensor) for one in watched])
+                    return _sums_of(watched)
             except CopyFailed as error:
                 self._have_sums_failed = True
                 warn_on_this_rank(f"copies cannot be checked, and no longer overlap the training: {error}")
@@ -248,10 +245,9 @@ class Overlap:
 
     def _end_trial(self) -> None:
         trial, self._trial = self._trial, []
-        totals = {watched.key: total for watched, total in trial}
-        untouched = [watched for watched, _ in trial if watched.is_untouched()]
-        now = {watched.key: total for watched, total in zip(untouched, self._sums(untouched))}  # noqa: B905
-        self._changing.update(key for key, total in totals.items() if now.get(key) != total)
+        for watched, total in trial:
+            if not watched.is_untouched() or self._sums([watched]) != [total]:
+                self._changing.add(watched.key)
 
     def _end_copy(self) -> None:
         changed = [one.key for one in self._copying if not one.is_untouched()]
@@ -288,38 +284,28 @@ def _memory_of(value: Any) -> tuple[int, int] | None:
 
 def sums_on_gpu(tensors: list[torch.Tensor]) -> list[int]:
     """Returns the sum of the 64-bit words of each large tensor on a GPU, and 0 for any other tensor."""
-    numbers = [number for number, one in enumerate(tensors) if one.is_cuda and _memory_of(one)]
-    sums = dict(zip(numbers, _sums_of([tensors[number] for number in numbers])))  # noqa: B905
-    return [sums.get(number, 0) for number in range(len(tensors))]
+    sums = [_sum_of_words(one.detach()) if one.is_cuda and _memory_of(one) else None for one in tensors]
+    return [0 if one is None else one.item() % 2**64 for one in sums]
 
 
-def _sums_of(tensors: list[torch.Tensor]) -> list[int]:
+def _sums_of(watched: list[_Watched]) -> list[int]:
     """Returns the sum of each tensor's 64-bit words, modulo 2**64.
 
-    The sums of a device are read in one copy, because each copy may have to wait for those of a snapshot.
+    All sums are queued on the device before the first result is read, so the host need not wait between them.
     """
-    by_device: dict[torch.device, list[tuple[int, torch.Tensor]]] = {}
-    for number, tensor in enumerate(tensors):
-        by_device.setdefault(tensor.device, []).extend((number, words) for words in _words_of(tensor.detach()))
-    sums = [0] * len(tensors)
-    for device, runs in by_device.items():
-        totals = torch.empty(len(runs), dtype=torch.int64, device=device)
-        for (_, words), total in zip(runs, totals.unbind()):  # noqa: B905
-            torch.sum(words, 0, out=total)
-        for (number, _), total in zip(runs, totals.tolist()):  # noqa: B905
-            sums[number] = (sums[number] + total) % 2**64
-    return sums
+    sums = [_sum_of_words(local_of(one.tensor).detach()) for one in watched]
+    return [one.item() % 2**64 for one in sums]
 
 
-def _words_of(tensor: torch.Tensor) -> list[torch.Tensor]:
-    """Returns the tensor's memory as one or two vectors of 64-bit words.
+def _sum_of_words(tensor: torch.Tensor) -> torch.Tensor:
+    """Sums the tensor's memory as 64-bit words.
 
     A flat shard can have any length, so an incomplete last word is padded with zeros, as the C library pads it.
     """
     flat, per_word = tensor.as_strided((tensor.numel(),), (1,)), max(1, _WORD_BYTES // tensor.element_size())
     rest = flat.numel() % per_word
     if not rest:
-        return [flat.view(torch.int64)]
+        return flat.view(torch.int64).sum()
     last = flat.new_zeros(per_word)
     last[:rest] = flat[-rest:]
-    return [flat[:-rest].view(torch.int64), last.view(torch.int64)]
+    return _sum_of_words(flat[:-rest]) + _sum_of_words(last)
