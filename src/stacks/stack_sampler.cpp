@@ -167,7 +167,8 @@ private:
             core::wait_in(frames) == core::Wait::kNone && !waits_for_file_system(pid_, pid_)) {
             const StackAnswer answer = native.ask(pid_, threads.empty() ? pid_ : 0);
             native_wait_ = native_wait_in(answer);
-            // On a busy machine the thread may not have stopped in time, so its stack is requested again.
+            // An empty answer without an error means that the thread could not be stopped in time, as on a busy
+            // machine. Such an attempt does not count as the one reading for this line of Python.
             if (answer.threads.empty() && answer.error.empty()) {
                 read_native_at_ = os::now() + std::chrono::seconds(1);
             }

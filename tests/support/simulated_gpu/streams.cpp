@@ -21,8 +21,8 @@ namespace {
 
 constexpr std::chrono::microseconds kRetryInterval{1000};
 // A real GPU takes none of the host's CPU time while it waits. In a virtual machine, a thread that wakes each
-// millisecond takes several percent of a core, which counts as work. So after a stall, the device and the
-// threads that wait for it wake less often.
+// millisecond takes several percent of a core, which counts as work. So after a stall, the device and the threads that
+// wait for it wake less often.
 constexpr std::chrono::milliseconds kStalledAfter{500};
 constexpr std::chrono::microseconds kStalledRetryInterval{20000};
 

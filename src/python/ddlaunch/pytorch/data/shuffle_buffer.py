@@ -128,9 +128,9 @@ class ShuffledStream:
         if get_worker_info() is None:
             return
 
-        # Before release 5.3, a worker first loads its state into the stages of the whole stream, where it may not fit,
-        # and only then into those of its own shards. So the state is hidden during the first step. Later releases
-        # have already hidden it themselves.
+        # Before `datasets` 5.3, a loader's worker loads the state twice: into the stages of the whole stream, where it
+        # may not fit, and then into the stages of its own shards. So the stream has no state while it prepares the
+        # former. Later releases remove the state for that time themselves.
         def prepare() -> Any:
             del stream._prepare_ex_iterable_for_iteration
             hidden, stream._starting_state_dict = stream._starting_state_dict, None
