@@ -55,6 +55,7 @@ def train(run, ddlaunch, tmp_path):
     return start
 
 
+@pytest.mark.alone  # The agent waits only a moment for its own signal.
 @pytest.mark.parametrize(("handler", "code"), [("-", 66), ("exit 0", 66), ("exit 1", 1)])
 def test_workers_that_are_signalled_first_count_as_stopped(run, ddlaunch, mark, tmp_path, handler, code):
     # The shell's child prints "up" only after its exec. Until then it has the shell's trap, and would lose the SIGTERM.
