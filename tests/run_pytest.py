@@ -77,6 +77,7 @@ def keep_bytecode_in_build():
 
 def main():
     keep_bytecode_in_build()
+    os.environ["PYTEST_DISABLE_PLUGIN_AUTOLOAD"] = "1"  # The machine's plug-ins would only slow each start.
     leave_session()
     mount_own_shm()
     outcomes, selection = Outcomes(), Selection()

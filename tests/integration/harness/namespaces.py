@@ -3,6 +3,7 @@
 Nothing is visible outside: all interfaces live in namespaces that vanish with the processes that hold them, so any
 number of test runs can work side by side, and a killed run leaves nothing (holders die with pytest).
 """
+import functools
 import os
 import subprocess
 
@@ -13,13 +14,14 @@ from .waiting import wait_until
 NETWORKS = ("77", "78")  # eth0: 10.77.0.0/16 and fd77::/64, eth1: 10.78.0.0/16 and fd78::/64
 
 
-def run_checked(*arguments):
-    done = subprocess.run([str(a) for a in arguments], capture_output=True, text=True, check=False)
+def run_checked(*arguments, stdin_text=None):
+    done = subprocess.run([str(a) for a in arguments], input=stdin_text, capture_output=True, text=True, check=False)
     if done.returncode != 0:
         raise RuntimeError(f"{' '.join(map(str, arguments))}: {done.stderr.strip()}")
     return done.stdout
 
 
+@functools.cache
 def why_not():
     """The reason why namespaces cannot be made here, or an empty text."""
     if os.geteuid() != 0:
@@ -50,6 +52,10 @@ class Holder:
         flags = ["--net", "--uts"] if os.path.exists(f"/proc/{self.pid}/ns/uts") else ["--net"]
         return ["nsenter", "--target", str(self.pid), *flags, *(["--mount"] if mount else []), "--", *command]
 
+    def run_ip(self, commands):
+        """One process runs all these commands of `ip`, because starting it costs more than a command does."""
+        run_checked(*self.inside("ip", "-batch", "-"), stdin_text="".join(f"{command}\n" for command in commands))
+
     def close(self):
         self.process.kill()
         self.process.wait()
@@ -71,21 +77,18 @@ class Host:
         self._configure()
 
     def _configure(self):
-        inside = self.holder.inside
+        at_switch, here = [], ["link set lo up"]
         for number, network in enumerate(NETWORKS):
-            cable = f"port{self.index}"
-            run_checked(*self.cluster.switch.inside("ip", "link", "add", f"{cable}n{number}", "type", "veth", "peer",
-                                                    "name", f"eth{number}", "netns", self.holder.pid))
-            run_checked(*self.cluster.switch.inside("ip", "link", "set", f"{cable}n{number}", "master", f"br{number}",
-                                                    "up"))
-            run_checked(*inside("ip", "addr", "add", f"10.{network}.0.{self.index + 1}/16", "dev", f"eth{number}"))
-            run_checked(*inside("ip", "-6", "addr", "add", f"fd{network}::{self.index + 1}/64", "dev", f"eth{number}",
-                                "nodad"))
-            run_checked(*inside("ip", "link", "set", f"eth{number}", "up"))
-        run_checked(*inside("ip", "link", "set", "lo", "up"))
-        run_checked(*inside("hostname", self.name))
+            port = f"port{self.index}n{number}"
+            at_switch += [f"link add {port} type veth peer name eth{number} netns {self.holder.pid}",
+                          f"link set {port} master br{number} up"]
+            here += [f"addr add 10.{network}.0.{self.index + 1}/16 dev eth{number}",
+                     f"addr add fd{network}::{self.index + 1}/64 dev eth{number} nodad", f"link set eth{number} up"]
+        self.cluster.switch.run_ip(at_switch)
+        self.holder.run_ip(here)
+        run_checked(*self.holder.inside("hostname", self.name))
         self.set_hosts(self.cluster.hosts_text(self.index))
-        run_checked(*inside("mount", "--bind", self._hosts_file, "/etc/hosts", mount=True))
+        run_checked(*self.holder.inside("mount", "--bind", self._hosts_file, "/etc/hosts", mount=True))
 
     def mount_own_shm(self):
         """Then `ddlaunch status` finds only this host's agents."""
@@ -127,9 +130,7 @@ class Cluster:
         self.hosts = []
         self.switch = Holder(["--net", "--uts"], environment)
         try:
-            for number in range(len(NETWORKS)):
-                run_checked(*self.switch.inside("ip", "link", "add", f"br{number}", "type", "bridge"))
-                run_checked(*self.switch.inside("ip", "link", "set", f"br{number}", "up"))
+            self.switch.run_ip(f"link add br{number} up type bridge" for number in range(len(NETWORKS)))
             for index in range(count):
                 self.hosts.append(Host(self, index))
         except BaseException:
