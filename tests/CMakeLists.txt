@@ -5,6 +5,7 @@ add_link_options(LINKER:--enable-new-dtags)
 
 add_subdirectory(support/simulated_gpu)
 add_subdirectory(support/stand_in_nvml)
+add_subdirectory(support/warm_start)
 set(kinds unit scenario sim integration interop fuzz bench gpu lint model docs packages)
 if(DDLAUNCH_FUZZERS)
   set(kinds fuzz)

@@ -17,6 +17,8 @@ from harness.simulated_gpu import SimulatedGpus
 from harness.waiting import wait_until
 from pages import all_pages
 
+pytestmark = pytest.mark.warm_start("trainers")
+
 HERE = Path(__file__).parent
 LIMIT_S = 120
 HAS_CHECK = re.compile(r"\bTraining\b|open_training|--snapshots|ddlaunch\.(train|fit)\(|"

@@ -4,20 +4,23 @@ foreach(file ${files})
   ddl_pytest(interop ${file})
 endforeach()
 
-# These import PyTorch in several processes at once, on all cores.
+# These import PyTorch in several processes at once, or compute on all cores.
 foreach(name comparison core_shares ddp_script doors elastic_ddp frameworks jax kubernetes libtorch libtorch_training
-             numa_binding own_master_port preloaded_programs ray released_snapshots results ported_loop training_faults
-             store_clients store_tls tools torch_culprits torch_faults torch_nccl torch_state trainer_snapshots
-             overlapped_copies slow_ranks world lightning_snapshots sharded_trainer trainer_fine_tuning
-             unchanged_trainers torch_blame python_histories finished_calls private_names model_parallel torchtitan
-             megatron megatron_objects sick_weights training generated_resumes named_state data_position snapshot_safety
-             python_sweeps trainer_state)
+             numa_binding preloaded_programs ray results training_faults tools torch_faults torch_nccl slow_ranks world
+             unchanged_trainers torch_blame private_names model_parallel torchtitan megatron megatron_objects
+             generated_resumes sharded_trainer trainer_fine_tuning)
   set_tests_properties(interop/${name} PROPERTIES PROCESSORS 4)
+endforeach()
+# These start warm, and spend much of their time waiting.
+foreach(name data_position finished_calls lightning_snapshots named_state overlapped_copies own_master_port ported_loop
+             python_histories python_sweeps released_snapshots sick_weights snapshot_safety store_clients store_tls
+             torch_culprits torch_state trainer_snapshots trainer_state training)
+  set_tests_properties(interop/${name} PROPERTIES PROCESSORS 2)
 endforeach()
 # In --release, these may take most of their stage's time.
 foreach(name comparison doors kubernetes training training_faults slow_ranks torch_faults trainer_snapshots
              lightning_snapshots sharded_trainer trainer_fine_tuning unchanged_trainers python_histories
-             private_names model_parallel torchtitan megatron)
+             private_names model_parallel torchtitan megatron generated_resumes)
   set_tests_properties(interop/${name} PROPERTIES TIMEOUT 3600)
 endforeach()
 # The longest start first.

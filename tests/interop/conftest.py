@@ -81,7 +81,7 @@ def earliest_python():
 @pytest.fixture(scope="session")
 def finetuning_python():
     """A Python with PEFT, TRL, and all that trainer_python and deepspeed_python have."""
-    return python_of("finetuning", "release")
+    return python_of("finetuning", "full")
 
 
 @pytest.fixture(scope="session")

@@ -4,13 +4,15 @@ from pathlib import Path
 
 import pytest
 from harness.fixtures import python_package
+from harness.repeats import in_release
+
+pytestmark = pytest.mark.warm_start("trainers")
 
 SCRIPTS = Path(__file__).resolve().parent / "scripts"
 
 
-@pytest.mark.tier("release")
-@pytest.mark.parametrize("python", ["trainer_python", "older_python"])
-@pytest.mark.parametrize("chosen", ["", "jumps: keeps_its_buffer is_replayed"])
+@pytest.mark.parametrize("python", ["trainer_python", in_release("older_python")])
+@pytest.mark.parametrize("chosen", ["", in_release("jumps: keeps_its_buffer is_replayed")])
 def test_loaders_of_many_kinds_continue_where_they_were(run, request, python, chosen):
     env = {"PYTHONPATH": python_package(), "OMP_NUM_THREADS": "1"}
     cases = run([request.getfixturevalue(python), SCRIPTS / "data_cases.py", *chosen.split()], env=env)

@@ -68,7 +68,6 @@ def test_the_replacement_is_a_fork(run, ddlaunch, script, torch_python, tmp_path
     assert_nothing_left(mark)
 
 
-@pytest.mark.tier("release")
 @pytest.mark.parametrize("torch_python", ["newest"], indirect=True)
 def test_the_example_resumes_from_a_snapshot(run, ddlaunch, torch_python, tmp_path, mark, hold):
     """It has no checkpoint here. An epoch lasts over a second, so there is a snapshot by the end of the second."""

@@ -7,6 +7,8 @@ from harness.fixtures import python_package
 from harness.launching import agent
 from harness.simulated_gpu import on_nccl
 
+pytestmark = pytest.mark.warm_start("torch")
+
 SCRIPT = Path(__file__).resolve().parent / "scripts/failing_copies.py"
 LAST, EARLIER = 3, 2
 STATE_BYTES = 2 * 256 * 256 * 4
@@ -16,7 +18,7 @@ STATE_BYTES = 2 * 256 * 256 * 4
 def launch(run, ddlaunch, trainer_python, gpus):
     def start(*cases, ranks=1, restarts=1):
         env = {**gpus.environment(), "PYTHONPATH": python_package(), "PYTHON_EXEC": trainer_python,
-               "TRAINING_STEPS": "0", "GLOO_SOCKET_IFNAME": "lo", "DDL_PRELOAD": "torch._dynamo"}
+               "TRAINING_STEPS": "0", "GLOO_SOCKET_IFNAME": "lo"}
         return run(agent(ddlaunch, [SCRIPT, *cases], f"--max-restarts={restarts}", workers_here=ranks), env=env)
 
     return start

@@ -4,20 +4,21 @@ import json
 import pytest
 from harness.fixtures import python_package
 from harness.launching import agent
-from test_trainer_snapshots import LIMIT_S, MODULES, SCRIPTS, Folder
+from harness.repeats import in_release
+from test_trainer_snapshots import LIMIT_S, SCRIPTS, Folder
+
+pytestmark = pytest.mark.warm_start("trainers")
 
 
 def left_by(folder, rank):
     return [json.loads(line) for line in (folder.path / f"left.{rank}").read_text().splitlines()]
 
 
-@pytest.mark.tier("release")
 @pytest.mark.parametrize("framework", ["trainer", "lightning"])
-@pytest.mark.parametrize(("venv", "ranks"), [("trainer", 1), ("trainer", 2), ("older", 1)])
+@pytest.mark.parametrize(("venv", "ranks"), [("trainer", 1), in_release("trainer", 2), in_release("older", 1)])
 def test_each_call_leaves_the_same(request, run, ddlaunch, tmp_path, framework, venv, ranks):
     def launch(name, kills="", **env):
-        folder = Folder(run, ddlaunch, request.getfixturevalue(f"{venv}_python"), tmp_path / name, framework,
-                        DDL_PRELOAD=MODULES[framework], **env)
+        folder = Folder(run, ddlaunch, request.getfixturevalue(f"{venv}_python"), tmp_path / name, framework, **env)
         folder.script = SCRIPTS / "several_calls.py"
         return folder.launch(f"{framework} {kills}", ranks, restarts=len(kills.split()))
 

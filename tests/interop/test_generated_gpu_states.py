@@ -14,6 +14,8 @@ from harness.gpu_states import check_gpu_states
 from harness.repeats import in_release
 from harness.simulated_gpu import on_nccl
 
+pytestmark = pytest.mark.warm_start("torch")
+
 SCRIPT = Path(__file__).resolve().parent / "scripts" / "generated_gpu_states.py"
 
 
@@ -22,5 +24,5 @@ SCRIPT = Path(__file__).resolve().parent / "scripts" / "generated_gpu_states.py"
                          [(0, 5, "native"), in_release(5, 25, "native"), in_release(30, 8, "cudaMallocAsync")])
 def test_the_bytes_come_back(run, ddlaunch, gpus, trainer_python, first, count, allocator):
     env = {**gpus.environment(hidden=True), "PYTHONPATH": python_package(), "PYTHON_EXEC": trainer_python,
-           "PYTORCH_CUDA_ALLOC_CONF": f"backend:{allocator}", "DDL_PRELOAD": "torch._dynamo"}
+           "PYTORCH_CUDA_ALLOC_CONF": f"backend:{allocator}"}
     check_gpu_states(run, ddlaunch, [SCRIPT], first, count, env)

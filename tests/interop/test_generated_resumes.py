@@ -19,6 +19,8 @@ from harness.repeats import in_release
 from harness.simulated_gpu import on_nccl
 from harness.verdicts import check_noisy_verdicts, check_verdicts
 
+pytestmark = pytest.mark.warm_start("torch")
+
 SCRIPT = Path(__file__).resolve().parent / "scripts" / "generated_resumes.py"
 
 
@@ -39,9 +41,9 @@ def test_no_differing_resume_is_exact_and_no_right_one_differs(judge, seeds):
     judge("cpu", seeds, {})
 
 
-@pytest.mark.tier("release")
-def test_the_noise_of_deep_networks_is_no_difference_and_hides_no_fault(judge):
-    judge("cpu", 24, {}, SCRIPT.with_name("noisy_resumes.py"), check_noisy_verdicts)
+@pytest.mark.parametrize("seeds", [2, in_release(24)])
+def test_the_noise_of_deep_networks_is_no_difference_and_hides_no_fault(judge, seeds):
+    judge("cpu", seeds, {}, SCRIPT.with_name("noisy_resumes.py"), check_noisy_verdicts)
 
 
 @pytest.mark.tier("release")

@@ -7,12 +7,12 @@ from itertools import pairwise
 import pytest
 from harness.launching import agent
 from harness.libtorch import compile_probe, errors
+from harness.repeats import in_release
 from harness.simulated_gpu import on_nccl
 from harness.survivors import survives
 from harness.waiting import TIME_SCALE
 
-pytestmark = [pytest.mark.tier("release"), pytest.mark.release_only,
-              pytest.mark.parametrize("torch_python", ["newest"], indirect=True)]
+pytestmark = [pytest.mark.release_only, pytest.mark.parametrize("torch_python", ["newest"], indirect=True)]
 FAULTS = int(os.environ.get("DDLAUNCH_CONNECT_FAULTS", "0"))
 
 
@@ -42,7 +42,7 @@ def test_a_broadcast_from_the_state_source_loses_no_step(run, ddlaunch, probe, t
     assert starts[0] == 0 and [b - a for a, b in pairwise(starts)] == pytest.approx([100] * 3, abs=1), starts
 
 
-@pytest.mark.parametrize("fault, count", [(signal.SIGKILL, 4), (signal.SIGSTOP, 2)])
+@pytest.mark.parametrize("fault, count", [(signal.SIGKILL, 4), in_release(signal.SIGSTOP, 2)])
 def test_fault_in_connecting_or_in_a_transfer_costs_one_process(run, ddlaunch, probe, tmp_path, fault, count):
     count = FAULTS or count
     assert survives(run, ddlaunch, tmp_path, [probe, "faults", int(fault), count], count, 3).out.count("sum 3") == 3

@@ -5,6 +5,8 @@ import pytest
 from harness.simulated_gpu import on_nccl
 from test_trainer_snapshots import SCRIPTS, Folder
 
+pytestmark = pytest.mark.warm_start("trainers")
+
 release = pytest.mark.tier("release")
 # FSDPStrategy's "bf16-mixed" casts only on a GPU. ZeRO-3 comes late, since it replaces linear() for the whole process.
 SHARDED = ["strategy=fsdp reading", "strategy=fsdp precision=bf16-true adapters", "strategy=fsdp2 adapters",
@@ -15,8 +17,7 @@ SHARDED = ["strategy=fsdp reading", "strategy=fsdp precision=bf16-true adapters"
 @pytest.fixture
 def folder(request, run, ddlaunch, tmp_path):
     def make(name="job", python="trainer", **env):
-        return Folder(run, ddlaunch, request.getfixturevalue(f"{python}_python"), tmp_path / name, "lightning",
-                      DDL_PRELOAD="torch._dynamo", **env)
+        return Folder(run, ddlaunch, request.getfixturevalue(f"{python}_python"), tmp_path / name, "lightning", **env)
     return make
 
 

@@ -52,7 +52,6 @@ def test_the_survivor_stays_and_goes_back_to_the_snapshot(launch_with_a_kill):
     assert job.out == "source -1, step 0\n" * 2 + "source 1, step 3\n" * 2, job.describe()
 
 
-@pytest.mark.tier("release")
 @on_nccl("installed")
 @pytest.mark.parametrize("torch_python", ["newest"], indirect=True)
 def test_the_survivor_hands_on_its_last_whole_step(launch_with_a_kill):

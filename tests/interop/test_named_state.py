@@ -7,6 +7,8 @@ from harness.fixtures import python_package
 from harness.launching import agent
 from harness.simulated_gpu import on_nccl
 
+pytestmark = pytest.mark.warm_start("torch")
+
 SCRIPT = Path(__file__).resolve().parent / "scripts/named_state_cases.py"
 ELASTIC = ["Ddp", "Fsdp", "ForeignOptimizer", "Frozen"]
 MESHES = ["Hsdp", "FsdpWithTensorParallel"]
@@ -19,8 +21,7 @@ def launch(run, ddlaunch, trainer_python):
 
     def start(action, ranks, cases, device="cpu", status=0, **env):
         env.setdefault("PYTHON_EXEC", trainer_python)
-        env.update(PYTHONPATH=python_package(), OMP_NUM_THREADS="1", GLOO_SOCKET_IFNAME="lo",
-                   DDL_PRELOAD="torch._dynamo,torch.distributed.fsdp")
+        env.update(PYTHONPATH=python_package(), OMP_NUM_THREADS="1", GLOO_SOCKET_IFNAME="lo")
         job = run(agent(ddlaunch, [SCRIPT, action, device, *cases], workers_here=ranks), env=env).expect(status, 180)
         passed = re.findall(r"^passed (\w+)$", job.out, re.MULTILINE)
         assert sorted(passed) == ([] if status else sorted(ranks * cases)), job.err
@@ -47,7 +48,6 @@ def test_from_four_ranks_to_four_and_to_three(launch):
     assert "`reader`" in launch("load", 3, elastic)
 
 
-@pytest.mark.tier("release")
 def test_new_ranks_get_only_what_all_ranks_shared(launch):
     cases = [*ELASTIC, *MESHES, "OwnAndShared", "SeededAlike", "InsideAnObject", "UnseededWeights",
              "ObjectThatDiffersLate"]
@@ -57,7 +57,6 @@ def test_new_ranks_get_only_what_all_ranks_shared(launch):
     assert not any(f"`{name}" in lines for name in ("scheduler", "counts.tokens", "average", "common", "model"))
 
 
-@pytest.mark.tier("release")
 def test_state_that_turns_out_to_differ_fixes_the_size(launch):
     cases = ["OptimizerThatDiffers", "FrozenThatDiffers", "Zero", "FlatParameters", "EvaluatedFlatParameters",
              "EvaluatedOriginalParameters", "EvaluatedFsdp", "ObjectThatDiffers"]
@@ -81,7 +80,6 @@ def test_a_program_that_wraps_its_model_only_on_several_ranks(launch, before, af
     launch("load", after, ELASTIC)
 
 
-@pytest.mark.tier("release")
 @on_nccl("installed")
 def test_a_load_needs_no_more_of_the_gpu_than_the_training(launch, gpus):
     cases = ["Offloaded", "MostlyFrozen", "MostlyOptimizer", "Frozen", "OfRelease03", "LargeInsideAnObject",

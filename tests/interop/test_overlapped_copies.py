@@ -7,6 +7,8 @@ from harness.fixtures import python_package
 from harness.launching import agent
 from harness.simulated_gpu import on_nccl
 
+pytestmark = pytest.mark.warm_start("torch")
+
 SCRIPT = Path(__file__).resolve().parent / "scripts/overlap_cases.py"
 LAST, EARLIER = 3, 2
 # For each case: the step that it resumes from, and the tensors copied later in the own and the replicated part.
@@ -23,7 +25,7 @@ def check(run, ddlaunch, trainer_python):
 
     def start(device, expected, racing=(), ranks=1, **env):
         env.update(PYTHONPATH=python_package(), PYTHON_EXEC=trainer_python, TRAINING_STEPS="0", OMP_NUM_THREADS="1",
-                   GLOO_SOCKET_IFNAME="lo", DDL_PRELOAD="torch._dynamo")
+                   GLOO_SOCKET_IFNAME="lo")
         command = agent(ddlaunch, [SCRIPT, device, *expected, *racing], "--max-restarts=1", workers_here=ranks)
         job = run(command, env=env).expect(0, 180)
         outcomes = [json.loads(line) for line in job.out.splitlines()]
@@ -41,7 +43,6 @@ def test_on_the_host(check):
     assert "`2.weight`" in job.err
 
 
-@pytest.mark.tier("release")
 @on_nccl("installed")
 def test_on_a_gpu(check, gpus):
     check("cuda", {**ON_ANY_DEVICE, "EditedThroughData": (EARLIER, [0, 6])}, racing=["SwappedAndRestored"],
@@ -54,7 +55,6 @@ def test_a_compiled_optimizer_gets_its_snapshots_at_once(check):
     check("cpu", {"Compiled": (LAST, [0, 0])})
 
 
-@pytest.mark.tier("release")
 def test_all_ranks_copy_replicated_state_and_their_own_shards(check):
     check("cpu", {"Ddp": (LAST, [0, 6]), "Accelerated": (LAST, [0, 6]), "Fsdp": (LAST, [6, 0]),
                   "FlatShard": (LAST, [3, 0])}, ranks=2)

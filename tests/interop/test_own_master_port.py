@@ -4,6 +4,8 @@ import signal
 import pytest
 from harness.launching import agent
 
+pytestmark = pytest.mark.warm_start("torch")
+
 HINT = "rank 0 waits in init_process_group, but no worker has connected to the store at "
 SCRIPT = """
 import os, torch.distributed as dist

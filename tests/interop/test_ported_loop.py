@@ -10,7 +10,7 @@ from harness.launching import agent
 from harness.releases import RELEASE_0_3, RELEASE_0_4, RELEASE_0_5, RELEASE_0_6
 from harness.repeats import in_release
 
-pytestmark = pytest.mark.release_only
+pytestmark = [pytest.mark.release_only, pytest.mark.warm_start("torch")]
 
 SCRIPTS = Path(__file__).resolve().parent / "scripts"
 RECORDED_STEP = 6
@@ -91,7 +91,6 @@ def add_newer_run_of_release_0_3(folder):
     return other
 
 
-@pytest.mark.tier("release")
 @pytest.mark.parametrize("release", [RELEASE_0_3])
 def test_of_two_old_runs_the_one_with_the_same_settings_is_continued(launch, recorded, folder):
     other = add_newer_run_of_release_0_3(folder)
@@ -112,7 +111,6 @@ def test_of_two_old_runs_the_advice_names_the_step_of_the_one_with_the_same_sett
     assert other.exists()
 
 
-@pytest.mark.tier("release")
 def test_loops_of_many_shapes_continue_each_of_their_old_snapshots(run, trainer_python):
     cases = run([trainer_python, SCRIPTS / "ported_cases.py"], env={**ENV, "PYTHONPATH": python_package()})
     outcomes = json.loads(cases.expect(0, 120).out)

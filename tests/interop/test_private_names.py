@@ -71,7 +71,6 @@ def assert_one_line(job, renamed):
     assert len(lines) == 1 and package in lines[0] and name in lines[0], job.err
 
 
-@pytest.mark.tier("release")
 def test_all_ranks_train_on_if_one_lacks_a_name(launch, tmp_path):
     job = launch(["loop.py"], f"{TORCH} 1", ALLOW, ranks=2)
     assert_one_line(job, TORCH)

@@ -7,21 +7,18 @@ from harness.histories import Program, play  # noqa: F401  (a fixture)
 from harness.history_table import HISTORIES
 from harness.repeats import mostly_in_release
 
+pytestmark = pytest.mark.warm_start("trainers")
+
 SCRIPTS = Path(__file__).resolve().parent / "scripts"
-PRELOADED = {
-    "loop": "torch._dynamo",
-    "trainer": "transformers.trainer",
-    # Lightning reads the rank while it is imported, so forks can share only the slow modules that it needs.
-    "lightning": "torch._dynamo,scipy.signal,transformers.models.auto.modeling_auto",
-}
-CASES = [(name, history) for name in PRELOADED for history in HISTORIES]
-CASES_IN_FULL = [("loop", "stages")]
+CASES = [(name, history) for name in ("loop", "trainer", "lightning") for history in HISTORIES]
+# In --full, test_finished_calls.py takes Lightning through several trainings.
+CASES_IN_FULL = [("loop", "stages"), ("trainer", "folds-skipped")]
 
 
 @pytest.fixture(scope="module")
 def program(request, trainer_python):
-    env = {"PYTHON_EXEC": trainer_python, "PYTHONPATH": python_package(), "DDL_PRELOAD": PRELOADED[request.param],
-           "OMP_NUM_THREADS": "1", "HF_HUB_OFFLINE": "1"}
+    env = {"PYTHON_EXEC": trainer_python, "PYTHONPATH": python_package(), "OMP_NUM_THREADS": "1",
+           "HF_HUB_OFFLINE": "1"}
     return Program([SCRIPTS / f"history_{request.param}.py"], env, is_trainer=request.param != "loop")
 
 

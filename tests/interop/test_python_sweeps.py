@@ -5,13 +5,15 @@ from pathlib import Path
 
 import pytest
 from harness.fixtures import python_package
+from harness.repeats import in_release
 from harness.waiting import wait_until
+
+pytestmark = pytest.mark.warm_start("trainers")
 
 SCRIPT = Path(__file__).resolve().parent / "scripts" / "swept_training.py"
 
 
-@pytest.mark.tier("release")
-@pytest.mark.parametrize("kind", ["loop", "trainer", "lightning"])
+@pytest.mark.parametrize("kind", ["loop", in_release("trainer"), in_release("lightning")])
 def test_a_seed_makes_another_training_and_a_change_that_does_not_show_is_refused(run, ddlaunch, trainer_python, kind):
     def launch(*flags, **variables):
         env = {"PYTHONPATH": python_package(), "PYTHON_EXEC": trainer_python, "HF_HUB_OFFLINE": "1", **variables}

@@ -25,7 +25,7 @@ from harness.releases import (NEWEST_RELEASE, RELEASE_0_3, RELEASE_0_4, RELEASE_
                               releases_since)
 from harness.repeats import mostly_in_release
 
-pytestmark = pytest.mark.release_only
+pytestmark = [pytest.mark.release_only, pytest.mark.warm_start("trainers")]
 
 RECORDED_STEP = 6  # of 12, in the middle of the second epoch
 ENV = {"HF_HUB_OFFLINE": "1", "GLOO_SOCKET_IFNAME": "lo", "OMP_NUM_THREADS": "1", "PYTHONDONTWRITEBYTECODE": "1"}
@@ -65,10 +65,9 @@ KINDS = {
 FINISHED_KIND = "training_cpp"  # the folder "finished" has what its undisturbed run has left
 
 CASES = [(release, name) for name, kind in KINDS.items() for release in releases_since(kind.since)]
-KINDS_IN_FULL = ("cpp", "training_c", "training_cpp", "libtorch", "training", "classes_trainer")
-# Release 0.3.0 has readers of its own.
-CASES_IN_FULL = [(RELEASE_0_3, "cpp"), (RELEASE_0_3, "lightning")]
-CASES_IN_FULL += [(NEWEST_RELEASE, kind) for kind in KINDS_IN_FULL]
+# Release 0.3.0 has readers of its own. In later ones, train() and fit() store the same state as --snapshots does.
+CASES_IN_FULL = [(release, kind) for release, kind in CASES if release == RELEASE_0_3]
+CASES_IN_FULL += [(NEWEST_RELEASE, kind) for kind in KINDS if kind not in ("trainer", "lightning")]
 # Releases up to 0.6.0 have recorded these too. test_ported_loop.py resumes them, because their program no longer runs.
 CASES_OF_RESUMABLE = [(release, "resumable") for release in (RELEASE_0_3, RELEASE_0_4, RELEASE_0_5, RELEASE_0_6)]
 

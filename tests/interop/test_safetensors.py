@@ -7,10 +7,11 @@ from harness.fixtures import python_package
 from harness.launching import agent
 from harness.waiting import wait_until
 
+pytestmark = pytest.mark.warm_start("torch")
+
 SCRIPT = Path(__file__).resolve().parent / "scripts" / "exported_state.py"
 
 
-@pytest.mark.tier("release")
 def test_the_export_has_loadable_state_dicts(run, ddlaunch, trainer_python):
     env = {"PYTHONPATH": python_package()}
     job = run(agent(ddlaunch, ["--no-python", trainer_python, SCRIPT, "train"], workers_here=2), env=env)

@@ -6,6 +6,8 @@ import pytest
 from harness.fixtures import python_package
 from harness.launching import agent
 
+pytestmark = pytest.mark.warm_start("trainers")
+
 SCRIPT = Path(__file__).resolve().parent / "scripts/sharded_cases.py"
 RANKS = 2
 EMBEDDING_SHARE = 3 * 600 * 36 * 4  # the bytes of a rank's half of the embedding, with its two moments
@@ -42,8 +44,7 @@ CASES = {
 def test_each_set_up_overlaps_its_copy_and_resumes_exactly(run, ddlaunch, request, group):
     python = request.getfixturevalue("earliest_python" if group == "earliest" else "finetuning_python")
     env = {"PYTHONPATH": python_package(), "PYTHON_EXEC": python, "TRAINING_STEPS": "5",
-           "OMP_NUM_THREADS": "1", "GLOO_SOCKET_IFNAME": "lo", "HF_HUB_OFFLINE": "1",
-           "DDL_PRELOAD": "transformers.trainer,peft"}
+           "OMP_NUM_THREADS": "1", "GLOO_SOCKET_IFNAME": "lo", "HF_HUB_OFFLINE": "1"}
     job = run(agent(ddlaunch, [SCRIPT, *CASES[group]], "--max-restarts=1", workers_here=RANKS), env=env).expect(0, 400)
     outcomes = [json.loads(line) for line in job.out.splitlines() if line.startswith('{"case"')]
     assert sorted(one["case"] for one in outcomes) == sorted(RANKS * CASES[group]), job.describe()

@@ -8,6 +8,8 @@ from harness.launching import agent
 from harness.simulated_gpu import on_nccl
 from harness.waiting import wait_until
 
+pytestmark = pytest.mark.warm_start("torch")
+
 SCRIPT = Path(__file__).resolve().parent / "scripts/sick_weights.py"
 
 
@@ -30,7 +32,6 @@ def test_only_the_sick_trainings_have_findings(launch, tmp_path):
     assert "--resume=2" in job.err
 
 
-@pytest.mark.tier("release")
 def test_the_first_snapshot_of_drifted_replicas_is_not_lost_to_a_background_copy(launch):
     job = launch("change_after_drift").expect(0, 180)
     assert "drifted" in job.err and "could not take" not in job.err, job.err

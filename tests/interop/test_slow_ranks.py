@@ -12,6 +12,7 @@ import pytest
 from harness import procfs
 from harness.culprits import RUNS
 from harness.fixtures import python_package
+from harness.repeats import mostly_in_release
 from harness.waiting import TIME_SCALE, wait_until
 
 pytestmark = pytest.mark.parametrize("torch_python", ["newest"], indirect=True)
@@ -51,11 +52,11 @@ def test_sampling_names_the_rank(kind, ranks, torch_python, run, ddlaunch, tmp_p
     assert not wrong
 
 
-@pytest.mark.tier("release")
-@pytest.mark.parametrize(("kind", "ranks", "timer"), (
+@pytest.mark.parametrize(("kind", "ranks", "timer"), mostly_in_release(
     [(kind, 4, timer) for kind in ("ddp", "fsdp", "pipeline", "barrier", "work") for timer in ("silence", "sections")]
     + [(kind, 2, timer) for kind in ("ddp", "fsdp") for timer in ("silence", "sections", "gloo")]
-    + [("pipeline", 2, "silence"), ("ddp", 8, "silence"), ("fsdp", 8, "silence"), ("fsdp", 4, "gloo")]))
+    + [("pipeline", 2, "silence"), ("ddp", 8, "silence"), ("fsdp", 8, "silence"), ("fsdp", 4, "gloo")],
+    in_full=[("fsdp", 2, "sections")]))
 def test_the_waiting_ranks_are_not_blamed(kind, ranks, timer, torch_python, run, ddlaunch, tmp_path, mark):
     stuck = random.Random(f"{kind}{ranks}{timer}").choices(range(ranks), k=RUNS)
     limit = 2 * TIME_SCALE

@@ -6,6 +6,8 @@ import pytest
 from harness.fixtures import python_package
 from harness.launching import agent
 
+pytestmark = pytest.mark.warm_start("trainers")
+
 SCRIPTS = Path(__file__).resolve().parent / "scripts"
 NOT_RETRIED = 67
 
@@ -24,7 +26,6 @@ def test_data_is_rebuilt_and_code_is_refused(launch):
     assert "all passed" in launch("loaded_classes.py").out
 
 
-@pytest.mark.tier("release")
 @pytest.mark.parametrize("case", ["trainer logs", "lightning hook"])
 def test_a_call_is_announced_then_refused_and_the_snapshot_is_kept(launch, tmp_path, case):
     def train(action, status):
@@ -40,7 +41,6 @@ def test_a_call_is_announced_then_refused_and_the_snapshot_is_kept(launch, tmp_p
     assert "first step 1\n" not in train("trust", 0).out and (tmp_path / "marker").exists()
 
 
-@pytest.mark.tier("release")
 def test_a_checkpoint_that_the_script_has_not_asked_for_calls_nothing(launch, tmp_path):
     def train(action, status):
         (tmp_path / "action").write_text(action)

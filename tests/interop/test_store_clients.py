@@ -7,6 +7,8 @@ import pytest
 
 from harness.fixtures import program
 
+pytestmark = pytest.mark.warm_start("torch")
+
 SCRIPT = Path(__file__).with_name("torch_store.py")
 
 EVERY_RELEASE = {

@@ -7,8 +7,9 @@ from harness import messages
 from harness.etcd import Certificates
 from harness.fixtures import program
 from harness.launching import PORT, agent, launch_on
+from harness.repeats import in_release
 
-pytestmark = pytest.mark.parametrize("torch_python", ["newest"], indirect=True)
+pytestmark = [pytest.mark.parametrize("torch_python", ["newest"], indirect=True), pytest.mark.warm_start("torch")]
 
 ALL_REDUCE = """
 import datetime, os, sys, torch, torch.distributed as d
@@ -50,8 +51,7 @@ def test_one_node_and_a_restart(run, ddlaunch, command, tls):
     assert messages.RANK_0_SERVES_TLS in process.err
 
 
-@pytest.mark.tier("release")
-@pytest.mark.parametrize("backend", ["c10d", "static"])
+@pytest.mark.parametrize("backend", ["c10d", in_release("static")])
 def test_two_nodes_and_a_restart(cluster, ddlaunch, command, tls, backend):
     hosts = cluster(2)
     if backend == "c10d":

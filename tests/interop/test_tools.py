@@ -75,7 +75,6 @@ def assert_ddlaunch_ran_two_ranks(process):
     assert process.out.count("sum 3 True\n") == 2 and process.err.count(ANNOUNCED) == 1, process.describe()
 
 
-@pytest.mark.tier("release")
 def test_the_run_function_of_pytorch(run, replaced, torch_python, tmp_path):
     (tmp_path / "shows.py").write_text("import sys; print(*sys.argv[1:])")
     lines = json.dumps([line.split() for line in LINES])

@@ -23,9 +23,8 @@ def second_round(gpus, torch_python, cluster, ddlaunch):
     return start
 
 
-@pytest.mark.tier("release")
 @pytest.mark.parametrize("way, stored", [
-    ("never", 6), ("before_the_collective", None), ("check_without_waiting", None)])
+    ("never", 6), in_release("before_the_collective", None), in_release("check_without_waiting", None)])
 def test_a_survivor_in_doubt_is_restarted(second_round, way, stored):
     job = second_round(way)
     assert f"source -1, state 0, stored {stored}\n" in job.out, job.describe()
@@ -33,8 +32,7 @@ def test_a_survivor_in_doubt_is_restarted(second_round, way, stored):
     assert "check()" in line
 
 
-@pytest.mark.tier("release")
-@pytest.mark.parametrize("way, stored", [("each_step", 6), ("busy", None)])
+@pytest.mark.parametrize("way, stored", [("each_step", 6), in_release("busy", None)])
 def test_a_survivor_that_checks_stays(second_round, way, stored):
     job = second_round(way)
     assert f"source 0, state 6, stored {stored}\n" in job.out, job.describe()

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 from harness.launching import launch_on
+from harness.repeats import in_release
 from harness.waiting import TIME_SCALE
 
 SCRIPT = Path(__file__).parent / "scripts" / "generated_failures.py"
@@ -25,7 +26,7 @@ ROUNDS = int(os.environ.get("DDLAUNCH_BLAME_ROUNDS", "40"))
 # Even seeds have their culprit on the coordinator's node, and odd ones on the other.
 JOBS = [
     pytest.param([1, 7, 9, 27], id="short"),
-    *(pytest.param(range(FIRST + job, FIRST + ROUNDS, 2), id=f"long-{job}") for job in range(min(2, ROUNDS))),
+    *(in_release(range(FIRST + job, FIRST + ROUNDS, 2), id=f"long-{job}") for job in range(min(2, ROUNDS))),
 ]
 
 
@@ -50,7 +51,6 @@ def is_right(plan, restart):
     return restart["rank"] == plan["culprit"] and ERRORS.get(plan["fault"], "") in restart["text"]
 
 
-@pytest.mark.tier("release")
 @pytest.mark.parametrize("torch_python", ["newest"], indirect=True)
 @pytest.mark.parametrize("seeds", JOBS)
 def test_each_culprit_is_named_and_the_healthy_node_is_never_counted(seeds, torch_python, cluster, ddlaunch, tmp_path):

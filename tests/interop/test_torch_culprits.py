@@ -8,6 +8,8 @@ from harness.fixtures import python_package
 from harness.repeats import mostly_in_release
 from harness.waiting import TIME_SCALE
 
+pytestmark = pytest.mark.warm_start("torch")
+
 SCRIPT = Path(__file__).parent / "scripts" / "torch_failures.py"
 
 IN_FULL = [

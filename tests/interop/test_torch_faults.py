@@ -33,6 +33,7 @@ class Row:
     times_out: bool = False
     flags: tuple = ()
     older: bool = False
+    tier: str = "release"
 
 
 RANK_3 = "rank 3 on h1"
@@ -51,7 +52,7 @@ ROWS = {
     "stuck_in_backward": Row("backward", RANK_3, "load_batch", times_out=True),
     "stuck_until_hang_timeout": Row("loader", RANK_3, "load_batch", flags=("--hang-timeout=6",)),
     "ranks_wait_for_each_other": Row("deadlock", "", UNDECIDED, rounds=2, times_out=True),
-    "double_bit_ecc": Row("ecc", RANK_3, "ECC", replaced=True),
+    "double_bit_ecc": Row("ecc", RANK_3, "ECC", replaced=True, tier="full"),
     "gpu_fallen_off_the_bus": Row("lost", RANK_3, "is lost", replaced=True),
     "gpu_asks_for_reset": Row("reset", RANK_3, "reset", replaced=True),
     "infiniband_port_down": Row("port", ("rank 2 on h1", RANK_3), "mlx5_0:1", replaced=True, times_out=True),
@@ -110,9 +111,9 @@ class Trial:
             self.gpus.stall_file.unlink(missing_ok=True)
 
 
-@pytest.mark.tier("release")
 @pytest.mark.parametrize("run_number", range(RUNS))
-@pytest.mark.parametrize("row", ROWS.values(), ids=ROWS)
+@pytest.mark.parametrize("row", [pytest.param(row, id=name, marks=pytest.mark.tier(row.tier))
+                                 for name, row in ROWS.items()])
 def test_the_blame_and_the_action(row, run_number, gpus, torch_python, cluster, ddlaunch, tmp_path, request):
     python = request.getfixturevalue("older_python") if row.older else torch_python
     with SlowDevice(tmp_path / "devices") if row.fault == "slow_kill" else contextlib.nullcontext() as slow:

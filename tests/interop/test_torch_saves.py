@@ -10,7 +10,7 @@ from harness.simulated_gpu import on_nccl
 SCRIPT = Path(__file__).parent / "scripts" / "survivors_of_a_kill.py"
 LIMIT_S = 90  # far below the workers' time to save
 
-pytestmark = pytest.mark.parametrize("torch_python", ["newest"], indirect=True)
+pytestmark = [pytest.mark.parametrize("torch_python", ["newest"], indirect=True), pytest.mark.warm_start("torch")]
 
 
 def command(ddlaunch, torch_python, way):

@@ -4,7 +4,7 @@ from pathlib import Path
 import pytest
 from harness.fixtures import python_package
 
-pytestmark = pytest.mark.release_only
+pytestmark = [pytest.mark.release_only, pytest.mark.warm_start("torch")]
 
 
 @pytest.mark.tier("release")

@@ -8,7 +8,7 @@ SCRIPT = Path(__file__).parent / "scripts" / "fine_tuning_scenarios.py"
 LIMIT_S = 600
 ENV = {"HF_HUB_OFFLINE": "1", "GLOO_SOCKET_IFNAME": "lo", "OMP_NUM_THREADS": "1", "TRAINING_STEPS": "10"}
 
-pytestmark = pytest.mark.tier("release")
+pytestmark = [pytest.mark.tier("release"), pytest.mark.warm_start("trainers")]
 
 
 @pytest.fixture

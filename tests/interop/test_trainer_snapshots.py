@@ -8,13 +8,12 @@ import pytest
 from harness.fixtures import python_package
 from harness.launching import agent
 
+pytestmark = pytest.mark.warm_start("trainers")
+
 SCRIPTS = Path(__file__).parent / "scripts"
 LIMIT_S = 400
 ENV = {"HF_HUB_OFFLINE": "1"}
 STEPS = 15  # three epochs
-# Listed for preloading, they are imported once on each node, which saves minutes. Lightning itself cannot be
-# preloaded, because its import reads LOCAL_RANK.
-MODULES = {"trainer": "transformers.trainer", "lightning": "torch._dynamo"}
 
 release = pytest.mark.tier("release")
 both = pytest.mark.parametrize("framework", ["trainer", "lightning"])
@@ -68,8 +67,6 @@ def folders(run, ddlaunch, python, tmp_path):
 @both
 def test_the_same_bits_after_a_kill_with_overlapped_copies(framework, folders):
     job, reference = folders(framework)
-    for folder in (job, reference):
-        folder.env["DDL_PRELOAD"] = MODULES[framework]
     job.launch("wide snapshots=all die=step7", restarts=1)
     assert job.first_steps() == [1, 7] and "differs" not in job.err
     assert job.digests() == reference.launch("wide").digests()
@@ -80,8 +77,7 @@ def test_the_same_bits_after_a_kill_with_overlapped_copies(framework, folders):
 @both
 def test_the_same_bits_after_twenty_faults(framework, resumed, trainer_python):
     """These scripts also evaluate and save checkpoints, unlike those of test_unchanged_trainers.py."""
-    env = {**ENV, "DDL_PRELOAD": MODULES[framework]}
-    resumed(trainer_python, [SCRIPTS / f"snapshot_{framework}.py"], env=env).survives_faults(20)
+    resumed(trainer_python, [SCRIPTS / f"snapshot_{framework}.py"], env=ENV).survives_faults(20)
 
 
 @release
@@ -99,6 +95,21 @@ def test_scenarios(framework, ranks, folders):
     job, _ = folders(framework)
     job.script = SCRIPTS / "trainer_scenarios.py"
     job.launch(framework, ranks, restarts=0)
+
+
+def test_three_ranks_sum_their_gradients_in_the_same_order_after_a_resume(folders):
+    job, _ = folders("trainer")
+    job.script = SCRIPTS / "trainer_scenarios.py"
+    job.launch("trainer 'noise scaler'", ranks=3, restarts=0)
+
+
+@pytest.mark.parametrize(("variables", "status"), [({}, 67), ({"DDL_ALLOW_INEXACT": "1"}, 0)])
+def test_another_trainings_best_model_is_not_loaded(folders, variables, status):
+    job, _ = folders("trainer")
+    job.script = SCRIPTS / "trainer_scenarios.py"
+    job.env.update(variables)
+    job.launch("trainer 'replaced best model'", ranks=1, restarts=0, status=status)
+    assert ("out/checkpoint-4" in job.err.partition("exit code 67")[2]) == (status == 67), job.err
 
 
 @release

@@ -5,6 +5,8 @@ import pytest
 from harness.fixtures import python_package
 from harness.launching import agent
 
+pytestmark = pytest.mark.warm_start("trainers")
+
 SCRIPTS = Path(__file__).parent / "scripts"
 
 
@@ -12,14 +14,13 @@ SCRIPTS = Path(__file__).parent / "scripts"
 def launch(run, ddlaunch, tmp_path):
     def on_two_ranks(python, script, *arguments, flags=()):
         env = {"PYTHON_EXEC": python, "PYTHONPATH": python_package(), "HF_HUB_OFFLINE": "1",
-               "GLOO_SOCKET_IFNAME": "lo", "OMP_NUM_THREADS": "1", "DDL_PRELOAD": "transformers.trainer"}
+               "GLOO_SOCKET_IFNAME": "lo", "OMP_NUM_THREADS": "1"}
         command = agent(ddlaunch, [SCRIPTS / script, *arguments], *flags, workers_here=2)
         return run(command, env=env, cwd=tmp_path).expect(0, 400)
 
     return on_two_ranks
 
 
-@pytest.mark.tier("release")
 def test_attributes_frozen_weights_and_unsupported_trainers(launch, trainer_python):
     assert "ZeroDivisionError" in launch(trainer_python, "trainer_state_cases.py", flags=["--allow-inexact"]).err
 

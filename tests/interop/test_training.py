@@ -15,6 +15,8 @@ from harness.repeats import in_release
 from harness.simulated_gpu import on_nccl
 from harness.waiting import TIME_SCALE, wait_until
 
+pytestmark = pytest.mark.warm_start("torch")
+
 SCRIPTS = Path(__file__).resolve().parent / "scripts"
 RELEASE = pytest.mark.tier("release")
 
@@ -31,6 +33,7 @@ def training(request, resumed, python, kind):
 
 
 @RELEASE
+@pytest.mark.warm_start("trainers")
 @pytest.mark.parametrize(("python", "kind"), [
     ("trainer_python", "accelerate"), ("deepspeed_python", "zero1"), ("deepspeed_python", "zero3"),
     *(("older_python", kind) for kind in ("ddp", "fsdp", "zero1", "zero2", "zero3"))])
@@ -100,8 +103,7 @@ def test_without_ddlaunch_nothing_more_is_imported():
     subprocess.run([PYTHON, "-c", code], env={"PYTHONPATH": python_package()}, check=True)
 
 
-@RELEASE
-@pytest.mark.parametrize("python", ["trainer_python", "older_python"])
+@pytest.mark.parametrize("python", ["trainer_python", in_release("older_python")])
 def test_loops_of_many_shapes_resume_from_each_of_their_snapshots(request, run, env, python):
     cases = run([request.getfixturevalue(python), SCRIPTS / "training_cases.py"],
                 env={**env, "GLOO_SOCKET_IFNAME": "lo"})
@@ -133,7 +135,6 @@ def test_a_debugged_rank_starts_from_a_snapshot_alone(run, ddlaunch, env, tmp_pa
     assert debugged.out.splitlines()[0].replace("begin", "end") in first.out
 
 
-@RELEASE
 def test_only_unnamed_objects_that_lose_state_are_reported(run, env, trainer_python):
     outcomes = json.loads(run([trainer_python, SCRIPTS / "unnamed_cases.py"], env=env).expect(0, 120).out)
     assert outcomes and not any(outcomes.values()), "\n".join(filter(None, outcomes.values()))
@@ -220,7 +221,6 @@ def test_traits_tell_folds_and_trials_apart_and_survive_a_restart(run, env, trai
     assert outcomes and not any(outcomes.values()), "\n".join(filter(None, outcomes.values()))
 
 
-@RELEASE
 def test_fsdp_goes_from_three_nodes_to_two_to_four(cluster, ddlaunch, env, tmp_path):
     hosts, log = cluster(4), Log(tmp_path / "notes")
     job = Job(hosts, ddlaunch, tmp_path, "2:4", workers=1, lease=3 * TIME_SCALE, agents=0,
@@ -294,7 +294,7 @@ def launch(run, ddlaunch, env):
     def start(case, *flags, restarts=0, ranks=1, **variables):
         command = agent(ddlaunch, [SCRIPTS / "training_faults.py", case], f"--max-restarts={restarts}",
                         "--restart-backoff=0", "--crash-loop-window=0", *flags, workers_here=ranks)
-        return run(command, env={**env, "GLOO_SOCKET_IFNAME": "lo", "DDL_PRELOAD": "torch._dynamo", **variables})
+        return run(command, env={**env, "GLOO_SOCKET_IFNAME": "lo", **variables})
 
     return start
 
@@ -313,8 +313,7 @@ def test_trainings_in_a_row_survive_a_fault_in_one_and_a_fault_behind_the_last(l
     assert [path.suffix for path in tmp_path.glob("snapshots/[!.]*")] == [".finished"] * 3
 
 
-@RELEASE
-@pytest.mark.parametrize(("method", "ranks"), [("fork", 2), ("spawn", 1)])
+@pytest.mark.parametrize(("method", "ranks"), [("fork", 2), in_release("spawn", 1)])
 def test_each_child_process_gets_its_own_fold(launch, run, env, method, ranks):
     job = launch("children", restarts=1, ranks=ranks, START_METHOD=method)
     assert told(job, "fold").count(1) in (6, 7), job.err
@@ -335,7 +334,6 @@ def test_another_shape_is_named_and_leaves_the_snapshots(launch, tmp_path, named
     assert before and parts() == before
 
 
-@RELEASE
 def test_new_state_needs_an_explicit_resume(launch):
     launch("sole").wait(120)
     assert "model.count" in launch("sole", DDLAUNCH_TEST_NEW_STATE="1").expect(67, 120).err
@@ -343,6 +341,7 @@ def test_new_state_needs_an_explicit_resume(launch):
     assert told(job, "start") in ([3, 3], [4, 4]) and "`best`, `model.count`" in job.err, job.err
 
 
+@pytest.mark.fresh_start
 @pytest.mark.parametrize(("generator", "verdict"), [
     ("torch", "is only partly confirmed: .* but PyTorch's random state"),
     in_release("python", "was exact")])
@@ -351,9 +350,10 @@ def test_a_shifted_random_state_is_reported_although_the_steps_do_not_use_it(lau
     assert re.search(verdict, job.err), job.err
 
 
+@pytest.mark.fresh_start
 @on_nccl("installed")
-def test_a_training_on_a_gpu_resumes_and_checks_itself(launch, gpus):
-    job = launch("gpu", restarts=1, **gpus.environment())
+def test_a_training_on_a_gpu_resumes_in_a_fork_of_the_preloader_and_checks_itself(launch, gpus):
+    job = launch("gpu", "--preload=torch._dynamo", restarts=1, **gpus.environment())
     assert told(job, "start") == [0, 4] and "was exact" in job.err, job.err
     assert told(job, "result") == told(launch("gpu", **gpus.environment()), "result")  # the fault comes only once
 

@@ -9,7 +9,10 @@ import pytest
 from harness.launches import LIMIT_S, STEPS, Launches
 from harness.repeats import in_release
 
+pytestmark = pytest.mark.warm_start("trainers")
+
 SCRIPTS = Path(__file__).parent / "scripts"
+VARIABLES = {"HF_HUB_OFFLINE": "1", "DS_ACCELERATOR": "cpu"}
 
 release = pytest.mark.tier("release")
 
@@ -20,23 +23,40 @@ def program(case):
     return [SCRIPTS / f"unchanged_{framework}.py", *arguments]
 
 
-def variables(case):
-    """Listed modules are imported once on each node. The imports of Lightning and DeepSpeed cannot be shared."""
-    modules = "transformers.trainer" if case.startswith("trainer") else "torch._dynamo"
-    return {"HF_HUB_OFFLINE": "1", "DS_ACCELERATOR": "cpu", "DDL_PRELOAD": modules}
-
-
 @pytest.fixture
 def launches(request, cluster, ddlaunch, tmp_path):
     """launches(environment, case), with the name of an environment in .venvs"""
     host = cluster(1)[0]
     return lambda name, case: Launches(host, ddlaunch, request.getfixturevalue(f"{name}_python"), tmp_path,
-                                       program(case), variables(case))
+                                       program(case), VARIABLES)
+
+
+def expect_the_same_bits_after_a_kill(training):
+    before = training.start_and_kill(restarts=1)
+    said = training.job.expect(0, LIMIT_S).err
+    first, after = training.notes()[0]["step"], training.digests()
+    assert first > 1 and f"step {first - 1} in memory" in said and "differs from" not in said, said
+
+    expected = training.reference()
+    assert {**after, **before} == expected, "the flag has changed the training"
+    assert {**before, **after} == expected, said
+
+
+@pytest.mark.fresh_start
+@pytest.mark.parametrize(("case", "preload"), [
+    ("trainer ddp", "transformers.trainer"),
+    ("trainer ddp", "off"),
+    in_release("trainer ddp", "auto"),
+    ("lightning ddp", "off"),
+    in_release("lightning ddp", "auto"),
+])
+def test_the_same_bits_after_a_kill_of_workers_that_import_the_framework(launches, case, preload):
+    training = launches("trainer", case)
+    training.env["DDL_PRELOAD"] = preload
+    expect_the_same_bits_after_a_kill(training)
 
 
 @pytest.mark.parametrize(("venv", "case"), [
-    ("trainer", "trainer ddp"),
-    in_release("trainer", "lightning ddp"),
     in_release("finetuning", "trainer zero3 lora"),
     in_release("older", "trainer zero2"),
     in_release("older", "lightning fsdp2 pytorch_lightning"),
@@ -46,18 +66,7 @@ def launches(request, cluster, ddlaunch, tmp_path):
     in_release("earliest", "lightning ddp pytorch_lightning"),
 ])
 def test_the_same_bits_after_a_kill(launches, venv, case):
-    training = launches(venv, case)
-    if "pytorch_lightning" in case:  # these cases also cover workers that import everything themselves
-        del training.env["DDL_PRELOAD"]
-    before = training.start_and_kill(restarts=1)
-    said = training.job.expect(0, LIMIT_S).err
-    first, after = training.notes()[0]["step"], training.digests()
-    assert first > 1 and f"step {first - 1} in memory" in said and "differs from" not in said, said
-
-    training.start().expect(0, LIMIT_S)
-    assert {**after, **before} == training.digests(), "the flag has changed the training"
-    assert {**before, **after} == training.digests(), said
-    assert len(set(training.digests().values())) > STEPS, "the digests must tell the steps apart"
+    expect_the_same_bits_after_a_kill(launches(venv, case))
 
 
 @release
@@ -71,7 +80,7 @@ def test_the_same_bits_after_a_kill(launches, venv, case):
 ])
 def test_the_same_bits_after_five_faults(request, resumed, venv, case):
     python = request.getfixturevalue(f"{venv}_python")
-    resumed(python, program(case), env=variables(case), flags=["--snapshots"], directory="out").survives_faults(5)
+    resumed(python, program(case), env=VARIABLES, flags=["--snapshots"], directory="out").survives_faults(5)
 
 
 @release

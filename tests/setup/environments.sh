@@ -11,7 +11,7 @@ else
 fi
 
 pip_into() { # NAME ARGUMENT…
-    "$venvs/$1/bin/pip" install --disable-pip-version-check --no-input "${@:2}"
+    "$venvs/$1/bin/pip" install --disable-pip-version-check --no-input --no-compile "${@:2}"
 }
 
 # Lets an environment see the packages of others, so that pip does not fetch them once more. An earlier one goes first.
@@ -34,7 +34,7 @@ fill_deepspeed() {
     share_torch deepspeed &&
         pip_into deepspeed setuptools wheel einops hjson huggingface_hub msgpack ninja packaging psutil py-cpuinfo \
             pydantic pyyaml safetensors tqdm &&
-        pip_into deepspeed --no-deps --no-build-isolation deepspeed==0.20.3 megatron-core==0.16.1 accelerate==1.16.0
+        pip_into deepspeed --no-deps --no-build-isolation deepspeed==0.20.4 megatron-core==0.16.1 accelerate==1.16.0
 }
 
 fill_ray() {
@@ -49,13 +49,13 @@ fill_tools() {
 # What training programs commonly import, and JAX.
 fill_trainer() {
     share_torch trainer &&
-        pip_into trainer transformers==5.24.1 accelerate==1.16.0 datasets==5.3.0 lightning==2.6.6 hydra-core==1.3.8 \
+        pip_into trainer transformers==5.27.1 accelerate==1.16.0 datasets==5.3.0 lightning==2.6.6 hydra-core==1.3.8 \
             jax==0.10.2 jaxlib==0.10.2 torchdata==0.11.0
 }
 
 # Trainer and Lightning with DeepSpeed, PEFT and TRL. Trainer imports what it finds, which would slow other tests.
 fill_finetuning() {
-    share finetuning torch trainer deepspeed && pip_into finetuning --no-deps peft==0.22.0 trl==1.21.0
+    share finetuning torch trainer deepspeed && pip_into finetuning --no-deps peft==0.22.0 trl==1.21.1
 }
 
 # torchtitan with the versions that it asks for, but without wandb and its kernels for GPUs.
@@ -230,8 +230,20 @@ fill_aarch64() {
         /usr/bin/python3 -m compileall -q -x '/tests?/' "$root"/usr/lib/python3*
 }
 
+# The tests' workers write no bytecode. pip would also compile the packages' own tests and the hundreds of models of
+# transformers, which takes longer than unpacking them. Some packages hold files that are no valid Python 3.11.
+compile_packages() { # NAME
+    local unused='/tests/|/transformers/models/(?!(auto|bert|gpt2|llama)/)\w+/'
+    "$venvs/$1/bin/python" -m compileall -qq -x "$unused" "$venvs/$1"/lib/python3*/site-packages || true
+}
+
+# tests/support/warm_start/README.md explains this hook.
+add_warm_start() { # NAME
+    cp tests/support/warm_start/warm_start.pth "$venvs/$1"/lib/python3*/site-packages
+}
+
 recipe_of() { # NAME
-    declare -f "fill_$1"
+    declare -f "fill_$1" add_warm_start
     if [ "$1" = lint ]; then cat tests/lint/requirements.txt; fi
 }
 
@@ -244,7 +256,8 @@ provide() (
         [ "$(cat "$venvs/$name/packages" 2>/dev/null)" = "$(recipe_of "$name")" ] && continue
         log=$results/pip-$name.log
         echo "installing with pip into .venvs/$name (log: ${log#"$PWD"/})"
-        if { python3 -m venv --clear "$venvs/$name" && "fill_$name"; } >"$log" 2>&1; then
+        if { python3 -m venv --clear "$venvs/$name" && "fill_$name" && add_warm_start "$name"; } >"$log" 2>&1; then
+            compile_packages "$name"
             recipe_of "$name" >"$venvs/$name/packages"
         else
             tail -n 5 "$log" >&2

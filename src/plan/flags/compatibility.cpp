@@ -150,7 +150,7 @@ struct Release {
 constexpr std::array<Release, 6> kReleases = {{
     {"PyTorch", "2.16.0", "torchrun, torch.distributed.launch, TCPStore; its clients since 1.13"},
     {"accelerate", "1.16.0", "accelerate launch"},
-    {"DeepSpeed", "0.20.3", "deepspeed"},
+    {"DeepSpeed", "0.20.4", "deepspeed"},
     {"nvidia-resiliency-ext", "0.6.0", "ft_launcher"},
     {"Open MPI", "5", "mpirun, and the variables of its jobs"},
     {"NCCL", "2.32", "the worker library's communicators"},

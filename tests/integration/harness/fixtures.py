@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from . import namespaces, procfs
+from . import namespaces, procfs, warm_start
 from .elastic import Job
 from .environment import clean_environment
 from .memory import small  # noqa: F401  (a fixture)
@@ -83,11 +83,11 @@ def loopback_port():
 
 
 @pytest.fixture
-def environment(mark, ras_address, tmp_path_factory):
+def environment(request, mark, ras_address, tmp_path_factory):
     """A clean environment for programs under test."""
     return {**clean_environment(), procfs.MARK_VARIABLE: mark, procfs.RUN_VARIABLE: procfs.run_identity(),
             "PYTHONUNBUFFERED": "1", "NCCL_RAS_ADDR": ras_address,
-            "XDG_CACHE_HOME": str(tmp_path_factory.getbasetemp() / "cache")}
+            "XDG_CACHE_HOME": str(tmp_path_factory.getbasetemp() / "cache"), **warm_start.variables_for(request.node)}
 
 
 @pytest.hookimpl(hookwrapper=True)

@@ -8,6 +8,8 @@ from .waiting import wait_until
 LIMIT_S = 400
 KILLED_STEP, STEPS = 34, 40  # in the scripts with epochs, a new one begins between the two
 
+_references = {}
+
 
 class Launches:
     """Launches of one program on one host. Snapshots keep their own pace, and the workers' Python lacks our package."""
@@ -36,6 +38,15 @@ class Launches:
         kill_all([victim])
         (self.folder / "hold").unlink()
         return digests
+
+    def reference(self, ranks=2):
+        """The digests of a run without snapshots. Each program runs only once for all tests of a file."""
+        key = repr((self.program, ranks, {**self.env, "DDL_PRELOAD": ""}))
+        if key not in _references:
+            self.start(ranks=ranks).expect(0, LIMIT_S)
+            assert len(set(self.digests().values())) > STEPS, "the digests must tell the steps apart"
+            _references[key] = self.digests()
+        return _references[key]
 
     def notes(self):
         return [json.loads(line) for line in (self.folder / "steps").read_text().split("\n")[:-1]]

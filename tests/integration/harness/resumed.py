@@ -27,6 +27,8 @@ START_SECONDS = 120
 FAULTS = ("writer", "coordinator", "worker", "node", "flush")
 WEIGHTS = (4, 1, 4, 1, 1)  # a new agent has to import the framework again
 
+_references = {}  # Each program runs without a launcher only once for all tests of a file.
+
 
 @functools.lru_cache(maxsize=1)
 def _read_notes(path, _size):
@@ -105,7 +107,10 @@ class Resumed:
         self.steps = steps
         options = {"directory": self.directory, **options}
         self.env.update(TRAINING_STEPS=str(steps), TRAINING_OPTIONS=json.dumps(options))
-        self.expected = self._reference()
+        key = repr((self.command, self.ranks, {**self.env, "TRAINING_OPTIONS": ""}))
+        if key not in _references:
+            _references[key] = self._reference()
+        self.expected = _references[key]
         self.env.update(variables, TRAINING_LOG=str(self.folder / "steps"))
 
     def _reference(self):

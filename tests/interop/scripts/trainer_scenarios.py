@@ -193,7 +193,8 @@ def main():
     if IS_TRAINER:
         scenarios["second fault"] = a_second_fault_keeps_a_checkpoints_random_state
         scenarios["stop at a checkpoint"] = a_stop_at_a_checkpoint_is_not_continued_from_the_best_model
-        scenarios["replaced best model"] = another_trainings_best_model_is_not_loaded
+        if "replaced best model" in WANTED:  # It ends the job, unless that allows inexact resumes.
+            scenarios["replaced best model"] = another_trainings_best_model_is_not_loaded
     else:
         scenarios["csv"] = a_resume_from_a_checkpoint_keeps_the_csv_rows
         scenarios["sigterm"] = no_step_follows_the_snapshot_of_a_stop
