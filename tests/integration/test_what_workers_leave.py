@@ -192,7 +192,7 @@ def test_a_successful_workers_child_outlives_the_failure_of_another(run, ddlaunc
 def test_only_a_child_that_holds_a_gpu_is_stopped(run, ddlaunch, mark, tmp_path, flags):
     (tmp_path / "upload").write_text(UPLOAD)
     script = f"{WITH_A_GPU} sh -c 'echo $$ >user; exec sleep 600' & until [ -s user ]; do sleep 0.01; done; "
-    done = run(agent(ddlaunch, shell(script + STARTS_UPLOAD), *flags, workers_here=1)).expect(0)
+    done = run(agent(ddlaunch, shell(script + STARTS_UPLOAD), "--shutdown-timeout=2", *flags, workers_here=1)).expect(0)
     user = int((tmp_path / "user").read_text())
     assert f"pid {user}" in done.err and is_gone(user) != bool(flags), done.describe()
     if flags:
