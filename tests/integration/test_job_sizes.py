@@ -86,7 +86,7 @@ def test_a_job_that_has_loaded_its_own_checkpoint_can_be_resized_and_drained(pro
     hosts = cluster(2)
     (probes.folder / "checkpoint").touch()
     probes.launch_on(hosts, WITH_CHECKPOINT.replace("idle()", "note('idle')\nprobe.train()"),
-                     "--rdzv-conf=rejoin_timeout=1", nodes="1:2", workers=[1])
+                     "--rdzv-conf=rejoin_timeout=1,last_call_timeout=1", nodes="1:2", workers=[1])
     probes.next_round(1)
     probes.add_spare(1)
     for command, ranks in [(["resize", "2"], 2), (["drain", "h1"], 1)]:

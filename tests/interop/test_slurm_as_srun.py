@@ -52,6 +52,7 @@ def slurm_cluster(tmp_path_factory):
 def test_workers_have_the_places_of_sruns_tasks(slurm, ddlaunch, options):
     def places(launcher, rank):
         step = slurm(["salloc", *options.split(), *launcher, "/bin/sh", "-c", f"echo ${rank} {PLACE}"]).expect(0)
+        slurm.cluster.settle()  # Slurm would give the next job other nodes while these are still completing.
         return sorted(step.out.splitlines())
 
     assert places(["srun", ddlaunch], "RANK") == places([ddlaunch], "RANK") == places(["srun"], "SLURM_PROCID")
