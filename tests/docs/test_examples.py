@@ -14,7 +14,7 @@ import tempfile
 from pathlib import Path
 
 import pytest
-from harness import ssh
+from harness import ssh, warm_start
 from harness.builds import ccache_variables
 from harness.etcd import Etcd
 from harness.fixtures import need, python_package
@@ -129,7 +129,7 @@ def with_trainer(on_hosts, cluster):
     python = os.environ.get("TRAINER_PYTHON") or str(ROOT / ".venvs/trainer/bin/python")
     if not os.access(python, os.X_OK):
         pytest.skip(f"no {python} (set TRAINER_PYTHON, or run tests/run --full)")
-    return on_hosts(cluster(1), PYTHON_EXEC=python)
+    return on_hosts(cluster(1), PYTHON_EXEC=python, **warm_start.variables("trainers"))
 
 
 @pytest.fixture

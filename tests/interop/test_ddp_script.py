@@ -86,6 +86,7 @@ def test_crash_takes_one_restart_and_finds_no_stale_key(run, ddlaunch, script, d
     assert process.err.count("restart 1 of 1") == 1, process.describe()
 
 
+@pytest.mark.warm_start("torch")
 def test_crash_on_two_hosts(cluster, ddlaunch, script, ddp_reference, tmp_path, mark, hold):
     training = Training(tmp_path, script, epochs=EPOCHS, step_delay_ms=10)
     held = hold(EPOCHS // 2)

@@ -18,6 +18,7 @@ EXAMPLE = DDP_SCRIPT.with_name("train_elastic.py")
 WITH_SNAPSHOTS = Path(__file__).with_name("scripts") / "digits_with_snapshots.py"
 
 
+@pytest.mark.warm_start("torch")
 @pytest.mark.parametrize("script, torch_python", [
     in_release(EXAMPLE, "newest"), (WITH_SNAPSHOTS, "newest"), in_release(WITH_SNAPSHOTS, "distribution")
 ], indirect=["torch_python"], ids=["training", "snapshots", "snapshots-distribution"])
@@ -68,6 +69,7 @@ def test_the_replacement_is_a_fork(run, ddlaunch, script, torch_python, tmp_path
     assert_nothing_left(mark)
 
 
+@pytest.mark.warm_start("torch")
 @pytest.mark.parametrize("torch_python", ["newest"], indirect=True)
 def test_the_example_resumes_from_a_snapshot(run, ddlaunch, torch_python, tmp_path, mark, hold):
     """It has no checkpoint here. An epoch lasts over a second, so there is a snapshot by the end of the second."""

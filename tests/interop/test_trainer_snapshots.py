@@ -5,6 +5,7 @@ import shlex
 from pathlib import Path
 
 import pytest
+from harness import warm_start
 from harness.fixtures import python_package
 from harness.launching import agent
 
@@ -95,6 +96,17 @@ def test_scenarios(framework, ranks, folders):
     job, _ = folders(framework)
     job.script = SCRIPTS / "trainer_scenarios.py"
     job.launch(framework, ranks, restarts=0)
+
+
+@pytest.mark.fresh_start
+@both
+def test_a_worker_that_imports_the_framework_again_resumes_under_the_flag(framework, folders):
+    job, reference = folders(framework)
+    job.env["DDL_SNAPSHOTS"] = "1"
+    reference.env.update(warm_start.variables("trainers"))
+    job.launch("reference snapshots=all die=step7", ranks=1, restarts=1)
+    assert job.first_steps() == [1, 7] and "differs" not in job.err, job.err
+    assert job.digests() == reference.launch("reference", ranks=1).digests()
 
 
 def test_three_ranks_sum_their_gradients_in_the_same_order_after_a_resume(folders):

@@ -45,9 +45,7 @@ def expect_the_same_bits_after_a_kill(training):
 @pytest.mark.fresh_start
 @pytest.mark.parametrize(("case", "preload"), [
     ("trainer ddp", "transformers.trainer"),
-    ("trainer ddp", "off"),
     in_release("trainer ddp", "auto"),
-    ("lightning ddp", "off"),
     in_release("lightning ddp", "auto"),
 ])
 def test_the_same_bits_after_a_kill_of_workers_that_import_the_framework(launches, case, preload):

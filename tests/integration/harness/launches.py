@@ -1,6 +1,7 @@
 """Launches of an unchanged training script under --snapshots. The script notes its steps with step_log.py."""
 import json
 
+from . import warm_start
 from .launching import agent
 from .procfs import kill_all
 from .waiting import wait_until
@@ -20,9 +21,10 @@ class Launches:
                     "TRAINING_HELD_STEP": str(KILLED_STEP), "TRAINING_LOG": "steps"}
         host.mount_own_shm()  # so that `status` finds no other job
 
-    def start(self, *flags, ranks=2):
+    def start(self, *flags, ranks=2, **variables):
         (self.folder / "steps").write_text("")
-        self.job = self.host.run(agent(self.ddlaunch, self.program, *flags, workers_here=ranks), env=self.env)
+        command = agent(self.ddlaunch, self.program, *flags, workers_here=ranks)
+        self.job = self.host.run(command, env={**self.env, **variables})
         return self.job
 
     def start_and_kill(self, restarts, ranks=2):
@@ -43,7 +45,7 @@ class Launches:
         """The digests of a run without snapshots. Each program runs only once for all tests of a file."""
         key = repr((self.program, ranks, {**self.env, "DDL_PRELOAD": ""}))
         if key not in _references:
-            self.start(ranks=ranks).expect(0, LIMIT_S)
+            self.start(ranks=ranks, **warm_start.variables("trainers")).expect(0, LIMIT_S)
             assert len(set(self.digests().values())) > STEPS, "the digests must tell the steps apart"
             _references[key] = self.digests()
         return _references[key]
