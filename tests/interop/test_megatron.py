@@ -39,9 +39,8 @@ class MegatronLaunches(Launches):
 
     def undisturbed(self, *arguments, ranks=2):
         """The digests of a run in which neither ddlaunch nor Megatron saves anything."""
-        self.use(*arguments).start(ranks=ranks).expect(0, LIMIT_S)
-        assert len(set(self.digests().values())) > STEPS, "the digests must tell the steps apart"
-        return self.digests()
+        self.use(*arguments)
+        return super().undisturbed(ranks)
 
     def first_step(self):
         return self.notes()[0]["step"]

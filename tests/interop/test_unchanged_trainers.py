@@ -6,6 +6,7 @@ and optimiser are sharded as the set-up says.
 from pathlib import Path
 
 import pytest
+from harness import warm_start
 from harness.launches import LIMIT_S, STEPS, Launches
 from harness.repeats import in_release
 
@@ -37,19 +38,21 @@ def expect_the_same_bits_after_a_kill(training):
     first, after = training.notes()[0]["step"], training.digests()
     assert first > 1 and f"step {first - 1} in memory" in said and "differs from" not in said, said
 
-    expected = training.reference()
+    expected = training.undisturbed(**warm_start.variables("trainers"))
     assert {**after, **before} == expected, "the flag has changed the training"
     assert {**before, **after} == expected, said
 
 
 @pytest.mark.fresh_start
-@pytest.mark.parametrize(("case", "preload"), [
-    ("trainer ddp", "transformers.trainer"),
-    in_release("trainer ddp", "auto"),
-    in_release("lightning ddp", "auto"),
+@pytest.mark.parametrize(("venv", "case", "preload"), [
+    ("trainer", "trainer ddp", "transformers.trainer"),
+    in_release("trainer", "trainer ddp", "auto"),
+    in_release("trainer", "lightning ddp", "auto"),
+    in_release("older", "lightning fsdp2 pytorch_lightning", "auto"),
+    in_release("earliest", "lightning ddp pytorch_lightning", "auto"),
 ])
-def test_the_same_bits_after_a_kill_of_workers_that_import_the_framework(launches, case, preload):
-    training = launches("trainer", case)
+def test_the_same_bits_after_a_kill_of_workers_that_import_the_framework(launches, venv, case, preload):
+    training = launches(venv, case)
     training.env["DDL_PRELOAD"] = preload
     expect_the_same_bits_after_a_kill(training)
 
@@ -57,11 +60,9 @@ def test_the_same_bits_after_a_kill_of_workers_that_import_the_framework(launche
 @pytest.mark.parametrize(("venv", "case"), [
     in_release("finetuning", "trainer zero3 lora"),
     in_release("older", "trainer zero2"),
-    in_release("older", "lightning fsdp2 pytorch_lightning"),
     in_release("earliest", "trainer ddp lora"),
     in_release("earliest", "trainer zero3"),
     in_release("earliest", "lightning ddp"),
-    in_release("earliest", "lightning ddp pytorch_lightning"),
 ])
 def test_the_same_bits_after_a_kill(launches, venv, case):
     expect_the_same_bits_after_a_kill(launches(venv, case))

@@ -1,15 +1,12 @@
 """Launches of an unchanged training script under --snapshots. The script notes its steps with step_log.py."""
 import json
 
-from . import warm_start
 from .launching import agent
 from .procfs import kill_all
 from .waiting import wait_until
 
 LIMIT_S = 400
 KILLED_STEP, STEPS = 34, 40  # in the scripts with epochs, a new one begins between the two
-
-_references = {}
 
 
 class Launches:
@@ -41,14 +38,11 @@ class Launches:
         (self.folder / "hold").unlink()
         return digests
 
-    def reference(self, ranks=2):
-        """The digests of a run without snapshots. Each program runs only once for all tests of a file."""
-        key = repr((self.program, ranks, {**self.env, "DDL_PRELOAD": ""}))
-        if key not in _references:
-            self.start(ranks=ranks, **warm_start.variables("trainers")).expect(0, LIMIT_S)
-            assert len(set(self.digests().values())) > STEPS, "the digests must tell the steps apart"
-            _references[key] = self.digests()
-        return _references[key]
+    def undisturbed(self, ranks=2, **variables):
+        """The digests of a run without snapshots."""
+        self.start(ranks=ranks, **variables).expect(0, LIMIT_S)
+        assert len(set(self.digests().values())) > STEPS, "the digests must tell the steps apart"
+        return self.digests()
 
     def notes(self):
         return [json.loads(line) for line in (self.folder / "steps").read_text().split("\n")[:-1]]
