@@ -126,11 +126,11 @@ def test_failure_names_the_log_file(cluster, ddlaunch, tmp_path):
 def test_workers_that_do_not_reach_their_store(cluster, ddlaunch, tmp_path):
     """Rank 0 uses the store, rank 1 does not come: a blocked port looks like this."""
     hosts = cluster(2)
-    visit = ('[ "$RANK" = 0 ] && exec python3 -c "import os, socket, sys; '
-             "s = socket.create_connection((os.environ['MASTER_ADDR'], int(os.environ['MASTER_PORT']))); "
-             'os.system(sys.argv[1])" "$0"; eval "$0"')
-    wait = "until [ -e go ]; do sleep 0.2; done"
-    agents = [host.run([ddlaunch, "--nproc-per-node=1", *by_hand("--no-python", "/bin/sh", "-c", visit, wait)])
+    visit = ("import os, socket, time\n"
+             "if os.environ['RANK'] == '0':\n"
+             "    store = socket.create_connection((os.environ['MASTER_ADDR'], int(os.environ['MASTER_PORT'])))\n"
+             "while not os.path.exists('go'): time.sleep(0.2)")
+    agents = [host.run([ddlaunch, "--nproc-per-node=1", *by_hand("--no-python", "python3", "-c", visit)])
               for host in hosts]
     for agent in agents:
         agent.wait_for_text("after 30 s no worker of h1 has connected to the workers' store h0:", 40)
