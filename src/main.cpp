@@ -78,8 +78,11 @@ int perform(const cli::Launch& command, commands::Orders& orders) {
         return exit_code;
     }
     plan = run::with_quick_name(std::move(*plan), read_small_file("/etc/hosts").value_or(""));
-    return command.dry_run ? commands::print(plan::describe(*plan, facts, run::try_preload(*plan)))
-                           : run::launch(*plan, std::move(orders.lifeline));
+    if (command.dry_run) {
+        return commands::print(plan::describe(*plan, facts, run::try_preload(*plan)));
+    }
+    return plan->requeues ? commands::launch_with_requeue(*plan, facts)
+                          : run::launch(*plan, std::move(orders.lifeline));
 }
 
 // Takes what is not for ddlaunch's parser out of the command line: variables, and the options of srun or mpirun.

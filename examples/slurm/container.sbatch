@@ -10,4 +10,5 @@
 #SBATCH --exclusive --mem=0
 #SBATCH --time=00:30:00
 
-exec srun --ntasks="$SLURM_JOB_NUM_NODES" --ntasks-per-node=1 apptainer exec "$IMAGE" ddlaunch "$@"
+exec srun --ntasks="$SLURM_JOB_NUM_NODES" --ntasks-per-node=1 apptainer exec "$IMAGE" \
+    ddlaunch ${SLURM_GPUS_ON_NODE:+--nproc-per-node=gpu} "$@"

@@ -15,7 +15,8 @@
 result=elastic.$SLURM_JOB_ID.json
 : >"$result"
 srun --ntasks="$SLURM_JOB_NUM_NODES" --ntasks-per-node=1 --no-kill --kill-on-bad-exit=0 \
-    ddlaunch --nnodes=2 --max-restarts=10 --free-node-loss --result-file="$result" "$@"
+    ddlaunch --nnodes=2 --max-restarts=10 --free-node-loss --result-file="$result" \
+    ${SLURM_GPUS_ON_NODE:+--nproc-per-node=gpu} "$@"
 status=$?
 answer=$(sed -n 's/^  "exit_code": \([0-9]*\),$/\1/p' "$result")
 exit "${answer:-$status}"

@@ -14,4 +14,4 @@
 #SBATCH --exclusive --mem=0
 #SBATCH --gpus-per-node=1
 
-exec srun --het-group=0,1 --ntasks-per-node=1 ddlaunch "$@"
+exec srun --het-group=0,1 --ntasks-per-node=1 ddlaunch --nproc-per-node=gpu "$@"

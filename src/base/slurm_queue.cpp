@@ -19,25 +19,6 @@ bool is_task_range(std::string_view text) {
     return text.size() > 1 && text.front() == '[' && text.find_first_not_of("0123456789,-:%]", 1) == std::string::npos;
 }
 
-// Parses a time that squeue prints, such as "59", "4:58", "1:00:00" or "2-03:00:00". Returns nullopt for other texts,
-// such as Slurm's UNLIMITED, NOT_SET and INVALID.
-std::optional<Duration> parse_time_left(std::string_view text) {
-    constexpr std::int64_t kMaxCount = 99'999;  // this keeps the days from overflowing a Duration
-    constexpr std::array<std::int64_t, 4> kSeconds = {1, 60, 3600, 86'400};
-    std::string fields(text);
-    std::replace(fields.begin(), fields.end(), '-', ':');
-    const std::vector<std::string_view> counts = split(fields, ':');
-    std::int64_t seconds = 0;
-    for (std::size_t i = 0; i < counts.size(); ++i) {
-        const std::optional<std::int64_t> count = parse_integer(counts[counts.size() - 1 - i]);
-        if (i >= kSeconds.size() || !count || *count > kMaxCount) {
-            return std::nullopt;
-        }
-        seconds += *count * kSeconds[i];
-    }
-    return std::chrono::seconds(seconds);
-}
-
 // Whether `id` refers to this line of squeue. A job array has the same number as one of its tasks, so "11" is taken to
 // mean the whole array, and "11.0" to mean step 0 of that one task.
 bool is_named_by(const SlurmJobId& id, const QueuedJob& job) {
@@ -54,6 +35,23 @@ std::string why_not_running(const QueuedJob& job) {
 }
 
 }  // namespace
+
+std::optional<Duration> parse_slurm_duration(std::string_view text) {
+    constexpr std::int64_t kMaxCount = 99'999;  // this keeps the days from overflowing a Duration
+    constexpr std::array<std::int64_t, 4> kSeconds = {1, 60, 3600, 86'400};
+    std::string fields(text);
+    std::replace(fields.begin(), fields.end(), '-', ':');
+    const std::vector<std::string_view> counts = split(fields, ':');
+    std::int64_t seconds = 0;
+    for (std::size_t i = 0; i < counts.size(); ++i) {
+        const std::optional<std::int64_t> count = parse_integer(counts[counts.size() - 1 - i]);
+        if (i >= kSeconds.size() || !count || *count > kMaxCount) {
+            return std::nullopt;
+        }
+        seconds += *count * kSeconds[i];
+    }
+    return std::chrono::seconds(seconds);
+}
 
 std::optional<SlurmJobId> parse_slurm_job_id(std::string_view text) {
     const std::size_t dot = text.find('.');
@@ -97,8 +95,8 @@ std::vector<QueuedJob> parse_squeue(std::string_view output) {
             continue;
         }
         if (const std::optional<std::int64_t> uid = parse_integer(fields[2])) {
-            queue.push_back(
-                {fields[0], fields[1], *uid, fields[3], fields[4], parse_time_left(fields[5]), fields[6], fields[7]});
+            queue.push_back({fields[0], fields[1], *uid, fields[3], fields[4], parse_slurm_duration(fields[5]),
+                             fields[6], fields[7]});
         }
     }
     return queue;

@@ -28,6 +28,10 @@ struct SlurmJobId {
 // the pending tasks of an array.
 [[nodiscard]] std::optional<SlurmJobId> parse_slurm_job_id(std::string_view text);
 
+// Parses a time that squeue or scontrol prints, such as "59", "4:58", "1:00:00" or "2-03:00:00". Returns nullopt for
+// other texts, such as Slurm's UNLIMITED, NOT_SET and INVALID.
+[[nodiscard]] std::optional<Duration> parse_slurm_duration(std::string_view text);
+
 // One line of squeue: a job, an array task or a heterogeneous component.
 struct QueuedJob {
     std::string id;      // The id as squeue prints it, such as "11_2".

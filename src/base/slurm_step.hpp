@@ -15,9 +15,15 @@
 
 namespace ddl {
 
-// A worker finds this variable set if it has an agent to itself, whatever LOCAL_WORLD_SIZE says. That is so in a step
-// with several tasks on a node.
-inline constexpr const char* kOwnAgentVariable = "DDLAUNCH_OWN_AGENT";
+// In a step with several tasks on a node, this variable tells a worker which ranks are its node for snapshots, whatever
+// LOCAL_WORLD_SIZE says. Its value is "NODE,FIRST RANK,NUMBER OF RANKS". If those are several ranks, the second
+// variable names the socket of the agent that keeps their snapshots.
+inline constexpr const char* kSnapshotNodeVariable = "DDLAUNCH_SNAPSHOT_NODE";
+inline constexpr const char* kSnapshotSocketVariable = "DDLAUNCH_SNAPSHOT_SOCKET";
+// Wrappers for srun often overwrite MASTER_PORT. This copy of it leads the library to the agent's store all the same.
+inline constexpr const char* kServedPortVariable = "DDLAUNCH_SERVED_PORT";
+// The job's id, where TORCHELASTIC_RUN_ID is not set.
+inline constexpr const char* kRunIdVariable = "DDLAUNCH_RUN_ID";
 
 // Is it the number of a step that srun started? Slurm's own (batch scripts, interactive shells of salloc) are not.
 [[nodiscard]] bool is_slurm_step(std::string_view step_id);

@@ -19,7 +19,9 @@ constexpr FlagDetails kFlagDetails[] = {
     {"mpi",
      "The workers of an MPI program form one MPI_COMM_WORLD, as under mpirun, and get a new one after each restart. "
      "`auto` looks for MPI among the shared libraries that the program links. Pass `--mpi=on` if the program is "
-     "static, loads MPI later as mpi4py does, or runs behind a script. Otherwise each worker is alone in its world. "
+     "static, loads MPI later as mpi4py does, or runs behind a script. Otherwise the job fails once a worker starts "
+     "MPI, or gets a warning with another launcher's command line. `auto` also serves every program if srun offers "
+     "MPI. `off` leaves each worker alone in its world. "
      "`pmi` serves only MPICH and its derivatives, and `pmix` only Open MPI. Open MPI needs libpmix.so.2 on every "
      "node, and DDLAUNCH_PMIX_LIBRARY may give its path. Cray's MPICH, MPI_Comm_spawn, MPI sessions and PMI 2 are "
      "not supported. On several nodes, an MPI program cannot use `--worker-store=worker`."},
@@ -36,7 +38,8 @@ constexpr FlagDetails kFlagDetails[] = {
      "If it is a terminal and the job has one node, only rank 0 reads it, so Python's `breakpoint()` works in that "
      "rank. In a job of several nodes, no worker reads the terminal. `--stdin=2` gives the input to rank 2 alone, "
      "and `none` gives it to no worker. `all` gives it to every worker, which `torch.distributed.breakpoint()` needs "
-     "for a rank other than 0. The input is not sent to other nodes."},
+     "for a rank other than 0. The input is not sent to other nodes. A restart reads a file or a pipe again from "
+     "its start, and fails if the workers had read more than 1 MiB of a pipe."},
     {"rdzv-backend",
      "With `c10d`, the nodes meet at the host of `--rdzv-endpoint`, and are numbered automatically. The job can be "
      "elastic and have spares, and three or more nodes elect a new coordinator if theirs is lost. With `static`, you "
@@ -108,6 +111,14 @@ constexpr FlagDetails kFlagDetails[] = {
      "`--end-notice=10m`. ddlaunch reads the limit from SLURM_JOB_END_TIME, which Slurm sets from release 23.02 on, "
      "and asks for nothing without that variable. If someone changes the limit of a running job, ddlaunch still goes "
      "by the original limit."},
+    {"requeue",
+     "Use it behind srun in a batch script. The program needs snapshots or checkpoints, and one that never saves is "
+     "requeued until you cancel it. The job stops `--end-notice` before its limit, or halfway if it is shorter, and is "
+     "requeued once all nodes have written their snapshots. A node is excluded from later runs if it has failed "
+     "`--node-check`, has broken hardware or has reached `--node-failure-limit`, and the partition has another with "
+     "the same GPUs. The job ends after `scancel` or `ddlaunch stop`, if the program has failed with no restart left, "
+     "after more than ten faults without a planned stop, or after three runs in a row that could not write a snapshot. "
+     "All nodes must share the working directory."},
     {"restart-grace",
      "After a worker has failed, the other workers get SIGTERM, and later SIGKILL. They can save their work in "
      "between. Without this flag, they have the time in `--shutdown-timeout`. ddlaunch cuts that time to between 2 "

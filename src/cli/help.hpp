@@ -55,15 +55,16 @@ endpoint from Slurm, and the flags that you type override these.
 Examples
   srun --ntasks-per-node=8 ddlaunch ./train    # a worker in each task
   srun --ntasks-per-node=1 ddlaunch train.py   # a worker for each GPU
+  srun ddlaunch --requeue ./train              # outlasts the time limit
 
 An elastic job needs one task on each node. All workers of that node share the
-task's CPUs, so raise srun's --cpus-per-task. Without GPUs, pass
---nproc-per-node, or you get a worker for each CPU.
+task's CPUs, so raise srun's --cpus-per-task. Programs other than Python need
+--nproc-per-node=gpu there, unless they link ddlaunch's library.
 
 In a batch script, write the same srun line. A script that runs ddlaunch without
 srun must say `exec ddlaunch`, or its shell dies when the job is stopped.
 
-For time limits, see `ddlaunch help end-notice`. The manual has more in
+For time limits, see `ddlaunch help requeue`. The manual has more in
 docs/guide/schedulers.md, and ready-made scripts in examples/slurm.
 )";
 

@@ -9,6 +9,7 @@
 #include "base/result.hpp"
 #include "plan/flags/requested.hpp"
 #include "plan/host_facts.hpp"
+#include "plan/launch_plan.hpp"
 #include "plan/schedulers/own_step.hpp"
 #include "plan/subcommands.hpp"
 
@@ -33,6 +34,9 @@ namespace ddl::commands {
 
 // ddlaunch in place of srun: runs the step and returns srun's exit code. With `dry_run`, prints srun's command line.
 [[nodiscard]] int run_own_step(const plan::OwnStep& step, const plan::HostFacts& host, bool dry_run);
+
+// Runs a job with --requeue, and returns its exit code.
+[[nodiscard]] int launch_with_requeue(const plan::LaunchPlan& plan, const plan::HostFacts& host);
 
 // Also for main: a text for stdout, and the one line for stderr that goes with exit code 2.
 [[nodiscard]] int print(const std::string& text);

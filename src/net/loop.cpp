@@ -63,9 +63,9 @@ private:
     std::shared_ptr<WatchState> state_;
 };
 
-class WritableWatch final : public Watch {
+class GatedWatch final : public Watch {
 public:
-    WritableWatch(os::Fd gate, std::unique_ptr<Watch> watch) : gate_(std::move(gate)), watch_(std::move(watch)) {
+    GatedWatch(os::Fd gate, std::unique_ptr<Watch> watch) : gate_(std::move(gate)), watch_(std::move(watch)) {
     }
 
 private:
@@ -73,12 +73,12 @@ private:
     std::unique_ptr<Watch> watch_;  // last: it must go before the gate does
 };
 
-// A descriptor that is readable while `fd` takes bytes. It stands between, because asio makes what it waits for
+// A descriptor that is readable while `fd` has one of `events`. It stands between, because asio makes what it waits for
 // non-blocking for everybody who has it.
-os::Fd gate_for(int fd) {
+os::Fd gate_for(int fd, std::uint32_t events) {
     os::Fd gate(::epoll_create1(EPOLL_CLOEXEC));
     epoll_event event{};
-    event.events = EPOLLOUT;
+    event.events = events;
     if (!gate || ::epoll_ctl(gate.get(), EPOLL_CTL_ADD, fd, &event) != 0) {
         gate.reset(::eventfd(1, EFD_CLOEXEC));  // readable for ever
     }
@@ -167,10 +167,16 @@ std::unique_ptr<Watch> Loop::watch_readable(int fd, std::function<void()> ready)
     return std::make_unique<ReadableWatch>(std::move(state));
 }
 
-std::unique_ptr<Watch> Loop::watch_writable(int fd, std::function<void()> ready) {
-    os::Fd gate = gate_for(fd);
+std::unique_ptr<Watch> Loop::watch_shared_readable(int fd, std::function<void()> ready) {
+    os::Fd gate = gate_for(fd, EPOLLIN);
     auto watch = watch_readable(gate.get(), std::move(ready));
-    return std::make_unique<WritableWatch>(std::move(gate), std::move(watch));
+    return std::make_unique<GatedWatch>(std::move(gate), std::move(watch));
+}
+
+std::unique_ptr<Watch> Loop::watch_writable(int fd, std::function<void()> ready) {
+    os::Fd gate = gate_for(fd, EPOLLOUT);
+    auto watch = watch_readable(gate.get(), std::move(ready));
+    return std::make_unique<GatedWatch>(std::move(gate), std::move(watch));
 }
 
 void Loop::set_alarm(std::optional<Instant> when, std::function<void()> expired) {

@@ -36,6 +36,9 @@ public:
     // must destroy the watch before closing it. The descriptor becomes non-blocking; one watch at a time for each.
     [[nodiscard]] std::unique_ptr<Watch> watch_readable(int fd, std::function<void()> ready);
 
+    // The same for a pipe that other processes share. The descriptor is left as it is.
+    [[nodiscard]] std::unique_ptr<Watch> watch_shared_readable(int fd, std::function<void()> ready);
+
     // Calls `ready` each time `fd` takes bytes (level-triggered), or has failed. The descriptor is left as it is, since
     // it may be shared with others; one that cannot be waited for (a regular file) always takes bytes.
     [[nodiscard]] std::unique_ptr<Watch> watch_writable(int fd, std::function<void()> ready);

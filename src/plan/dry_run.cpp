@@ -207,7 +207,7 @@ std::string_view placeholder(const LaunchPlan& plan, const Variable& variable) {
     if (variable.source == "rendezvous" && !known) {
         return kLater;
     }
-    if (variable.name == "TORCHELASTIC_RUN_ID" && !alone && !plan.rendezvous.job_id_typed) {
+    if (variable.name.ends_with("_RUN_ID") && !alone && !plan.rendezvous.job_id_typed) {
         return kLater;
     }
     return {};

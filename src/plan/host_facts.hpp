@@ -46,6 +46,8 @@ struct HostFacts {
     std::function<FileFacts(const std::string& path)> probe;  // follows links
     // Whether the kernel would not execute that file. Exact and slow: asked only of a file that looks wrong.
     std::function<bool(const std::string& path)> refuses_to_execute;
+    // Whether that program, or a library that it links, contains ddlaunch's library. It may read the whole file.
+    std::function<bool(const std::string& path)> links_worker_library;
     // Returns the home directory in the user database, or an empty string. It is asked only if HOME is not set.
     std::function<std::string()> home_of_account;
     std::function<Result<SecretFile>(const std::string& path)> read_secret;  // of a token file

@@ -117,6 +117,10 @@ struct TaskPlace {
     // Whether the task sees only the GPUs that are meant for it. Its worker is then told that it is alone on its node,
     // so that LOCAL_RANK is a valid device number.
     bool has_own_gpus = false;
+    // The tasks of a machine that have consecutive ranks are a group. The agent of its first rank keeps the snapshots
+    // of the whole group. With Slurm's usual block distribution, all tasks of a machine are one group.
+    int first_of_group = 0;
+    int group_size = 1;
 
     friend bool operator==(const TaskPlace&, const TaskPlace&) = default;
 };
@@ -266,7 +270,14 @@ struct LaunchPlan {
     WorkerVariables worker_variables = WorkerVariables::kTorchrun;
     // Whether each worker also gets its own SLURM_PROCID, and the variables that go with it.
     bool sets_slurm_variables = false;
-    std::optional<TaskPlace> task;  // It is set if the job has an agent for each task of a Slurm step.
+    // Whether the workers get the job's id under another name than TORCHELASTIC_RUN_ID. That variable makes Lightning
+    // ignore Slurm.
+    bool hides_run_id = false;
+    bool is_own_command_line = true;  // It is false for the command line of torchrun or of another launcher.
+    bool requeues = false;            // Whether --requeue is given, and Slurm has started the job.
+    std::optional<TaskPlace> task;    // It is set if the job has an agent for each task of a Slurm step.
+    // The abstract socket at which the first agent of the task's group keeps snapshots. It is empty for a group of one.
+    std::string snapshot_socket;
     // Whether the workers stand for srun's tasks: each task has an agent, or ddlaunch was called in place of srun.
     bool stands_for_srun = false;
     PortRange store_ports;
@@ -303,6 +314,10 @@ struct LaunchPlan {
     std::string store_key;                 // of its TLS, set by run::set_worker_keys(); empty: none. Never to be shown
     User user;
     Users allowed_users;  // These further accounts of this node may use the workers' store (--allow-users).
+
+    [[nodiscard]] bool leaves_snapshots_to_neighbour() const {
+        return task && task->rank != task->first_of_group;
+    }
 };
 
 // The place of one worker in a round: all that a worker's environment needs beyond the plan.

@@ -27,7 +27,7 @@
 #include "plan/schedulers/own_step.hpp"
 #include "plan/schedulers/platform_table.hpp"
 #include "plan/schedulers/scheduler.hpp"
-#include "plan/schedulers/slurm_variables.hpp"
+#include "plan/schedulers/slurm_workers.hpp"
 #include "plan/supervision_derivation.hpp"
 #include "plan/template_text.hpp"
 
@@ -77,6 +77,8 @@ Result<int> parse_workers(std::string_view text, const HostFacts& host, int devi
         return usable_cpus(host);
     }
     if (text == "gpu") {
+        const std::string_view granted = lookup(host.environment, "SLURM_GPUS_ON_NODE").value;
+        devices = devices > 0 ? devices : parse_count(granted, 1, kMaxWorkersPerNode).value_or(0);
         return devices > 0 ? Result<int>(devices)
                            : fail_with_remedy("no GPU is visible on " + host.host_name, "try a number");
     }
@@ -266,27 +268,10 @@ WorkerVariables read_worker_variables(Asked& asked, const Requested& requested) 
     return name == "deepspeed" ? WorkerVariables::kDeepspeed : WorkerVariables::kTorchrun;
 }
 
-// The variables of a task are right as they are. Where each task runs a job of its own, they tell that job its share of
-// the work.
-bool sets_slurm_variables(const Asked& asked, const HostFacts& host, const LaunchPlan& plan) {
-    if (plan.task || asked.given(Flag::kWorkerVariables)) {
-        return !plan.task && asked.text(Flag::kWorkerVariables) == "slurm";
-    }
-    const bool is_one_of_several_jobs = plan.rendezvous.max_nodes == 1 &&
-                                        parse_integer(lookup(host.environment, "SLURM_STEP_NUM_TASKS").value) > 1 &&
-                                        !lookup(host.environment, "SLURM_PTY_PORT").found;
-    const bool is_alone = plan.rendezvous.max_nodes == 1 && plan.workers == 1;
-    return plan.platform.is_slurm && plan.worker_variables == WorkerVariables::kTorchrun && !asked.says_torchrun() &&
-           !is_one_of_several_jobs && expects_slurm_variables(plan.program, is_alone, host);
-}
-
-// srun's --mpi serves every program, also one behind a script. Where the workers stand for srun's tasks, the agent
-// serves them instead, because Slurm's server cannot serve a restart.
-void serve_mpi_like_srun(const HostFacts& host, LaunchPlan& plan) {
-    const bool srun_serves = lookup(host.environment, "PMI_FD").found || lookup(host.environment, "PMIX_RANK").found;
-    if (plan.stands_for_srun && srun_serves && plan.mpi.detect && !runs_python(plan.program)) {
-        plan.mpi.pmi = plan.mpi.pmix = true;
-        plan.mpi.reason = "srun has --mpi";
+void plan_requeue(const Asked& asked, const HostFacts& host, LaunchPlan& plan) {
+    plan.requeues = asked.on(Flag::kRequeue) && plan.platform.is_slurm && !host.by_starter;
+    if (asked.on(Flag::kRequeue) && !plan.requeues) {
+        plan.notes.emplace_back("--requeue: this job cannot be requeued, because Slurm has not started it");
     }
 }
 
@@ -340,6 +325,11 @@ void take_from_scheduler(const Scheduler& scheduler, const HostFacts& host, Laun
     plan.rendezvous.first_node = scheduler.first_node;
     if (scheduler.task) {  // Slurm's rank holds, whatever the network's switches suggest
         plan.rendezvous.node_rank = scheduler.task->rank;
+    }
+    if (scheduler.task && scheduler.task->group_size > 1) {
+        plan.snapshot_socket = "ddlaunch-tasks-" + std::to_string(host.user_id) + "-" +
+                               digest(plan.rendezvous.job_id + ":" + std::to_string(plan.rendezvous.endpoint.port)) +
+                               "-" + std::to_string(scheduler.task->first_of_group);
     }
     plan.sources["node order"] = scheduler.order_variable;
     if (!plan.rendezvous.job_id_typed && !scheduler.default_id.empty()) {
@@ -414,6 +404,8 @@ Result<LaunchPlan> make_plan(const Requested& requested, const HostFacts& host) 
         plan.platform.is_pod = false;
     }
     plan.worker_variables = read_worker_variables(asked, requested);
+    plan.is_own_command_line = requested.command_line.empty() && !requested.says_torchrun &&
+                               plan.worker_variables == WorkerVariables::kTorchrun;
     plan.fixed_environment = scheduler->requested.environment;
     plan.inherited_environment = requested.inherited;
     plan.typed_command = typed_around_resume(requested);
@@ -429,12 +421,12 @@ Result<LaunchPlan> make_plan(const Requested& requested, const HostFacts& host) 
     }
     add_second_ports(plan.rendezvous);
     plan_workers(asked, host, scheduler->requested, plan);
-    plan.sets_slurm_variables = sets_slurm_variables(asked, host, plan);
-    serve_mpi_like_srun(host, plan);
     derive_node_test(asked, host, plan);
     take_from_scheduler(*scheduler, host, plan);
     name_sources(asked, plan);
     derive_supervision(asked, host, plan);
+    plan_requeue(asked, host, plan);
+    fit_workers_to_slurm(asked, *scheduler, host, plan);
     plan_logs(asked, host, plan);
     if (const Result<LogLevel> level = choose_log_level(scheduler->requested)) {
         plan.log_level = *level;

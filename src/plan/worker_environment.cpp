@@ -22,8 +22,9 @@ namespace {
 // This variable tells the worker library that all visible GPUs are the worker's own.
 constexpr char kGpusPerWorkerVariable[] = "DDLAUNCH_GPUS_PER_WORKER";
 // Workers inherit neither secrets nor what an outer launch has said about its own worker.
-constexpr std::array<std::string_view, 5> kNotInherited = {
-    kTokenVariable, kEtcdPasswordVariable, kGpusPerWorkerVariable, kOwnAgentVariable, kWorkerForVariable};
+constexpr auto kNotInherited = std::to_array<std::string_view>(
+    {kTokenVariable, kEtcdPasswordVariable, kGpusPerWorkerVariable, kSnapshotNodeVariable, kSnapshotSocketVariable,
+     kServedPortVariable, kWorkerForVariable});
 
 class Environment {
 public:
@@ -129,11 +130,12 @@ void set_place(Environment& environment, const LaunchPlan& plan, const RankPlace
     }
 }
 
-void set_elastic(Environment& environment, const LaunchPlan& plan, const RankPlace& place) {
+void set_elastic(Environment& environment, const LaunchPlan& plan, const RankPlace& place, bool hides_run_id = false) {
     const bool agent_serves = plan.worker_store == WorkerStore::kAgent;
     environment.set("TORCHELASTIC_RESTART_COUNT", std::to_string(place.restart_count), "job");
     environment.set("TORCHELASTIC_MAX_RESTARTS", std::to_string(plan.job.max_restarts), "--max-restarts");
-    environment.set("TORCHELASTIC_RUN_ID", place.job_id, plan.rendezvous.job_id_typed ? "--rdzv-id" : "generated");
+    environment.set(hides_run_id ? kRunIdVariable : "TORCHELASTIC_RUN_ID", place.job_id,
+                    plan.rendezvous.job_id_typed ? "--rdzv-id" : "generated");
     environment.set("TORCHELASTIC_USE_AGENT_STORE", agent_serves ? "True" : "False", "--worker-store");
     environment.set("TORCHELASTIC_ERROR_FILE", place.error_file, "--log-dir");
 }
@@ -141,15 +143,38 @@ void set_elastic(Environment& environment, const LaunchPlan& plan, const RankPla
 // Sets what srun would set if each worker were a task. Frameworks compare the counts, so all of them must agree. The
 // user's own values from --env stay.
 void set_slurm_place(Environment& environment, const LaunchPlan& plan, const RankPlace& place) {
-    const std::array<std::pair<const char*, int>, 5> values = {{{"SLURM_PROCID", place.rank},
-                                                                {"SLURM_LOCALID", place.local_rank},
-                                                                {"SLURM_NTASKS", place.world_size},
-                                                                {"SLURM_NPROCS", place.world_size},
-                                                                {"SLURM_NTASKS_PER_NODE", plan.workers}}};
-    for (const auto& [name, value] : values) {
+    const auto set = [&environment, &plan](const char* name, const std::string& value) {
         if (std::ranges::count(plan.inherited_environment, name, &Variable::name) == 0) {
-            environment.set(name, std::to_string(value), "rendezvous");
+            environment.set(name, value, "rendezvous");
         }
+    };
+    const std::string workers = std::to_string(plan.workers);
+    set("SLURM_PROCID", std::to_string(place.rank));
+    set("SLURM_LOCALID", std::to_string(place.local_rank));
+    set("SLURM_NTASKS", std::to_string(place.world_size));
+    set("SLURM_NPROCS", std::to_string(place.world_size));
+    set("SLURM_NTASKS_PER_NODE", workers);
+    if (environment.has("SLURM_STEP_NUM_TASKS")) {
+        set("SLURM_STEP_NUM_TASKS", std::to_string(place.world_size));
+    }
+    // A node does not know the other nodes' numbers of workers, unless they can all be equal.
+    const std::string nodes = place.group_world_size > 1 ? "(x" + std::to_string(place.group_world_size) + ")" : "";
+    for (const char* name : {"SLURM_TASKS_PER_NODE", "SLURM_STEP_TASKS_PER_NODE"}) {
+        if (environment.has(name) && plan.workers * place.group_world_size == place.world_size) {
+            set(name, workers + nodes);
+        }
+    }
+}
+
+// A machine's first group has the machine's number, because the first few nodes have special duties for snapshots.
+void set_snapshot_node(Environment& environment, const LaunchPlan& plan, const TaskPlace& task) {
+    const bool is_first_group = task.rank - task.first_of_group == task.local_rank;
+    const int node = is_first_group ? task.node : task.nodes + task.first_of_group;
+    const std::vector numbers = {std::to_string(node), std::to_string(task.first_of_group),
+                                 std::to_string(task.group_size)};
+    environment.set(kSnapshotNodeVariable, join(numbers, ","), kEachSlurmTask);
+    if (!plan.snapshot_socket.empty()) {
+        environment.set(kSnapshotSocketVariable, plan.snapshot_socket, kEachSlurmTask);
     }
 }
 
@@ -164,7 +189,10 @@ void set_round(Environment& environment, const LaunchPlan& plan, const RankPlace
         set_slurm_place(environment, plan, place);
     }
     if (plan.worker_variables != WorkerVariables::kDeepspeed) {
-        set_elastic(environment, plan, place);
+        set_elastic(environment, plan, place, plan.hides_run_id);
+        if (plan.platform.is_slurm && plan.worker_store == WorkerStore::kAgent) {
+            environment.set(kServedPortVariable, std::to_string(place.master_port), "rendezvous");
+        }
         if (!environment.has("TORCH_NCCL_ASYNC_ERROR_HANDLING")) {
             environment.set("TORCH_NCCL_ASYNC_ERROR_HANDLING", "1", "default");
         }
@@ -230,7 +258,7 @@ std::vector<Variable> worker_environment(const LaunchPlan& plan, const RankPlace
         environment.set("DDLAUNCH_LOCAL_ADDR", plan.rendezvous.local_addr, "--local-addr");
     }
     if (plan.task) {
-        environment.set(kOwnAgentVariable, "1", kEachSlurmTask);
+        set_snapshot_node(environment, plan, *plan.task);
     }
     if (!place.agent_socket.empty()) {
         environment.set("DDLAUNCH_AGENT_SOCKET", place.agent_socket, "agent");

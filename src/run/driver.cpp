@@ -60,6 +60,11 @@ Driver::Driver(const plan::LaunchPlan& plan, Children& children, DriverParts par
       store_(loop_, plan, warner(), store_access()),
       snapshots_(children, plan, {stop_limits(plan), parts_.cleanup.directory},
                  os::staging_directory_of(parts_.cleanup.socket), snapshot_callbacks()),
+      task_link_(loop_, plan,
+                 {std::bind_front(&Driver::tell_snapshots, this),
+                  [this] {
+                      leave_when_told();
+                  }}),
       channel_(loop_, [this](core::AgentEvent event) { progress_.pass_on(std::move(event)); }),
       progress_(
           loop_, plan, channel_, pump_, workers_, [this](core::AgentEvent event) { happened(std::move(event)); },
@@ -70,10 +75,8 @@ Driver::Driver(const plan::LaunchPlan& plan, Children& children, DriverParts par
       workers_(children, plan, parts_.cleanup.nonce, *parts_.guard, parts_.cgroup, pump_, parts_.events, channel_,
                stacks_,
                [this](core::AgentEvent event) {
-                   if (const auto* const ended = std::get_if<core::WorkerEnded>(&event)) {
-                       snapshots_.on_worker_ended(*ended);
-                   }
-                   snapshots_.on_worker_event(event);
+                   task_link_.report(event);
+                   tell_snapshots(event);
                    hardware_.on_worker_event(event);
                    progress_.pass_on(std::move(event));
                }),
@@ -137,10 +140,7 @@ int Driver::run() {
     if (pump_.has_files() || outputs_.out.is_file() || outputs_.err.is_file()) {
         files_.start();
     }
-    if (const Result<void> open = channel_.open(parts_.cleanup.socket); !open) {
-        console_.warn("workers cannot connect to ddlaunch on this node: " + open.error().message +
-                      "; section limits, in-process restart and a local `ddlaunch status` will not work");
-    }
+    open_channel();
     signal_watch_ = loop_.watch_readable(parts_.signals.fd(), [this] { signal_ready(); });
     if (parts_.lifeline) {
         lifeline_watch_ = loop_.watch_readable(parts_.lifeline.get(), [this] { lifeline_ready(); });
@@ -188,6 +188,24 @@ int Driver::run() {
     hooks_.finish(parts_.signals.fd(), [this] { return is_told_to_hurry(); });
     drain_console();
     return *exit_code_;
+}
+
+void Driver::open_channel() {
+    if (const Result<void> open = channel_.open(parts_.cleanup.socket); !open) {
+        console_.warn("workers cannot connect to ddlaunch on this node: " + open.error().message +
+                      "; section limits, in-process restart and a local `ddlaunch status` will not work");
+    }
+    if (task_link_.is_first_of_group() &&
+        !(channel_.open_for_other_tasks(plan_.snapshot_socket) && task_link_.listen())) {
+        put(core::AgentEvent(core::SystemFailed{"another process has the socket @" + plan_.snapshot_socket}));
+    }
+}
+
+void Driver::tell_snapshots(const core::AgentEvent& event) {
+    if (const auto* const ended = std::get_if<core::WorkerEnded>(&event)) {
+        snapshots_.on_worker_ended(*ended);
+    }
+    snapshots_.on_worker_event(event);
 }
 
 // ---- the queue --------------------------------------------------------------------------------------------------
@@ -515,6 +533,10 @@ void Driver::workers_hang(std::vector<core::Hung> hung) {
     }
     std::erase_if(hung, [this](const core::Hung& one) { return workers_.kill_if_script_has_ended(one.local_rank); });
     if (!hung.empty()) {
+        core::WorkerEnded failure;
+        failure.status = 1;
+        failure.lingers = true;
+        task_link_.report(failure);
         snapshots_.on_worker_failed();
         tracer_.take(targets, std::move(hung));
     }
@@ -770,6 +792,9 @@ void Driver::perform(const core::Report& effect) {
 
 void Driver::perform(const core::Finish& effect) {
     exit_code_ = reported_exit_code_.value_or(effect.exit_code);
+    if (!has_job_succeeded_) {
+        task_link_.limit_wait();
+    }
     hardware_.stop();
     live_.pace().end_round();
     live_.on_job_end(*exit_code_);
@@ -788,7 +813,7 @@ void Driver::perform(const core::MayLeave& /*effect*/) {
 // ---- leaving ----------------------------------------------------------------------------------------------------
 
 // The coordinator's process stays until the other agents have left; every process stays until its last words are sent,
-// and until a waiting command has got its result.
+// until a waiting command has got its result, and until the workers whose snapshots it keeps have ended.
 void Driver::leave_when_told() {
     if (!exit_code_ || (!has_hung_up_ && live_.owes_answer_to_stop())) {
         return;
@@ -796,7 +821,8 @@ void Driver::leave_when_told() {
     if (!std::exchange(has_hung_up_, true)) {
         rendezvous_.close_when_sent();
     }
-    if ((node_.coordinates() && !may_leave_) || (!leave_by_ && live_.is_awaited())) {
+    if ((node_.coordinates() && !may_leave_) ||
+        (!leave_by_ && (live_.is_awaited() || task_link_.have_others_workers()))) {
         return;
     }
     if (!leave_by_) {
@@ -828,6 +854,9 @@ void Driver::finish_snapshots() {
         return is_told_to_hurry() && !std::exchange(is_first_signal, false);
     };
     snapshots_.finish(has_job_succeeded_, parts_.signals.fd(), hurry);
+    if (!has_job_succeeded_) {
+        task_link_.await_first_agent(parts_.signals.fd(), hurry);
+    }
     const std::string written = snapshots_.table().closing_line();
     if (uses_snapshots_ && !result_.text.empty()) {
         const std::string news = result_json({}, os::wall_now(), live_.whole_history(), false, {}, "", saved_work());

@@ -38,6 +38,7 @@
 #include "run/output/result_file.hpp"
 #include "run/rendezvous.hpp"
 #include "run/snapshots/service.hpp"
+#include "run/snapshots/task_link.hpp"
 #include "run/store_host.hpp"
 #include "run/views/live_line.hpp"
 #include "run/views/web_views.hpp"
@@ -100,6 +101,8 @@ private:
     void lifeline_ready();
     void pass_signal(int signal);
     void workers_hang(std::vector<core::Hung> hung);
+    void open_channel();
+    void tell_snapshots(const core::AgentEvent& event);
     void open_views();
     void prepare_store();
 
@@ -149,6 +152,7 @@ private:
     Neighbours neighbours_;
     StoreHost store_;
     SnapshotService snapshots_;
+    TaskLink task_link_;
     WorkerChannel channel_;
     ProgressWatch progress_;
     HardwareWatch hardware_;

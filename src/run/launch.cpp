@@ -36,6 +36,7 @@
 #include "run/access/worker_keys.hpp"
 #include "run/children/command.hpp"
 #include "run/driver.hpp"
+#include "run/linked_libraries.hpp"
 #include "run/live/hardware_service.hpp"
 #include "run/output/log_files.hpp"
 #include "run/output/result_file.hpp"
@@ -243,6 +244,9 @@ plan::HostFacts host_facts(const std::string& invoked_as) {
     facts.now = std::time(nullptr);
     facts.probe = probe;
     facts.refuses_to_execute = os::kernel_refuses;
+    facts.links_worker_library = [](const std::string& path) {
+        return links_worker_library(path, std::string(plan::lookup(os::environment(), "LD_LIBRARY_PATH").value));
+    };
     facts.home_of_account = home_of_account;
     facts.read_secret = read_secret;
     facts.say_if_slow = [](const std::string& line) {

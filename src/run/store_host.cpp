@@ -293,10 +293,27 @@ Result<void> StoreHost::serve(const std::vector<std::string>& clients, int ranks
     Result<void> served =
         listens ? (*server)->allow(allowed(clients)) : (*server)->serve(allowed(clients), ranks_per_node);
     open_second_port();
+    if (chosen_port_ != 0) {
+        serve_also_at(chosen_port_);
+    }
     if (!served && !listens && !on_rendezvous_port()) {
         return fail(explain_port_failure(plan_, (*server)->port(), served.error().message));
     }
     return served;
+}
+
+bool StoreHost::serve_also_at(std::uint16_t port) {
+    if (std::exchange(chosen_port_, port) == port && chosen_listener_) {
+        return true;
+    }
+    const auto accepted = [this](os::Fd fd, const std::string& /*address*/) {
+        if (net::StorePort* const server = on_rendezvous_port() ? rendezvous_.get() : server_.get()) {
+            server->adopt(fd.release(), {});
+        }
+    };
+    auto listener = net::Listener::bind(loop_, reach(), port);
+    chosen_listener_ = listener && (*listener)->open({accepted, warn_}) ? std::move(*listener) : nullptr;
+    return chosen_listener_ != nullptr;
 }
 
 void StoreHost::withdraw(const std::vector<std::string>& clients) {
@@ -307,6 +324,7 @@ void StoreHost::withdraw(const std::vector<std::string>& clients) {
 }
 
 void StoreHost::close() {
+    chosen_listener_.reset();
     if (on_rendezvous_port() && rendezvous_) {
         rendezvous_->reset();
     }
@@ -327,6 +345,7 @@ void StoreHost::on_key_changed() {
 
 void StoreHost::release() {
     second_port_.reset();
+    chosen_listener_.reset();
     server_.reset();
     rendezvous_.reset();
     reservations_.clear();

@@ -48,6 +48,10 @@ public:
     // The job is over: also gives the ports back.
     void release();
 
+    // Also serves the store at a port that the workers have chosen, in this round and the later ones. Clients there
+    // pass the same checks. Returns false if the port is taken.
+    bool serve_also_at(std::uint16_t port);
+
     // The addresses that have used this round's store, as far as this agent serves it.
     [[nodiscard]] std::vector<std::string> visitors() const;
 
@@ -87,7 +91,9 @@ private:
     std::optional<net::AddressSet> further_addresses_;       // from this round's first remote client on
     bool holds_endpoint_port_ = true;
     bool has_named_other_port_ = false;
-    std::unique_ptr<net::Listener> second_port_;    // hands its clients to `server_`
+    std::unique_ptr<net::Listener> second_port_;  // hands its clients to `server_`
+    std::uint16_t chosen_port_ = 0;               // of serve_also_at()
+    std::unique_ptr<net::Listener> chosen_listener_;
     std::unique_ptr<net::StorePort> server_;        // of the next or current round
     int last_of_range_ = 0;                         // port of the last round, with --store-port A-B
     std::unique_ptr<net::StorePort> rendezvous_;    // clients of the rendezvous port

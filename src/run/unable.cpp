@@ -90,7 +90,11 @@ void tell_coordinator(const plan::Requested& requested, const plan::HostFacts& h
     if (requested[Flag::kNprocPerNode] || !plan::lookup(host.environment, "SLURM_STEP_ID").found) {
         rendezvous.set(Flag::kNprocPerNode, {"1", "--nproc-per-node"});
     }
-    Result<plan::LaunchPlan> plan = plan::make_plan(rendezvous, host);
+    plan::HostFacts facts = host;
+    facts.links_worker_library = [](const std::string& /*path*/) {
+        return true;  // A Slurm task with several GPUs must not refuse the shell, which never runs.
+    };
+    Result<plan::LaunchPlan> plan = plan::make_plan(rendezvous, facts);
     if (!plan || coordinator_of(plan->rendezvous).empty()) {
         return;
     }

@@ -138,6 +138,17 @@ AddressRange zeroed_data_of(const ReadAt& read, const Mapping& mapping) {
     return largest;
 }
 
+bool has_note(const ReadAt& read, std::string_view owner) {
+    constexpr std::uint64_t kMaxNoteBytes = 1U << 20U;
+    const Elf64_Nhdr header{static_cast<Elf64_Word>(owner.size() + 1), 0, 1};
+    std::string note(sizeof header, '\0');
+    std::memcpy(note.data(), &header, sizeof header);
+    note.append(owner).push_back('\0');
+    return std::ranges::any_of(ElfFile(read).segments(PT_NOTE), [&read, &note](const Elf64_Phdr& segment) {
+        return read(segment.p_offset, std::min(segment.p_filesz, std::uint64_t{kMaxNoteBytes})).contains(note);
+    });
+}
+
 std::optional<ElfNeeds> elf_needs(const ReadAt& read) {
     constexpr std::size_t kMaxEntries = 512;
     constexpr std::size_t kMaxNameBytes = 256;

@@ -45,6 +45,9 @@ struct AddressRange {
 // Where a process has the zero-initialised data (.bss) of a file of which `mapping` is a part; empty: nowhere.
 [[nodiscard]] AddressRange zeroed_data_of(const ReadAt& read, const Mapping& mapping);
 
+// Whether the file has an ELF note with this owner, of type 1 and without content.
+[[nodiscard]] bool has_note(const ReadAt& read, std::string_view owner);
+
 struct ElfNeeds {
     std::vector<std::string> libraries;  // DT_NEEDED
     std::string rpath;                   // searched before LD_LIBRARY_PATH, also for what the libraries need

@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "os/unix_socket.hpp"
+#include "worker/library_note.hpp"
 
 namespace ddl::worker {
 namespace {

@@ -4,6 +4,7 @@
 
 #include "base/text.hpp"
 #include "wire/tcpstore.hpp"
+#include "worker/library_note.hpp"
 #include "worker/store_connection.hpp"
 #include "worker/store_steps.hpp"
 #include "worker/timed_wait.hpp"

@@ -1,6 +1,8 @@
 #include "ddlaunch/worker.hpp"
 
+#include "base/slurm_step.hpp"
 #include "base/text.hpp"
+#include "worker/library_note.hpp"
 #include "worker/store_host.hpp"
 #include "worker/world_sources.hpp"
 #include "worker/world_variables.hpp"
@@ -15,7 +17,7 @@ void take_agent_record(World& world) {
     world.restart_count = static_cast<int>(number_or("TORCHELASTIC_RESTART_COUNT", 0, 0, INT32_MAX));
     world.max_restarts = static_cast<int>(number_or("TORCHELASTIC_MAX_RESTARTS", 0, 0, INT32_MAX));
     world.state_source = static_cast<int>(number_or("DDLAUNCH_STATE_SOURCE", -1, -1, INT32_MAX));
-    world.job_id = text_of("TORCHELASTIC_RUN_ID");
+    world.job_id = variable("TORCHELASTIC_RUN_ID").value_or(text_of(ddl::kRunIdVariable));
     world.store_is_served = variable("TORCHELASTIC_USE_AGENT_STORE") == "True";
 }
 
@@ -39,6 +41,10 @@ World from_agent(const NodeVariables& names = {}) {
     }
     take_agent_record(world);
     static_cast<void>(take_master(world, kAdvice));
+    if (world.store_is_served) {
+        world.master_port =
+            static_cast<std::uint16_t>(number_or(ddl::kServedPortVariable, world.master_port, 1, UINT16_MAX));
+    }
     return world;
 }
 

@@ -196,8 +196,6 @@ DIFFERENCES = [
           difference="A command under ddlaunch's own name has neither `--nnodes` nor a worker count, in a Slurm "
                      "allocation of several nodes",
           undo="--standalone"),
-    batch("no worker count in a step", f"srun -n1 -c2 launch --nnodes 1 {WORK}", hosts=1, workers=1,
-          difference="No `--nproc-per-node` in a job that a platform completes", undo="--nproc-per-node 1"),
     disturbed("static, restarts", comparison.link_cut, 45,
               difference="A node is silent for over 35 s, and a restart is possible",
               undo="--rdzv-conf interruption_timeout=600"),

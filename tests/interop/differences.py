@@ -16,6 +16,7 @@ ROOT = Path(__file__).resolve().parents[2]
 PAGE = ROOT / "docs/reference/differences.md"
 DOORS = "tests/interop/test_doors.py test_same_workers"
 STEP = "Slurm, step"
+ONE_TASK = "Slurm, step of one task"
 
 
 @dataclass(frozen=True, eq=False)
@@ -161,7 +162,7 @@ LINES = [
           allows={"start": rules.platform_cannot_form_job}, shown=typed("ddlaunch t.py", "Open MPI"),
           undone=typed("ddlaunch --standalone t.py", "Open MPI")),
     entry("No `--nproc-per-node` in a job that a platform completes", "One worker",
-          "A worker for each GPU. Under Slurm without GPUs, a worker for each CPU", "The platform supplies the count",
+          "A worker for each GPU", "The platform supplies the count",
           "`--nproc-per-node 1`", allows={"workers": rules.platform_supplies_workers},
           shown=typed("ddlaunch t.py", STEP, 4), undone=typed("ddlaunch --nproc-per-node 1 t.py", STEP, 4),
           in_manual=True),
@@ -219,6 +220,17 @@ LINES = [
           "A generated id, or the platform's job id", "Two jobs never share an id by accident", "`--rdzv-id`",
           allows={"TORCHELASTIC_RUN_ID": rules.generated_id},
           shown="torchrun --master-port 23456 t.py", undone="torchrun --master-port 23456 --rdzv-id none t.py"),
+    entry("`SLURM_PROCID`, `SLURM_NTASKS` and Slurm's other task variables, under ddlaunch's own name",
+          "Describe the launcher's task", "Describe the worker", "Programs that are written for srun read them",
+          "`--worker-variables=torchrun`, or `ddlaunch torchrun`",
+          allows={"SLURM_*": rules.task_variable_describes_worker},
+          shown=typed("ddlaunch --nnodes 1 --nproc-per-node 2 t.py", ONE_TASK),
+          undone=typed("torchrun --nnodes 1 --nproc-per-node 2 t.py", ONE_TASK)),
+    entry("The job's id under ddlaunch's own name, where each Slurm task is a worker", "Is in `TORCHELASTIC_RUN_ID`",
+          "Is in `DDLAUNCH_RUN_ID`", "Lightning does not requeue if it finds torchrun's name",
+          "`--worker-variables=torchrun`, or `ddlaunch torchrun`",
+          allows={"TORCHELASTIC_RUN_ID, DDLAUNCH_RUN_ID": rules.id_has_other_name},
+          shown=typed("ddlaunch t.py", ONE_TASK), undone=typed("torchrun t.py", ONE_TASK)),
     entry("`TORCHELASTIC_ERROR_FILE`",
           "Names a file in a new directory, which stays after the job. With `--log-dir /dev/null`, the variable is "
           "empty", "Names a file in memory, or below `--log-dir`",

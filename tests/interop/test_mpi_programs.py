@@ -52,7 +52,7 @@ def probe(mpicc, tmp_path_factory):
 def machines(cluster, tmp_path, environment, mark):
     """machines(n): hosts with a /dev/shm and a TMPDIR of their own, in which nothing may be left in the end.
 
-    With `served=False` only ddlaunch's files count, because Open MPI 5 leaves its own when it runs without a launcher.
+    With `served=False` only ddlaunch's files count, because Open MPI may leave its own if it runs without a launcher.
     """
     temporary = tmp_path / "tmp"
     temporary.mkdir()
@@ -185,24 +185,30 @@ def script(text):
 
 # These tests start at most one Open MPI without a launcher on a host. Two that start together remove each other's
 # session directory now and then, with or without ddlaunch (open-mpi/ompi#8510).
-def expect_warning(tmp_path, *jobs):
-    """Each warns once while its workers wait for the file `go`, and then ends well."""
+def expect_refusal(*jobs):
+    """The workers wait for the file `go`, which never comes."""
     for job in jobs:
-        job.wait_for_text(messages.SEPARATE_MPI_WORLDS, 60)
-    (tmp_path / "go").touch()
-    assert [warnings(job.expect(0, 60)) for job in jobs] == len(jobs) * [1]
+        assert messages.SEPARATE_MPI_WORLDS in job.expect(67, 60).err
 
 
-def test_wrapper_without_the_flag_gets_a_warning_on_each_node(machines, ddlaunch, probe, tmp_path):
+def test_wrapper_without_the_flag_ends_the_job(machines, ddlaunch, probe):
     wrapped = script(f'dir={Path(probe).parent}; stdbuf -oL "$dir/probe" loop; true')
-    agents = launch_on(machines(2, served=False), ddlaunch, wrapped, workers_per_host=[1, 1])
-    expect_warning(tmp_path, *agents)
-    assert printed(*agents) == 2 * places(1)
-    assert re.search(rf"warning: probe \(pid \d+\) has {messages.SEPARATE_MPI_WORLDS}, so the 2 workers do not form "
-                     "one MPI world; add --mpi=on to join them, or --mpi=off to silence this", agents[0].err)
+    agents = launch_on(machines(2, served=False), ddlaunch, wrapped, "--max-restarts=3", workers_per_host=[1, 1])
+    expect_refusal(*agents)
+    assert re.search(rf"probe \(pid \d+\) has {messages.SEPARATE_MPI_WORLDS}, so the 2 workers do not form "
+                     "one MPI world; add --mpi=on to join them, or --mpi=off", agents[0].err)
 
 
-def test_library_that_one_rank_loads_gets_the_warning_once_it_is_started(machines, ddlaunch, mpicc, tmp_path):
+@only_mpich
+def test_the_line_of_torchrun_only_gets_a_warning(machines, ddlaunch, probe, tmp_path):
+    line = [ddlaunch, "torchrun", "--standalone", "--nproc-per-node=2", *script(f"{probe} loop; true")]
+    job = machines(1)[0].run(line)
+    job.wait_for_text(messages.SEPARATE_MPI_WORLDS, 60)
+    (tmp_path / "go").touch()
+    assert (printed(job.expect(0, 60)), warnings(job)) == (2 * places(1), 1)
+
+
+def test_library_that_one_rank_loads_is_refused_once_it_is_started(machines, ddlaunch, mpicc, tmp_path):
     """Rank 0 is looked at first, and only loads it."""
     compile_with(mpicc, "-shared", "-fPIC", SOURCE, "-o", tmp_path / "libsolver.so")
     (tmp_path / "late.py").write_text("import ctypes, os, time\n"
@@ -214,32 +220,31 @@ def test_library_that_one_rank_loads_gets_the_warning_once_it_is_started(machine
                                       "    print(os.getpid(), flush=True)\n"
                                       "    solver.main(2, (ctypes.c_char_p * 2)(b'', b'loop'))\n" + WAITS)
     job = machines(1, served=False)[0].run(agent(ddlaunch, ["late.py"], f"--python={PYTHON}"))
-    expect_warning(tmp_path, job)
+    expect_refusal(job)
     assert f"(pid {job.out.split()[0]})" in job.err
 
 
 @only_mpich
-def test_wrapper_that_drops_the_variables_gets_a_warning_despite_the_flag(machines, ddlaunch, probe, tmp_path):
+def test_wrapper_that_drops_the_variables_is_refused_despite_the_flag(machines, ddlaunch, probe):
     job = machines(1)[0].run(agent(ddlaunch, ["--no-python", "env", "-i", probe, "loop"], "--mpi=on"))
-    expect_warning(tmp_path, job)
+    expect_refusal(job)
     assert "its wrapper must pass on the variables" in job.err
 
 
 @only_mpich
-def test_mpi_that_starts_in_a_later_round_gets_the_warning(machines, ddlaunch, probe, tmp_path):
+def test_mpi_that_starts_in_a_later_round_is_refused(machines, ddlaunch, probe):
     wrapped = script(f"[ $TORCHELASTIC_RESTART_COUNT = 1 ] && exec {probe} loop; sleep 600 & exit 3")
-    expect_warning(tmp_path, machines(1)[0].run(agent(ddlaunch, wrapped, "--max-restarts=1")))
+    expect_refusal(machines(1)[0].run(agent(ddlaunch, wrapped, "--max-restarts=1")))
 
 
 @only_mpich
-def test_wrapper_in_another_network_namespace_runs_and_gets_the_warning(machines, ddlaunch, probe, tmp_path):
+def test_wrapper_in_another_network_namespace_is_refused(machines, ddlaunch, probe):
     job = machines(1)[0].run(agent(ddlaunch, ["--no-python", "unshare", "--net", "--mount", probe, "loop"]))
-    expect_warning(tmp_path, job)
-    assert printed(job) == 2 * places(1)
+    expect_refusal(job)
 
 
-def test_nvshmem_gets_the_warning(machines, ddlaunch, tmp_path):
-    """Its default bootstrap, which needs no GPU. The handle begins with the version, the rank and the size."""
+def test_nvshmem_is_refused(machines, ddlaunch, tmp_path):
+    """Its default bootstrap, which needs no GPU."""
     torch_python = Path(os.environ.get("TORCH_PYTHON", SOURCE.parents[3] / ".venvs/torch/bin/python"))
     plugin = next(torch_python.parents[1].glob("lib/*/site-packages/nvidia/nvshmem/lib/*_bootstrap_pmi.so.3"), None)
     if plugin is None:
@@ -247,10 +252,9 @@ def test_nvshmem_gets_the_warning(machines, ddlaunch, tmp_path):
     (tmp_path / "boot.py").write_text("import ctypes, os\nhandle = (ctypes.c_int * 64)()\n"
                                       f"plugin = ctypes.CDLL('{plugin}')\n"
                                       "assert plugin.nvshmemi_bootstrap_plugin_init(None, handle, 30000) == 0\n"
-                                      "os.write(1, b'rank %d/%d\\n' % (handle[1], handle[2]))\n" + WAITS)
+                                      + WAITS)
     job = machines(1)[0].run(agent(ddlaunch, ["boot.py"], f"--python={PYTHON}"))
-    expect_warning(tmp_path, job)
-    assert printed(job) == 2 * ["rank 0/1"]
+    expect_refusal(job)
 
 
 @only_mpich
@@ -336,6 +340,17 @@ def test_tasks_of_a_node_share_memory_and_outlive_a_restart(slurm, ddlaunch, pro
     assert printed(job.expect(0, 60)) == places(2)
 
 
+def test_mpi4py_forms_one_world_under_sruns_mpi_after_a_restart(slurm, ddlaunch, tmp_path):
+    need_mpi4py()
+    (tmp_path / "sum.py").write_text("import os\nfrom mpi4py import MPI\n"
+                                     "ranks = MPI.COMM_WORLD.allgather(MPI.COMM_WORLD.rank)\n"
+                                     "if os.environ['TORCHELASTIC_RESTART_COUNT'] == '0': os._exit(1)\n"
+                                     "print(f'rank {ranks}\\n', end='')\n")
+    job = slurm(["srun", "-N2", "--mpi=pmi2", ddlaunch, "--max-restarts=1", f"--python={PYTHON}", "sum.py"],
+                env={"UCX_TLS": "sm,self", "OMPI_MCA_btl_tcp_if_include": "lo"})
+    assert printed(job.expect(0, 60)) == 2 * ["rank [0, 1]"]
+
+
 def test_worker_that_runs_mpirun_keeps_its_own_world(machines, ddlaunch, mpicc, probe):
     mpirun = "mpiexec".join(mpicc.rsplit("mpicc", 1))
     variables = {"OMPI_ALLOW_RUN_AS_ROOT": "1", "OMPI_ALLOW_RUN_AS_ROOT_CONFIRM": "1"}
@@ -344,19 +359,19 @@ def test_worker_that_runs_mpirun_keeps_its_own_world(machines, ddlaunch, mpicc, 
     assert (printed(job), warnings(job)) == (places(2), 0)
 
 
-def test_module_that_uses_mpi4py_gets_the_warning(machines, ddlaunch, tmp_path):
+def test_module_that_uses_mpi4py_is_refused(machines, ddlaunch, tmp_path):
     need_mpi4py()
     (tmp_path / "solver.py").write_text("from mpi4py import MPI\n" + WAITS)
-    expect_warning(tmp_path, *launch_on(machines(2), ddlaunch, ["-m", "solver"], f"--python={PYTHON}",
-                                        workers_per_host=[1, 1]))
+    expect_refusal(*launch_on(machines(2, served=False), ddlaunch, ["-m", "solver"], f"--python={PYTHON}",
+                              workers_per_host=[1, 1]))
 
 
-def test_forked_worker_that_imports_mpi4py_gets_the_warning(machines, ddlaunch, tmp_path):
+def test_forked_worker_that_imports_mpi4py_is_refused(machines, ddlaunch, tmp_path):
     need_mpi4py()
-    project = Project(tmp_path, machines(1)[0].run, ddlaunch)
+    project = Project(tmp_path, machines(1, served=False)[0].run, ddlaunch)
     project.install("solver", "if os.environ['RANK'] == '1': from mpi4py import MPI")
     project.write("train.py", "import torch, solver\n" + WAITS)
-    expect_warning(tmp_path, project.launch("--preload=torch"))
+    expect_refusal(project.launch("--preload=torch"))
     assert project.forks() == [1, 1]
 
 

@@ -7,18 +7,21 @@ import re
 import shlex
 import signal
 import subprocess
+from pathlib import Path
 
 import pytest
 
 from harness import messages
 from harness.environment import NO_HOME
+from harness.fixtures import ROOT
 from harness.hooked import HOOKED, write_program
 from harness.procfs import assert_nothing_left, command, environment as variables_of, marked, workers
 from harness.slurm import GPUS, KILL_WAIT
 from harness.waiting import TIME_SCALE, wait_until
 
 SHOW = ["--no-python", "/bin/sh", "-c",
-        "echo $SLURMD_NODENAME rank $RANK/$WORLD_SIZE node $GROUP_RANK at $MASTER_ADDR id $TORCHELASTIC_RUN_ID"]
+        "echo $SLURMD_NODENAME rank $RANK/$WORLD_SIZE node $GROUP_RANK at $MASTER_ADDR "
+        "id $TORCHELASTIC_RUN_ID$DDLAUNCH_RUN_ID"]
 SLEEP = ["--no-python", "/bin/sleep", "600"]
 ENDED_BY_SRUN = (137, 143)  # --kill-on-bad-exit signals the other tasks, and srun returns the highest code
 THREE = ["srun", "-N3", "--ntasks-per-node=1"]
@@ -57,27 +60,68 @@ def test_no_flags(slurm, ddlaunch):
     number = re.search(r"settings from Slurm step (\d+)\.0: 3 nodes, endpoint n1:(\d+)", step.err)
     assert number and step.err.count("from Slurm step") == 1, step.describe()
     assert int(number[2]) == 20000 + 4 * (int(number[1]) * 31 % 2500)
-    expected = [f"n{node + 1} rank {2 * node + worker}/6 node {node} at n1 id {number[1]}.0"
-                for node in range(3) for worker in range(2)]
+    expected = [f"n{node + 1} rank {node}/3 node {node} at n1 id {number[1]}.0" for node in range(3)]
     assert sorted(step.out.splitlines()) == expected
 
 
 def test_nodes_are_tested_first(slurm, ddlaunch):
     step = slurm([*THREE, ddlaunch, "--test-first", *SHOW]).expect(0)
-    assert len(step.out.splitlines()) == 6 and step.err.count("checked 3 nodes: 0 errors") == 1, step.describe()
+    assert len(step.out.splitlines()) == 3 and step.err.count("checked 3 nodes: 0 errors") == 1, step.describe()
     limited = ["sh", "-c", '[ $SLURMD_NODENAME != n2 ] || ulimit -n 256; exec "$@"', "sh"]
     step = slurm([*THREE, *limited, ddlaunch, "--test-first", "--test-fail-on=warning", *SHOW]).expect(67)
     assert step.out == "" and re.search("warning on n2: .* open files is 256", step.err), step.describe()
 
 
-def test_gpus_of_the_step_are_the_workers(slurm, ddlaunch):
-    step = slurm([*THREE, "--gpus-per-node=3", ddlaunch, *SHOW]).expect(0)
-    assert len(step.out.splitlines()) == 3 * GPUS
+def test_a_task_with_several_gpus_is_multiplied_only_for_programs_that_take_one(slurm, ddlaunch, tmp_path):
+    launch = [*THREE, "--gpus-per-node=3", ddlaunch]
+    refusal = slurm([*launch, *SHOW]).expect(2).err
+    assert "--nproc-per-node=gpu" in refusal and "--nproc-per-node=1" in refusal
+    assert len(slurm([*launch, "--nproc-per-node=gpu", *SHOW]).expect(0).out.splitlines()) == 3 * GPUS
+    (tmp_path / "train.py").write_text("import os; os.write(1, b'%s\\n' % os.environb[b'SLURM_PROCID'])")
+    step = slurm([*launch, "train.py"]).expect(0)
+    assert sorted(map(int, step.out.split())) == list(range(3 * GPUS))
+    assert step.err.count("a worker for each") == 1
+
+
+def test_a_refusal_on_one_node_with_gpus_ends_the_others(slurm, ddlaunch):
+    step = slurm(["srun", "-N1", "--gpus-per-node=1", ":", "-N1", "--gpus-per-node=2", ddlaunch, *SLEEP])
+    assert "--nproc-per-node=gpu" in step.expect(2, 20).err
+
+
+def test_a_stripped_program_with_the_library_gets_a_worker_for_each_gpu(slurm, ddlaunch, tmp_path):
+    """One copy has only the note. The other has only the text by which programs of release 0.7.0 are known."""
+    build = Path(ddlaunch).resolve().parent
+    (tmp_path / "main.cpp").write_text("#include <ddlaunch/worker.hpp>\n"
+                                       "int main() { return ddlaunch::World::from_environment().rank; }\n")
+    subprocess.run(["c++", "main.cpp", f"-I{ROOT}/include", build / "src/worker/libddlaunch_bootstrap.a", "-s",
+                    "-Wl,--gc-sections", "-o", "new"], cwd=tmp_path, check=True)
+    subprocess.run(["strip", "--remove-section=.note.ddlaunch", "-o", "old", "new"], cwd=tmp_path, check=True)
+    (tmp_path / "new").write_bytes((tmp_path / "new").read_bytes().replace(b"unset them all", b"unset them ALL"))
+    for program in ("./new", "./old", build / "examples/plain_c/plain_c"):
+        step = slurm(["srun", "-n1", "--gpus-per-node=3", ddlaunch, "--dry-run", program]).expect(0)
+        assert "task has 3 GPUs" in step.out + step.err
+
+
+def test_the_shell_of_salloc_does_not_train_on_the_login_node(slurm, ddlaunch):
+    assert slurm(["salloc", "-N1", "-w", "n2", ddlaunch, *SHOW]).expect(0).out.startswith("n2 rank 0/1")
+    two = [ddlaunch, "--nproc-per-node=2", *SHOW]
+    on_purpose = re.search(r"put (env .*) in front", slurm(["salloc", "-N1", *two]).expect(2).err)[1]
+    assert len(slurm(["salloc", "-N1", *on_purpose.split(), *two]).expect(0).out.splitlines()) == 2
+
+
+def test_a_stop_ends_a_step_that_waits_for_its_nodes(slurm, ddlaunch, tmp_path):
+    job = script(tmp_path, "job", "srun --exclusive -N2 sh -c 'touch busy; exec sleep 600' &",
+                 "until [ -e busy ]; do sleep 0.05; done",
+                 f"{ddlaunch} --no-python touch trained & waiting=$!",
+                 "until [ -n \"$(ps -o pid= --ppid $waiting)\" ]; do sleep 0.05; done; sleep 1",
+                 "kill $waiting; wait $waiting; echo ended with $?")
+    assert "ended with" in slurm(["salloc", "-N2", "--exclusive", job]).expect(0, 30).out
+    assert not (tmp_path / "trained").exists()
 
 
 def test_heterogeneous_components_are_one_job(slurm, ddlaunch):
     step = slurm(["srun", "-N1", "--gpus-per-node=3", ":", "-N2", "--gpus-per-node=1", "--ntasks-per-node=1", ddlaunch,
-                  *SHOW]).expect(0)
+                  "--nproc-per-node=gpu", *SHOW]).expect(0)
     ranks = sorted((line.split()[2], line.split()[0]) for line in step.out.splitlines())
     assert ranks == [("0/5", "n1"), ("1/5", "n1"), ("2/5", "n1"), ("3/5", "n2"), ("4/5", "n3")], step.describe()
 
@@ -104,7 +148,7 @@ def test_token_of_the_batch_script(slurm, ddlaunch, tmp_path):
     """srun hands it on to the agents, and they to nobody."""
     line = f"srun --ntasks-per-node=1 {ddlaunch} --no-python /bin/sh -c 'echo ${{DDLAUNCH_TOKEN-none}}'"
     good = script(tmp_path, "good", "export DDLAUNCH_TOKEN=$(openssl rand -hex 32)", line)
-    assert slurm(["salloc", "-N2", good]).expect(0).out.split() == ["none"] * 4
+    assert slurm(["salloc", "-N2", good]).expect(0).out.split() == ["none"] * 2
     bad = script(tmp_path, "bad", "export DDLAUNCH_TOKEN=$(no-such-program 2>/dev/null)", line)
     assert "DDLAUNCH_TOKEN: 0 characters" in slurm(["salloc", "-N2", bad]).expect(2).err
 
@@ -130,18 +174,18 @@ def munge(slurm, ddlaunch):
 def test_nodes_on_a_shared_home_make_one_token(slurm, ddlaunch, tmp_path):
     """The token is required, so the nodes have no other way to meet."""
     variables = {"XDG_CONFIG_HOME": str(tmp_path / "config"), "DDLAUNCH_REQUIRE_TOKEN": "1"}
-    assert len(slurm([*THREE, ddlaunch, *SHOW], env=variables).expect(0).out.splitlines()) == 6
+    assert len(slurm([*THREE, ddlaunch, *SHOW], env=variables).expect(0).out.splitlines()) == 3
     assert os.listdir(tmp_path / "config/ddlaunch") == ["token"]
 
 
 def test_munge_joins_nodes_without_a_shared_home(slurm, munge):
     """The nodes' arguments differ, so they could not meet without MUNGE."""
     step = slurm([*THREE, "sh", "-c", '"$@" $SLURM_PROCID', "sh", munge, *SHOW], env=NO_HOME).expect(0)
-    assert len(step.out.splitlines()) == 6 and "token" not in step.err, step.describe()
+    assert len(step.out.splitlines()) == 3 and "token" not in step.err, step.describe()
 
 
 def test_nodes_meet_without_a_shared_home_or_munge(slurm, ddlaunch):
-    assert len(slurm([*THREE, ddlaunch, *SHOW], env=NO_HOME).expect(0).out.splitlines()) == 6
+    assert len(slurm([*THREE, ddlaunch, *SHOW], env=NO_HOME).expect(0).out.splitlines()) == 3
 
 
 def test_munge_refuses_another_user_whose_task_does_not_end_the_step(slurm, munge, tmp_path):
@@ -202,7 +246,7 @@ def test_all_nodes_called_alike(slurm, ddlaunch):
 def test_dry_run_names_the_sources(slurm, ddlaunch):
     step = slurm([*THREE, ddlaunch, "--dry-run", "--nnodes=2:3", *SLEEP]).expect(0)
     for text in ("(from SLURM_JOB_ID and SLURM_STEP_ID)", "(from SLURM_STEP_NODELIST)", "(from SLURM_NODEID)",
-                 "(from auto in a Slurm step)"):
+                 "(from the GPUs of the Slurm task)"):
         assert step.out.count(text) == 3, text
     assert "(from SLURM_STEP_NUM_NODES)" not in step.out
 
@@ -228,7 +272,7 @@ def test_batch_scripts(slurm, ddlaunch, tmp_path):
 
 def test_exit_codes(slurm, ddlaunch, tmp_path):
     """The worker's own code is the step's and the job's."""
-    step = slurm([*THREE, ddlaunch, "--no-python", "/bin/sh", "-c", "[ $RANK = 4 ] && exit 7; sleep 600"]).expect(7)
+    step = slurm([*THREE, ddlaunch, "--no-python", "/bin/sh", "-c", "[ $RANK = 2 ] && exit 7; sleep 600"]).expect(7)
     number = wait_until(lambda: re.search(r"step (\d+)\.0", step.err), "srun has passed on the first line")[1]
     job = wait_until(lambda: slurm.cluster.job(number).get("JobState") == "FAILED" and slurm.cluster.job(number),
                      "the job has ended")
@@ -248,7 +292,7 @@ STUBBORN = ["--no-python", "/bin/sh", "-c",
 
 def test_scancel_ends_everything(slurm, ddlaunch, mark):
     step = slurm([*THREE, ddlaunch, "--shutdown-timeout=1", *STUBBORN])
-    wait_for_workers(mark, 6, step)
+    wait_for_workers(mark, 3, step)
     number = wait_until(lambda: re.search(r"step (\d+)\.0", step.err), "srun has passed on the first line")[1]
     slurm.cluster.ask("scancel", number)
     step.wait(20)
@@ -259,7 +303,7 @@ def test_scancel_ends_everything(slurm, ddlaunch, mark):
 def test_kill_on_bad_exit(slurm, ddlaunch, mark):
     """An agent is gone: Slurm ends the others, and they their workers."""
     step = slurm([*THREE, "--kill-on-bad-exit=1", ddlaunch, *SLEEP])
-    wait_for_workers(mark, 6, step)
+    wait_for_workers(mark, 3, step)
     signal_agent(mark, ddlaunch, "n2", signal.SIGKILL)
     assert step.wait(20) == 137, step.describe()
     assert_nothing_left(mark, KILL_WAIT + 3)

@@ -66,10 +66,21 @@ def test_the_first_task_waits_for_no_latecomer(slurm, ddlaunch):
 
 
 @release
-def test_no_more_workers_are_derived_than_there_are_gpus(slurm, ddlaunch):
-    show = ["/bin/sh", "-c", "echo $SLURMD_NODENAME $SLURM_PROCID/$SLURM_NTASKS $(env -u OMP_NUM_THREADS nproc)"]
-    job = slurm(["salloc", *TWO_ON_EACH, "--gres=gpu:1", ddlaunch, *show]).expect(0)
-    assert sorted(job.out.splitlines()) == ["n1 0/2 2", "n2 1/2 2"]
+def test_each_task_is_a_worker_although_there_are_fewer_gpus(slurm, ddlaunch):
+    job = slurm(["salloc", *TWO_ON_EACH, "--gres=gpu:1", ddlaunch, "/bin/sh", "-c", "echo $RANK/$WORLD_SIZE"]).expect(0)
+    assert sorted(job.out.split()) == [f"{rank}/4" for rank in range(4)]
+
+
+def test_status_and_drain_know_the_real_nodes(slurm, ddlaunch):
+    step = slurm(["srun", *TWO_ON_EACH, ddlaunch, "/bin/sh", "-c", "echo $SLURM_JOB_ID; exec sleep 600"])
+    wait_until(lambda: step.out.count("\n") == 4, step.describe, 20)
+    job = step.out.split()[0]
+    nodes = json.loads(slurm([ddlaunch, "status", "--json", job]).expect(0).out)["nodes"]
+    assert [(node["name"], [rank["rank"] for rank in node["ranks"]]) for node in nodes] == [("n1", [0, 1]),
+                                                                                           ("n2", [2, 3])]
+    refusal = slurm([ddlaunch, "drain", "n2", job]).expect(1).err
+    assert "without n2" in refusal and "minimum of 2" in refusal
+    assert "4 ranks on 2 nodes" in step.err and "4 nodes" not in step.err
 
 
 def test_kill_on_bad_exit_allows_a_restart_and_keeps_the_code(slurm, ddlaunch):
@@ -81,10 +92,10 @@ def test_kill_on_bad_exit_allows_a_restart_and_keeps_the_code(slurm, ddlaunch):
     assert len(messages) == len(set(messages)) and step.err.count("--monitor-interval") == 1, step.err
 
 
-@release
-def test_snapshots_outlive_a_crash(slurm, ddlaunch, tmp_path):
+@pytest.mark.parametrize("distribution", ["block", pytest.param("cyclic", marks=release)])
+def test_snapshots_outlive_a_crash(slurm, ddlaunch, tmp_path, distribution):
     (tmp_path / "train.py").write_text(CRASHES_ONCE)
-    step = slurm(["srun", *TWO_ON_EACH, "--distribution=cyclic", ddlaunch, "--max-restarts=1", "train.py"],
+    step = slurm(["srun", *TWO_ON_EACH, f"--distribution={distribution}", ddlaunch, "--max-restarts=1", "train.py"],
                  {"PYTHONPATH": python_package(), "PYTHON_EXEC": PYTHON}).expect(0, 60)
     assert sorted(step.out.splitlines()) == [f"rank {rank} resumes with state {rank}" for rank in range(4)]
 
@@ -114,6 +125,69 @@ assert snapshots.wait()
 print(os.environ["SLURMD_NODENAME"], os.getppid(), flush=True)
 signal.pause()
 """
+
+
+HOLDS_REPLICATED_STATE = """
+import ddlaunch, os, signal
+snapshots = ddlaunch.Snapshots("snapshots" + os.environ["SLURM_JOB_ID"])
+snapshots.resume()
+with snapshots.taking(1) as writer:
+    writer.own.write(b"o" * (1 << 20))
+    if writer.replicated.is_wanted:
+        writer.replicated.write(b"r" * (8 << 20))
+assert snapshots.wait()
+os.write(1, b"%d %d\\n" % (os.getpid(), os.getppid()))
+signal.pause()
+"""
+
+
+def test_the_tasks_of_a_node_keep_one_copy_of_replicated_state(slurm, ddlaunch, tmp_path):
+    def bytes_held(*launch):
+        step = slurm(["srun", "-N1", *launch, "train.py"], {"PYTHONPATH": python_package(), "PYTHON_EXEC": PYTHON})
+        wait_until(lambda: step.out.count("\n") == 4, step.describe, 30)
+        files = {inode: size for pid in step.out.split() for inode, (_, size) in memory_files(int(pid)).items()}
+        return sum(files.values())
+
+    (tmp_path / "train.py").write_text(HOLDS_REPLICATED_STATE)
+    one_task = bytes_held("-n1", ddlaunch, "--nproc-per-node=4")
+    assert 12 << 20 <= bytes_held("-n4", "--overcommit", ddlaunch) <= 1.2 * one_task
+
+
+def test_kill_on_bad_exit_does_not_cut_the_write_of_the_first_task(slurm, ddlaunch, tmp_path):
+    (tmp_path / "train.py").write_text(HOLDS_REPLICATED_STATE.replace("8 << 20", "256 << 20"))
+    step = slurm(["srun", "-N1", "-n2", "--kill-on-bad-exit", ddlaunch, "train.py"],
+                 {"PYTHONPATH": python_package(), "PYTHON_EXEC": PYTHON})
+    wait_until(lambda: step.out.count("\n") == 2, step.describe, 30)
+    slurm.cluster.ask("scancel", "--signal=TERM", slurm.cluster.ask("squeue", "-h", "-o", "%i").strip() + ".0")
+    step.expect(66, 60)
+    assert sorted(path.suffix for path in tmp_path.glob("snapshots*/run*")) == [".rank0", ".rank1", ".replicated"]
+
+
+FINISHES = """
+import ddlaunch, os, sys, time
+snapshots = ddlaunch.Snapshots("snapshots")
+snapshots.resume()
+snapshots.take(1, b"state")
+snapshots.finish()
+if os.environ["RANK"] == "1":
+    time.sleep(0.5)
+    if sys.argv[1] == "crashes":
+        os.abort()
+"""
+
+
+@pytest.mark.parametrize("final_save", ["succeeds", "crashes"])
+def test_a_finished_training_stays_if_another_tasks_wrapper_hides_a_crash(slurm, ddlaunch, tmp_path, final_save):
+    (tmp_path / "train.py").write_text(FINISHES)
+    slurm(["srun", "-N1", "-n2", ddlaunch, "/bin/sh", "-c", f"{PYTHON} train.py {final_save}; true"],
+          {"PYTHONPATH": python_package()}).expect(0, 60)
+    assert len(list(tmp_path.glob("snapshots/*.rank*"))) == (2 if final_save == "crashes" else 0)
+
+
+def test_the_library_finds_the_store_behind_a_wrapper_with_its_own_port(slurm, ddlaunch, tmp_path):
+    (tmp_path / "train.py").write_text(FINISHES)
+    slurm(["srun", *TWO_ON_EACH, ddlaunch, "/bin/sh", "-c", f"MASTER_PORT=6001 exec {PYTHON} train.py succeeds"],
+          {"PYTHONPATH": python_package()}).expect(0, 30)
 
 
 @release

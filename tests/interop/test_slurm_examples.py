@@ -40,7 +40,8 @@ def test_each_script_gets_the_cpus_and_memory_of_its_nodes(submit, apptainer, ex
 def test_the_line_of_the_guide_gets_them_or_is_told(slurm, ddlaunch, options, granted):
     guide = (ROOT / "docs/guide/schedulers.md").read_text()
     srun = re.search(r"^(srun .*) --cpus-per-task=2 --mem=0 ddlaunch", guide, re.M)[1]
-    step = slurm([*srun.split(), *options.split(), ddlaunch, "--no-python", "/bin/sh", "-c", SHOW_RESOURCES]).expect(0)
+    worker = ["--nproc-per-node=gpu", "/bin/sh", "-c", SHOW_RESOURCES]
+    step = slurm([*srun.split(), *options.split(), ddlaunch, *worker]).expect(0)
     assert set(step.out.splitlines()) == {granted}
     assert step.err.count("--cpus-per-task") == (not options)
 

@@ -1,8 +1,10 @@
-"""When examples/slurm/requeue.sbatch requeues its job and when it ends; and the manual's chains and arrays."""
+"""When --requeue and requeue.sbatch requeue a job and when it ends; and the manual's chains and arrays."""
 import re
+import shlex
 
 import pytest
-from harness.fixtures import PYTHON, ROOT, python_package
+from harness.fixtures import PYTHON, python_package
+from harness.slurm import KILL_WAIT
 from harness.waiting import wait_until
 
 WAITS = "echo up; exec sleep 600"
@@ -80,22 +82,70 @@ def test_one_that_preemption_has_cancelled_is_requeued_until_a_person_cancels_it
 def test_a_job_whose_program_has_failed_is_not_requeued(requeueing):
     job = requeueing("exit 3")
     job.await_end("FAILED")
-    assert "ends with 67: another try would fail in the same way" in job.said()
+    assert "is not requeued: another try" in job.said()
+    assert job.cluster.job(job.number)["ExitCode"] == "67:0"
 
 
-def test_only_faults_count_towards_the_limit(requeueing, slurm, tmp_path):
-    """With a limit of one: two planned stops, a fault that is requeued, and one that is not."""
-    script = (ROOT / "examples/slurm/requeue.sbatch").read_text().replace("max_faults=10", "max_faults=1")
-    (tmp_path / "one.sbatch").write_text(script)
-    job = requeueing(f"[ ${{SLURM_RESTART_COUNT:-0}} -lt 2 ] || {LOSES_ITS_NODE}; {WAITS}", example=tmp_path / "one")
-    for run in (1, 2):
-        job.await_runs(run)
-        slurm.cluster.ask("scancel", "--signal=TERM", job.number)
-        slurm.cluster.start_requeued(job.number, run)
-    slurm.cluster.start_requeued(job.number, 3)
-    job.await_end("FAILED", restarts=3)
-    assert "giving up" in job.said()
-    assert not list(tmp_path.glob("*.requeues"))
+def test_a_planned_stop_and_a_killed_agent_are_requeued(requeueing, slurm, tmp_path):
+    job = requeueing(f"case ${{SLURM_RESTART_COUNT:-0}} in 1) {LOSES_ITS_NODE} ;; 2) exit ;; esac; {WAITS}")
+    job.await_runs(1)
+    slurm.cluster.ask("scancel", "--signal=TERM", job.number)
+    for restarts in (1, 2):
+        slurm.cluster.start_requeued(job.number, restarts)
+    job.await_end("COMPLETED", restarts=2)
+    assert not list(tmp_path.glob("*.requeue"))
+
+
+@pytest.fixture
+def with_flag(slurm, ddlaunch, tmp_path):
+    """with_flag(shell text, sbatch's options, ddlaunch's flags): a job with nothing but the flag."""
+    def start(text, options, *flags):
+        line = shlex.join(["srun", ddlaunch, "--requeue", *flags, "/bin/sh", "-c", text])
+        log = tmp_path / "log"
+        return Job(slurm, (slurm(["sbatch", "-o", log, "--open-mode=append", *options.split(), "--wrap", line]), log))
+
+    return start
+
+
+def test_the_flag_stops_the_job_before_its_limit_and_waits_for_all_tasks(with_flag, slurm, tmp_path):
+    """Rank 3 saves for longer than Slurm would wait after a requeue."""
+    save = f"[ $RANK = 3 ] && sleep {KILL_WAIT + 1}; touch saved$RANK; exit"
+    job = with_flag(f"[ $SLURM_RESTART_COUNT ] && exit; trap '{save}' TERM; echo up; sleep 600 & wait",
+                    "-N2 --ntasks-per-node=2 --time=1")
+    job.await_runs(4)
+    wait_until(lambda: "is requeued" in job.said(), job.said, 45, every=0.2)
+    slurm.cluster.start_requeued(job.number)
+    job.await_end("COMPLETED", restarts=1)
+    assert len(list(tmp_path.glob("saved*"))) == 4 and "TIME LIMIT" not in job.said()
+
+
+FAILS_ON_N2 = "[ $SLURMD_NODENAME = n2 ] && exit 1; [ $SLURM_RESTART_COUNT ] || sleep 600"
+
+
+@pytest.mark.parametrize("tasks, text, flag", [(1, "true", "--node-check=test $SLURMD_NODENAME != n2"),
+                                               (2, "true", "--node-check=sleep 1; test $SLURMD_NODENAME != n2"),
+                                               (1, FAILS_ON_N2, "--max-restarts=1")],
+                         ids=["check", "check of two tasks", "failures"])
+def test_a_sick_node_is_excluded(with_flag, slurm, tasks, text, flag):
+    job = with_flag(text, f"-N2 --ntasks-per-node={tasks}", flag)
+    wait_until(lambda: "for the administrators: node n2" in job.said(), job.said, 30)
+    slurm.cluster.start_requeued(job.number)
+    job.await_end("COMPLETED", restarts=1)
+    assert [slurm.cluster.job(job.number)[key] for key in ("ExcNodeList", "NodeList")] == ["n2", "n[1,3]"]
+
+
+def test_a_node_that_no_other_can_replace_is_not_excluded(with_flag, slurm):
+    job = with_flag(FAILS_ON_N2, "-N3", "--max-restarts=1")
+    job.await_end("FAILED")
+    assert slurm.cluster.job(job.number)["ExcNodeList"] == "(null)"
+
+
+def test_the_flag_says_at_the_start_if_the_job_cannot_be_requeued(with_flag, slurm, ddlaunch):
+    job = with_flag(WAITS, "-N2 --no-requeue")
+    wait_until(lambda: "cannot be requeued, because it was submitted without" in job.said(), job.said, 20)
+    step = slurm(["srun", ddlaunch, "--requeue", "/bin/sleep", "600"])
+    step.wait_for_text("only jobs that were submitted with sbatch")
+    assert "cannot be requeued" in slurm([ddlaunch, "--requeue", "/bin/true"]).expect(0).err
 
 
 @pytest.fixture
@@ -132,7 +182,6 @@ for count, step in enumerate(range(newest.step if newest else 0, 9999)):
             slurm.cluster.start_requeued(job.number, run)
     job.await_end("FAILED", restarts)
     assert re.search("giving up.* 3 runs .*No space left", job.said().splitlines()[-1]), job.said()
-    assert not list(tmp_path.glob("*.saved"))
 
 
 @pytest.mark.tier("release")
@@ -144,7 +193,7 @@ def test_it_gives_up_when_its_own_directory_is_full(requeueing, slurm, small_dis
         if run < 3:
             slurm.cluster.start_requeued(job.number, run)
     job.await_end("FAILED", restarts=2)
-    assert re.search("giving up.*json can be written", job.said().splitlines()[-1]), job.said()
+    assert re.search("giving up.*wrote no result", job.said().splitlines()[-1]), job.said()
 
 
 def test_a_task_of_an_array_requeues_only_itself(requeueing, slurm):

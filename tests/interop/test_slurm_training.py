@@ -15,7 +15,7 @@ from harness.slurm import Slurm, why_no_freezer, why_no_slurm
 from harness.waiting import TIME_SCALE, wait_until
 
 STEPS, MILLISECONDS_PER_STEP, RANKS = 1000, 200, 4
-LINES_AT_A_START = " security: | settings from | joined: | round 1 begins: | resuming from "
+ROUTINE_LINES = " security: | settings from | joined: | round 1 begins: | resuming from | is requeued$"
 LAUNCH = ["--nproc-per-node=2", f"--rdzv-conf=lease_timeout={3 * TIME_SCALE:g}"]
 
 
@@ -142,7 +142,7 @@ def disturb(submit, stops):
     assert runs[-1][0] >= runs[-2][0] > 0
     assert len(undisturbed.bits()) == STEPS * RANKS
     assert training.bits() == undisturbed.bits()
-    about_stops = [line for line in log if line.startswith("ddlaunch") and not re.search(LINES_AT_A_START, line)]
+    about_stops = [line for line in log if line.startswith("ddlaunch") and not re.search(ROUTINE_LINES, line)]
     assert [line[:22] for line in about_stops] == ["ddlaunch: exit code 66"] * len(stops), about_stops
     printed = Counter(training.record.read_text().splitlines())
     assert printed - cut_off <= Counter(re.findall(r"^rank .*", training.log.read_text(), re.M)) <= printed

@@ -39,7 +39,7 @@
 #include "plan/devices/devices.hpp"
 #include "plan/host_facts.hpp"
 #include "run/children/command.hpp"
-#include "run/mpi/with_mpi.hpp"
+#include "run/linked_libraries.hpp"
 
 namespace ddl::commands::health {
 namespace {

@@ -14,7 +14,6 @@
 #include "core/rounds/restart_policy.hpp"
 #include "os/inherited.hpp"
 #include "os/signals.hpp"
-#include "os/write_all.hpp"
 #include "plan/shell_words.hpp"
 #include "run/children/command.hpp"
 
@@ -40,22 +39,23 @@ std::string step_of(pid_t srun, const plan::HostFacts& host) {
     return "";
 }
 
-// srun itself passes SIGUSR1 and SIGUSR2 on to its tasks. While it waits for a step, any signal ends it.
+// srun itself passes SIGUSR1 and SIGUSR2 on to its tasks. While it waits for a step, any signal ends it. Slurm lists
+// such a step as JOB.TBD, which scancel refuses.
 void pass_on(int signal, const run::Child& srun, const plan::HostFacts& host) {
     const std::string step = signal == SIGUSR1 || signal == SIGUSR2 ? "" : step_of(srun.pid(), host);
-    if (step.empty()) {
+    const auto cancel = [signal, &step] {
+        const auto result =
+            run::run_command({{"scancel", "--signal=" + std::to_string(signal), step}, kSlurmAnswerLimit});
+        return result && result->succeeded();
+    };
+    if (step.empty() || step.ends_with(".TBD") || !cancel()) {
         srun.kill(signal);
-    } else {
-        static_cast<void>(run::answer_of({"scancel", "--signal=" + std::to_string(signal), step}, kSlurmAnswerLimit));
     }
 }
 
 }  // namespace
 
 int run_own_step(const plan::OwnStep& step, const plan::HostFacts& host, bool dry_run) {
-    if (!step.note.empty()) {
-        static_cast<void>(os::write_all(STDERR_FILENO, "ddlaunch: " + step.note + "\n"));
-    }
     if (dry_run) {
         return print("runs in a new Slurm step: " + printable(plan::command_line(without_secrets(step.command))) +
                      "\n");

@@ -117,7 +117,7 @@ Envelopes Inquiries::on_answer(Party from, control::Message answer) {
             node.ranks = std::move(report->ranks);
             status.store = report->store;
             if (report->written_step) {
-                open.ranks_on_disk[*report->written_step] += static_cast<int>(node.ranks.size());
+                open.ranks_on_disk[*report->written_step] += report->written_ranks;
             }
             if (report->at_risk && std::ranges::any_of(node.ranks, &wire::RankStatus::is_alive)) {
                 const auto [steps, time, disk_age] = status.at_risk.value_or(wire::WorkAtRisk());

@@ -1,6 +1,7 @@
 #include "core/rounds/absences.hpp"
 
 #include <algorithm>
+#include <ranges>
 #include <set>
 #include <utility>
 
@@ -15,6 +16,11 @@ namespace {
 std::vector<std::string> not_present(const Job& job, std::vector<std::string> names) {
     std::erase_if(names, [&job](const std::string& name) { return name.empty() || job.roster.is_present(name); });
     return names;
+}
+
+// A machine with several Slurm tasks has its name once for each, and these entries are adjacent.
+bool has_tasks(const Job& job) {
+    return std::ranges::adjacent_find(job.settings.node_names) != job.settings.node_names.end();
 }
 
 // Lists the node ranks that no present node has requested. Returns "" unless every present node has requested a rank.
@@ -48,7 +54,8 @@ void Absences::note_unable(const Job& job, const std::string& node, const std::s
     // Cut off the advice that follows "; ", because the user has already seen it.
     absent_[node] = how.substr(0, how.find("; "));
     const std::vector<std::string>& started = job.settings.node_names;
-    if (!job.roster.is_present(node) && std::find(started.begin(), started.end(), node) != started.end()) {
+    if ((has_tasks(job) || !job.roster.is_present(node)) &&
+        std::find(started.begin(), started.end(), node) != started.end()) {
         unable_[node] = exit_code;
     }
 }
@@ -78,7 +85,8 @@ std::optional<wire::JobOver> Absences::give_up(const Job& job) {
 }
 
 std::string Absences::roster_text(const Job& job, const std::vector<FormerPlace>& last_round, bool mark_unready) const {
-    return count_text(job) + ": " + peers_text(job, &Peer::is_present, mark_unready) + missing_text(job, last_round);
+    const std::string peers = has_tasks(job) ? "" : ": " + peers_text(job, &Peer::is_present, mark_unready);
+    return count_text(job) + peers + missing_text(job, last_round);
 }
 
 // Describes the missing nodes. It uses the first of these sources that names any: the scheduler's node list, the
@@ -88,12 +96,15 @@ std::string Absences::missing_text(const Job& job, const std::vector<FormerPlace
     if (missing <= 0) {
         return "";
     }
-    const std::string count = "; missing " + counted_text(missing, "node");
+    const std::string count = "; missing " + counted_text(missing, has_tasks(job) ? "task" : "node");
     std::vector<std::string> names = not_present(job, job.settings.node_names);
     if (const auto absent = static_cast<int>(names.size()); absent > 0) {
         names.erase(std::unique(names.begin(), names.end()), names.end());  // a machine may have several tasks
         return (missing == 1 && absent == 1 ? "; missing" : count) + (absent > missing ? " out of " : ": ") +
                why_missing(names);
+    }
+    if (has_tasks(job) && !absent_.empty()) {  // Their machines' other tasks are present.
+        return count + ": " + why_missing(std::views::keys(absent_) | std::ranges::to<std::vector>());
     }
     for (const FormerPlace& place : last_round) {
         names.push_back(place.name);
@@ -148,6 +159,11 @@ std::string count_text(const Job& job) {
     const int min = job.sizes().min;
     const int max = job.sizes().max;
     const int present = job.roster.counts().present;
+    if (has_tasks(job)) {
+        const auto machines = std::ranges::distance(job.settings.node_names | std::views::chunk_by(std::equal_to()));
+        return std::to_string(present) + " of " + std::to_string(max) + " tasks on " + counted_text(machines, "node") +
+               " present";
+    }
     if (present > max) {
         return std::to_string(present) + " nodes present (" + std::to_string(present - max) + " spare)";
     }

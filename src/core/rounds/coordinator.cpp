@@ -15,6 +15,11 @@
 namespace ddl::core {
 namespace {
 
+// The presence of one Slurm task says nothing about the other tasks of its machine.
+bool has_several_tasks(const Job& job, const std::string& machine) {
+    return std::ranges::count(job.settings.node_names, machine) > 1;
+}
+
 using wire::StopReason;
 
 constexpr Duration kNoticeInterval = std::chrono::seconds(10);
@@ -370,7 +375,9 @@ void Coordinator::welcome(PeerId id, const wire::Hello& hello) {
         return;
     }
     succession.repeat_loss(job_, id);
-    absences_.note_present(hello.node.name);
+    if (absences_.knows_a_reason() && !has_several_tasks(job_, hello.node.name)) {
+        absences_.note_present(hello.node.name);
+    }
     const bool taken_over = !job_.has_opened() && hello.knows_a_round();
     if (job_.settings.terms.max_nodes > 1 && !taken_over) {
         job_.note(wire::EventKind::kNodeJoined, job_.roster.at(id), "joined");
@@ -686,7 +693,8 @@ void Coordinator::on_unable(PeerId id, const wire::Unable& unable) {
     drop(id, how);
     const wire::JobConfig& terms = job_.settings.terms;
     const bool other_job = terms.job_id_typed && !unable.job_id.empty() && unable.job_id != terms.job_id;
-    if (is<Gathering>() && !other_job && !job_.roster.is_present(unable.node)) {
+    if (is<Gathering>() && !other_job &&
+        (!job_.roster.is_present(unable.node) || has_several_tasks(job_, unable.node))) {
         admission_.report_unable(job_, unable.node, how);
         absences_.note_unable(job_, unable.node, how, unable.exit_code);
         end_if_too_few_can_come();

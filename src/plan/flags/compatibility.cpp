@@ -14,7 +14,7 @@ namespace ddl::plan {
 
 namespace {
 
-constexpr std::array<VariableNote, 33> kGiven = {{
+constexpr std::array<VariableNote, 36> kGiven = {{
     {"RANK, WORLD_SIZE", "the worker's rank and the number of workers in the job"},
     {"LOCAL_RANK, LOCAL_WORLD_SIZE",
      "the worker's rank within its node (0 with --virtual-local-rank), and that node's number of workers"},
@@ -55,6 +55,9 @@ constexpr std::array<VariableNote, 33> kGiven = {{
     {"DDLAUNCH_STRICT", "1 with --strict, for the library", true},
     {"DDLAUNCH_LOCAL_ADDR", "the value of --local-addr, so that the library copies states over that network", true},
     {"DDLAUNCH_AGENT_SOCKET", "the socket through which ddlaunch's C++ and Python library reaches the launcher", true},
+    {"DDLAUNCH_RUN_ID", "takes the place of TORCHELASTIC_RUN_ID where Lightning is to follow Slurm", true},
+    {"DDLAUNCH_SERVED_PORT", "under Slurm, the store's port for the library, in case a wrapper sets MASTER_PORT", true},
+    {"DDLAUNCH_SNAPSHOT_NODE, DDLAUNCH_SNAPSHOT_SOCKET", "the Slurm tasks that keep their snapshots together", true},
     {"DDLAUNCH_SPAWN_ID", "marks the worker's descendants for cleanup; do not remove it", true},
 }};
 

@@ -59,6 +59,7 @@ enum class Flag : std::uint8_t {
     kOnJobEnd,
     kHookTimeout,
     kEndNotice,
+    kRequeue,
     kRestartGrace,
     kShutdownTimeout,
     kTeardownTimeout,

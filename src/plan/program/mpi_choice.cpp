@@ -40,10 +40,6 @@ void choose_protocols(const LinkedLibrary& library, const Libraries& all, MpiPla
     mpi.reason = "the program links " + library.name;
 }
 
-std::string program_path(const HostFacts& host, const std::string& folders, const std::string& name) {
-    return name.find('/') == std::string::npos ? find_in_path(host, folders, name) : name;
-}
-
 // Returns the path of the libpmix that the agent should load. The best choice is the library that the program links,
 // which is certainly compatible. Next comes one that is installed beside the MPI library, the program or mpirun, and
 // last the one that the dynamic loader finds.
@@ -94,6 +90,10 @@ bool is_lone_worker(const LaunchPlan& plan, const HostFacts& host) {
 }
 
 }  // namespace
+
+std::string program_path(const HostFacts& host, const std::string& folders, const std::string& name) {
+    return name.find('/') == std::string::npos ? find_in_path(host, folders, name) : name;
+}
 
 std::string inherited_value(const LaunchPlan& plan, const HostFacts& host, const std::string& name) {
     std::string value(lookup(host.environment, name).value);

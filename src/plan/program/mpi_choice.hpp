@@ -48,6 +48,9 @@ struct MpiFacts {
     return std::ranges::any_of(kBeginnings, [name](const char* beginning) { return name.starts_with(beginning); });
 }
 
+// Returns `name` if it has a slash, and otherwise the program of that name in `folders`, which is a value of PATH.
+[[nodiscard]] std::string program_path(const HostFacts& host, const std::string& folders, const std::string& name);
+
 // Returns the value that the workers will inherit for the environment variable `name`. A value from --env overrides the
 // launcher's own environment.
 [[nodiscard]] std::string inherited_value(const LaunchPlan& plan, const HostFacts& host, const std::string& name);

@@ -35,7 +35,8 @@ PreloadEnvironment divide_environment(const LaunchPlan& plan, const std::vector<
     other.generation = 1;
     other.master_port = 1;
     other.restart_count = other.rank = other.group_rank = other.role_rank = other.state_source = 1;
-    other.world_size = other.group_world_size = other.role_world_size = 2;
+    other.group_world_size = 2;
+    other.world_size = other.role_world_size = 2 * plan.workers;
     other.master_addr = other.error_file = other.job_id = other.agent_socket = "other";
     std::set<std::string> varying = {std::string(kGlooInterface), std::string(kCheckpointKey),
                                      std::string(kStoreTlsKey)};

@@ -237,13 +237,6 @@ bool is_for_a_shell(std::string_view bytes) {
     return trim(bytes.substr(0, bytes.find('\n'))).ends_with("sh") && bytes.find("'''exec'") == std::string_view::npos;
 }
 
-bool is_for_python(std::string_view bytes) {
-    const std::string_view line = bytes.substr(0, bytes.find('\n'));
-    return std::ranges::any_of(std::array{"python", "pypy", "uv run"},
-                               [line](const char* word) { return line.find(word) != std::string_view::npos; }) ||
-           bytes.find("'''exec'") != std::string_view::npos;
-}
-
 // torchrun would give it to Python, which cannot run it: a compiled program, a shell script, or Python itself.
 bool is_only_for_ddlaunch(const Requested& requested, const HostFacts& host) {
     const std::string& name = requested.program.front();
@@ -315,6 +308,13 @@ Program by_its_looks(Asked& asked, const HostFacts& host) {
 }
 
 }  // namespace
+
+bool is_for_python(std::string_view bytes) {
+    const std::string_view line = bytes.substr(0, bytes.find('\n'));
+    return std::ranges::any_of(std::array{"python", "pypy", "uv run"},
+                               [line](const char* word) { return line.find(word) != std::string_view::npos; }) ||
+           bytes.find("'''exec'") != std::string_view::npos;
+}
 
 // A token can be any bytes, so a call, which two of them make, is too little there.
 bool looks_like_script(std::string_view name, std::string_view text) {

@@ -25,6 +25,9 @@ constexpr std::string_view kNoMacrosVariable = "DDLAUNCH_NO_MACROS";
 // Equal on all nodes of a job: of the arguments without the interpreter's path, which may differ between hosts.
 [[nodiscard]] std::string command_digest(const Program& program);
 
+// Whether a script's first bytes, from "#!" on, name Python as its interpreter.
+[[nodiscard]] bool is_for_python(std::string_view bytes);
+
 // For files that are named like a subcommand, and may as well hold a token or that command's output.
 [[nodiscard]] bool looks_like_script(std::string_view name, std::string_view text);
 

@@ -1,10 +1,9 @@
 #include "plan/schedulers/own_step.hpp"
 
 #include <algorithm>
-#include <array>
 
 #include "base/message.hpp"
-#include "base/slurm_step.hpp"
+#include "base/node_list.hpp"
 #include "base/text.hpp"
 #include "plan/flags/grammar.hpp"
 #include "plan/hosts/remote_plan.hpp"
@@ -24,70 +23,11 @@ bool is_defined(const HostFacts& host, std::string_view name) {
     return lookup(host.environment, name).found;
 }
 
-// Returns the smallest and the largest count of a variable such as SLURM_TASKS_PER_NODE, or zeros if it is unreadable.
-std::ranges::minmax_result<int> range_of_counts(const HostFacts& host, std::string_view name) {
-    return std::ranges::minmax(
-        expand_slurm_counts(lookup(host.environment, name).value, kMaxNodes).value_or(std::vector{0}));
-}
-
-// Returns the fewest GPUs that the job has on a node with GPUs, or 0 if it has none. The variable describes only the
-// node that runs the script, and an salloc shell has none. scontrol prints " GRES=gpu:a100:2(IDX:0-1)" for each node.
-std::int64_t fewest_gpus(const HostFacts& host) {
-    if ((is_defined(host, "SLURMD_NODENAME") && !is_defined(host, "SLURM_GPUS")) || !host.answer_of) {
-        return parse_integer(lookup(host.environment, "SLURM_GPUS_ON_NODE").value).value_or(0);
-    }
-    const std::string job(lookup(host.environment, "SLURM_JOB_ID").value);
-    const std::string answer = host.answer_of({"scontrol", "--details", "--oneliner", "show", "job", job});
-    std::vector<std::int64_t> counts;
-    for (const std::string_view word : split(answer, ' ')) {
-        const std::string_view resource = word.substr(0, word.find('('));
-        if (resource.starts_with("GRES=gpu:")) {
-            counts.push_back(parse_integer(resource.substr(resource.rfind(':') + 1)).value_or(0));
-        }
-    }
-    return counts.empty() ? 0 : std::ranges::min(counts);
-}
-
 // Returns the number of nodes that the step will have. Of a range such as "2-4", srun takes as many as it can.
 std::int64_t nodes_of_step(const Allocation& allocation, const StepOptions& options) {
     const std::string typed = options.value("--nodes").value_or("");
     const std::int64_t nodes = parse_integer(split(typed, '-').back()).value_or(allocation.nodes);
     return std::clamp<std::int64_t>(nodes, 1, allocation.nodes);
-}
-
-bool gives_number_of_tasks(const StepOptions& options) {
-    constexpr std::array kNames = {"--ntasks",         "--ntasks-per-node",   "--tasks-per-node",
-                                   "--ntasks-per-gpu", "--ntasks-per-socket", "--gpus-per-task"};
-    return std::ranges::any_of(kNames, [&options](const char* name) { return options.value(name).has_value(); });
-}
-
-// Many scripts ask for their CPUs as tasks. A worker for each of those would make several workers share a GPU.
-bool has_more_tasks_than_gpus(std::int64_t nodes, const HostFacts& host) {
-    const bool asks_per_node = is_defined(host, "SLURM_NTASKS_PER_NODE");
-    const bool asks_for_tasks = asks_per_node || is_defined(host, "SLURM_NTASKS");
-    const bool pairs_them = is_defined(host, "SLURM_GPUS_PER_TASK") || is_defined(host, "SLURM_NTASKS_PER_GPU");
-    std::int64_t tasks = range_of_counts(host, "SLURM_TASKS_PER_NODE").max;
-    if (!asks_per_node) {  // srun puts all of the job's tasks on the step's nodes, however few those are.
-        const std::int64_t total = parse_integer(lookup(host.environment, "SLURM_NTASKS").value).value_or(0);
-        tasks = std::max(tasks, total / nodes + (total % nodes > 0 ? 1 : 0));
-    }
-    if (!asks_for_tasks || pairs_them || tasks < 2) {
-        return false;
-    }
-    const std::int64_t gpus = fewest_gpus(host);
-    return gpus > 0 && gpus < tasks;
-}
-
-// Gives each node one task with all of the node's CPUs and GPUs. A typed number of CPUs was meant for a single worker,
-// so it is dropped.
-void use_one_task_per_node(std::int64_t nodes, const HostFacts& host, StepOptions& options) {
-    std::vector<std::string>& args = options.for_srun;
-    std::erase_if(args, [](const std::string& option) {
-        return option.starts_with("--cpus-per-task=") || option.starts_with("--cpus-per-gpu=");
-    });
-    const int cpus = std::max(1, range_of_counts(host, "SLURM_JOB_CPUS_PER_NODE").min);
-    args.insert(args.begin(), {"--ntasks=" + std::to_string(nodes), "--ntasks-per-node=1",
-                               "--cpus-per-task=" + std::to_string(cpus), "--gpu-bind=none"});
 }
 
 // mpirun starts its count of ranks on every node, whereas srun takes --ntasks-per-node only as a limit.
@@ -104,6 +44,18 @@ bool is_in_allocation(const HostFacts& host) {
     return allocation_of(host).has_value();
 }
 
+bool is_outside_allocation(const HostFacts& host) {
+    const std::string_view list = lookup(host.environment, "SLURM_JOB_NODELIST").value;
+    if (list.empty() || is_defined(host, "SLURMD_NODENAME") || is_defined(host, "SLURM_STEP_ID")) {
+        return false;
+    }
+    const auto is_this_host = [&host](const std::string& node) {
+        return first_label(node) == first_label(host.host_name) || node == "localhost";
+    };
+    const Result<std::vector<std::string>> nodes = expand_node_list(list, kMaxNodes);
+    return nodes && std::ranges::none_of(*nodes, is_this_host) && is_in_allocation(host);
+}
+
 Result<std::optional<OwnStep>> plan_own_step(const Requested& requested, const std::optional<StepOptions>& typed,
                                              const std::vector<std::string>& args, const HostFacts& host) {
     const std::optional<Allocation> allocation = allocation_of(host);
@@ -112,7 +64,8 @@ Result<std::optional<OwnStep>> plan_own_step(const Requested& requested, const s
     }
     const TypedJob job = read_typed_job(requested);
     const bool leaves_size = job.leaves_size_to_scheduler && !names_hosts(requested);
-    if (!typed && (allocation->nodes == 1 || !leaves_size || job.names_place())) {
+    const bool has_all_nodes_here = allocation->nodes == 1 && !is_outside_allocation(host);
+    if (!typed && (has_all_nodes_here || !leaves_size || job.names_place())) {
         return std::optional<OwnStep>();
     }
     if (!leaves_size) {  // Each of srun's tasks would run the whole job.
@@ -121,20 +74,14 @@ Result<std::optional<OwnStep>> plan_own_step(const Requested& requested, const s
             "remove one or the other, or keep srun and put ddlaunch behind it");
     }
     // The agents end the job themselves. A site's KillOnBadExit would only cut their last snapshots and hooks short.
-    OwnStep step{{"srun", "--kill-on-bad-exit=0"}, ""};
+    OwnStep step{{"srun", "--kill-on-bad-exit=0"}};
     if (!allocation->srun_option.empty()) {
         step.command.push_back(allocation->srun_option);
     }
     StepOptions options = typed.value_or(StepOptions{});
-    const bool counts_workers = options.value("--ntasks") || (options.is_of_mpirun && gives_number_of_tasks(options));
+    const bool counts_workers = options.value("--ntasks") || options.is_of_mpirun;
     if (!is_defined(host, "SLURM_HET_SIZE")) {
-        const std::int64_t nodes = nodes_of_step(*allocation, options);
-        add_total_of_mpirun(nodes, options);
-        if (!gives_number_of_tasks(options) && has_more_tasks_than_gpus(nodes, host)) {
-            use_one_task_per_node(nodes, host, options);
-            step.note = allocation->name + " has more tasks than GPUs, so there is one worker for each GPU; for one " +
-                        "in each task, put srun in front of ddlaunch";
-        }
+        add_total_of_mpirun(nodes_of_step(*allocation, options), options);
     }
     step.command.insert(step.command.end(), options.for_srun.begin(), options.for_srun.end());
     // ddlaunch takes a first argument of the form NAME=VALUE as a variable, which srun's --export cannot filter out.

@@ -1,8 +1,7 @@
 // Plans the Slurm step that ddlaunch starts when a batch script or an salloc shell calls it in place of srun or mpirun.
 //
 // The step runs the same command behind srun, so Slurm places the tasks as it would for the program itself. main()
-// calls plan_own_step() before make_plan(), and commands::run_own_step() runs the result. This file starts nothing,
-// except that it may ask scontrol for the job's GPUs through HostFacts.
+// calls plan_own_step() before make_plan(), and commands::run_own_step() runs the result. This file does no I/O.
 #pragma once
 
 #include <optional>
@@ -25,15 +24,17 @@ inline constexpr const char* kEachSlurmTask = "each task of a Slurm step";
 
 struct OwnStep {
     std::vector<std::string> command;
-    std::string note;  // It says why the step has fewer tasks than the script has asked for. It is usually empty.
 };
 
 // Whether this process is a batch script or a shell of a Slurm job, and not a task of a step.
 [[nodiscard]] bool is_in_allocation(const HostFacts& host);
 
-// Returns nullopt unless the command has options for srun, or leaves all its nodes and workers to an allocation of
-// several nodes. `args` are the path of ddlaunch and its arguments, without those options. Fails if a command with
-// such options also describes its own workers, nodes or hosts.
+// Whether this process has an allocation but runs on none of its nodes, as the shell of salloc on a login node does.
+[[nodiscard]] bool is_outside_allocation(const HostFacts& host);
+
+// Returns nullopt unless the command has options for srun, or leaves all its nodes and workers to an allocation that
+// has other nodes than this one. `args` are the path of ddlaunch and its arguments, without those options. Fails if a
+// command with such options also describes its own workers, nodes or hosts.
 [[nodiscard]] Result<std::optional<OwnStep>> plan_own_step(const Requested& requested,
                                                            const std::optional<StepOptions>& typed,
                                                            const std::vector<std::string>& args, const HostFacts& host);

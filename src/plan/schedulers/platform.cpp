@@ -12,14 +12,13 @@ namespace ddl::plan {
 
 namespace {
 
-// In a step that the user has started, a node without GPUs gets a worker for each CPU. A step that ddlaunch has started
-// in place of srun gets no more workers than tasks there.
+// Only a node's only task may become several workers. Where Slurm does not manage the GPUs, they are counted.
 Setting workers_of(const SlurmStep& step, std::string_view worker_for) {
-    if (worker_for == kWorkerForTask || (!worker_for.empty() && step.gpus == 0)) {
+    if (worker_for == kWorkerForTask || step.tasks > std::ssize(step.nodes)) {
         return {"1", kEachSlurmTask};
     }
     return step.gpus > 0 ? Setting{std::to_string(step.gpus), step.gpus_variable}
-                         : Setting{"auto", "auto in a Slurm step"};
+                         : Setting{"auto", "the GPUs of the Slurm task"};
 }
 
 Platform platform_of(const SlurmStep& step, const HostFacts& host) {
@@ -39,7 +38,7 @@ Platform platform_of(const SlurmStep& step, const HostFacts& host) {
     group.job_id = {step.name, "SLURM_JOB_ID and SLURM_STEP_ID"};
     group.workers = workers_of(step, lookup(host.environment, kWorkerForVariable).value);
     group.job_ends = step.job_ends;
-    group.has_munge = true;
+    group.is_slurm_step = true;
     // Without --ntasks, srun would ignore --ntasks-per-node in an allocation for more tasks.
     group.one_per_node = "srun --ntasks-per-node=1 --ntasks=" + std::to_string(group.nodes);
     group.more_nodes = "srun -N";
@@ -49,7 +48,7 @@ Platform platform_of(const SlurmStep& step, const HostFacts& host) {
         const auto tasks = static_cast<std::size_t>(step.tasks_per_node[node]);
         group.node_of_each_task.insert(group.node_of_each_task.end(), tasks, step.nodes[node]);
     }
-    group.gpus_per_task = {step.gpus_per_task > 0 ? std::to_string(step.gpus_per_task) : "", "SLURM_GPUS_PER_TASK"};
+    group.gpus_per_task = {step.gpus_per_task > 0 ? std::to_string(step.gpus_per_task) : "", "--gpus-per-task"};
     return group;
 }
 

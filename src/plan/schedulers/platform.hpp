@@ -40,7 +40,7 @@ struct TaskGroup {
     Setting workers;
     // The time at which the platform will end the job, in seconds since 1970, or 0 if it is unknown.
     std::int64_t job_ends = 0;
-    bool has_munge = false;
+    bool is_slurm_step = false;
     std::string one_per_node;  // the command that starts one task on each node: "srun --ntasks-per-node=1"
     std::string more_nodes;    // the command that takes a number of nodes: "srun -N"
     std::string head;          // The host of node 0, for platforms that provide no `node_names`.

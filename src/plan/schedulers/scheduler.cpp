@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/message.hpp"
 #include "base/plural.hpp"
 #include "base/slurm_step.hpp"
 #include "base/text.hpp"
@@ -128,6 +129,7 @@ void supply_node_facts(const TaskGroup& group, Scheduler& scheduler) {
     if (!group.node_names.empty()) {
         scheduler.node_name = group.node_names[static_cast<std::size_t>(group.index)];
     }
+    scheduler.is_in_slurm_step = group.is_slurm_step;
     scheduler.job_ends = group.job_ends;
     scheduler.switches = group.switches;
 }
@@ -182,7 +184,7 @@ void supply_job(const TaskGroup& group, const TypedJob& job, Scheduler& schedule
         supplied.push_back("endpoint " + endpoints.front());
     }
     offer(scheduler, Flag::kRdzvId, group.job_id);
-    scheduler.munge = group.has_munge;
+    scheduler.munge = group.is_slurm_step;
     if (group.index == 0 && !supplied.empty()) {
         scheduler.start_line = "settings from " + group.name + ": " + join(supplied, ", ");
     }
@@ -196,7 +198,8 @@ void supply(const TaskGroup& group, const TypedJob& job, Fit fit, Scheduler& sch
     const bool counts_workers = !scheduler.requested[Flag::kDevices] && !has_one_worker && !divides_gpus;
     if (fit >= Fit::kNeedsMore && counts_workers && !scheduler.requested[Flag::kNprocPerNode]) {
         offer(scheduler, Flag::kNprocPerNode, group.workers);
-        scheduler.requested.one_without_gpus |= group.is_of_table;
+        scheduler.requested.one_without_gpus |= group.is_of_table || group.is_slurm_step;
+        scheduler.counts_gpus_of_task = group.is_slurm_step;
     }
     if (fit >= Fit::kMayHaveMore) {
         supply_order(group, job, scheduler);
@@ -361,6 +364,18 @@ void note_unused_tasks(const Allocation& allocation, const HostFacts& host, Requ
     }
 }
 
+// A node that meets others at an endpoint may well be outside their allocation.
+Result<void> check_inside_allocation(const TypedJob& job, const Requested& typed, const HostFacts& host) {
+    const bool meets_others = job.place == Place::kShared && !job.standalone && (!job.nodes_said || job.nodes.max > 1);
+    if (meets_others || host.by_starter || host.is_another || !is_outside_allocation(host)) {
+        return {};
+    }
+    return fail_with_remedy(
+        host.host_name + " is not among the nodes of this Slurm job (" +
+            printable(lookup(host.environment, "SLURM_JOB_NODELIST").value) + ")",
+        "try srun " + typed_again(typed) + "; to run here on purpose, put env -u SLURM_JOB_ID -u SLURM_JOBID in front");
+}
+
 // Returns the platform's first node if all of the job's nodes come from the platform, and the typed endpoint is not
 // known to be one of them. No command of the platform is run for this, since it only improves a message.
 std::string first_node_of(HostFacts host, const TypedJob& job, const Requested& typed) {
@@ -387,6 +402,9 @@ Result<Scheduler> ask_scheduler(const Requested& typed, const HostFacts& host) {
     }
     const bool says_all = job.standalone || (job.nodes_said && job.is_complete());
     const Result<Platform> platform = read_platform(host, !says_all);
+    if (const Result<void> inside = check_inside_allocation(job, scheduler.requested, host); !inside) {
+        return unexpected(inside.error());
+    }
     if (platform && job.leaves_size_to_scheduler && std::holds_alternative<Allocation>(*platform)) {
         note_unused_tasks(std::get<Allocation>(*platform), host, scheduler.requested);
     }

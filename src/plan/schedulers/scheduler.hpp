@@ -11,7 +11,7 @@
 // A line that says torchrun has torchrun's defaults: one node, and one worker unless the group must complete the line.
 //
 // If a Slurm step has several tasks on a node, and the command gives no number of workers or nodes, each task is a node
-// with one worker (TaskPlace).
+// with one worker (TaskPlace). A launch on a machine outside its allocation is refused, unless it meets other nodes.
 //
 // Where the group cannot form the job (a batch script, other groups with several tasks on a node, no place to meet,
 // half of the variables), a command that gives its number of workers runs alone with a note. Any other is refused.
@@ -53,6 +53,9 @@ struct Scheduler {
     std::string shared_node{};  // see RendezvousPlan
     std::string first_node{};   // see RendezvousPlan
     std::optional<TaskPlace> task{};
+    bool is_in_slurm_step = false;
+    // Whether the command gives no number of workers, so that a Slurm task with several GPUs has a worker for each.
+    bool counts_gpus_of_task = false;
 };
 
 [[nodiscard]] Result<Scheduler> ask_scheduler(const Requested& typed, const HostFacts& host);

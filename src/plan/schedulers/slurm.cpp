@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <numeric>
 #include <optional>
+#include <set>
 #include <string_view>
 
 #include "base/node_list.hpp"
@@ -147,6 +148,38 @@ int choose_shared_gpu(int local_rank, int visible, int gpus_of_node) {
     return (local_rank + shift) % visible;
 }
 
+// Returns the count of --gpus-per-task, or 0. Slurm 23.11 has replaced "a100:2" by "cpu=4,gres/gpu:a100=2".
+std::int64_t requested_gpus_per_task(const Variables& variables) {
+    const std::string_view older = variables.text("SLURM_GPUS_PER_TASK");
+    std::int64_t count = 0;
+    for (const std::string_view entry : split(older.empty() ? variables.text("SLURM_TRES_PER_TASK") : older, ',')) {
+        if (!older.empty() || starts_with_any(entry, {"gres/gpu:", "gres/gpu=", "gres:gpu:"})) {
+            count += parse_count(entry.substr(entry.find_last_of(":=") + 1), 1, kMaxWorkersPerNode).value_or(0);
+        }
+    }
+    return count;
+}
+
+// Finds the consecutive ranks around the task's own among those of its node, which SLURM_GTIDS lists. Without that
+// variable, a node's ranks are taken to be consecutive, as they are by default.
+void read_group_of_task(const Variables& variables, TaskPlace& task) {
+    std::set<std::int64_t> ranks;
+    for (const std::string_view rank : split(variables.text("SLURM_GTIDS"), ',')) {
+        ranks.insert(parse_integer(rank).value_or(task.rank));
+    }
+    const auto is_here = [&ranks, &task](int rank) {
+        const int place = task.local_rank + rank - task.rank;
+        const bool is_listed = ranks.contains(rank) || std::ssize(ranks) != task.local_tasks;
+        return is_listed && rank >= 0 && place >= 0 && place < task.local_tasks;
+    };
+    for (task.first_of_group = task.rank; is_here(task.first_of_group - 1);) {
+        --task.first_of_group;
+    }
+    while (is_here(task.first_of_group + task.group_size)) {
+        ++task.group_size;
+    }
+}
+
 // `step.gpus` must still count all of the step's GPUs on the node.
 void read_own_task(const Variables& variables, SlurmStep& step) {
     const auto counts = expand_slurm_counts(variables.text("SLURM_STEP_TASKS_PER_NODE"), step.nodes.size());
@@ -160,18 +193,20 @@ void read_own_task(const Variables& variables, SlurmStep& step) {
     if (!rank || !local_rank) {
         return;
     }
-    // The request may name a type, as in "a100:2". With --gpu-bind=none, the task sees its neighbours' GPUs too.
-    const std::string_view request = variables.text("SLURM_GPUS_PER_TASK");
+    // A task that is alone on its node sees all GPUs there, so only the binding shows what the other nodes' tasks see.
+    const std::string_view binding = variables.text("SLURM_TRES_BIND", "SLURM_GPU_BIND");
+    const bool is_bound = binding.contains("single:") || binding.contains("map_gpu:");
     const int visible = count_visible_gpus(variables);
-    const bool sees_request = visible > 0 && parse_integer(request.substr(request.rfind(':') + 1)) == visible;
+    const bool sees_request = visible > 0 && requested_gpus_per_task(variables) == visible && !binding.contains("none");
     step.gpus_per_task = sees_request && !variables.text(kGpusOfTask).empty() ? visible : 0;
     const bool sees_part = visible > 0 && visible < step.gpus;
-    const bool has_own_gpus =
-        sees_request || (sees_part && visible * local_tasks <= step.gpus) || (visible == 1 && local_tasks > 1);
+    const bool has_own_gpus = sees_request || (sees_part && visible * local_tasks <= step.gpus) ||
+                              (visible == 1 && (local_tasks > 1 || is_bound));
     if (sees_part && !has_own_gpus) {
         step.chosen_gpu = choose_shared_gpu(*local_rank, visible, step.gpus);
     }
     step.task = TaskPlace{*rank, *local_rank, local_tasks, step.node, static_cast<int>(counts->size()), has_own_gpus};
+    read_group_of_task(variables, *step.task);
     step.tasks_per_node = *counts;
 }
 

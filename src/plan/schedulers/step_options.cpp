@@ -101,6 +101,10 @@ public:
                 return has_taken_ ? Result<bool>(refuse(word)) : Result<bool>(false);
             }
         }
+        if (has_taken_ && !names_hosts_ && std::ranges::count(rest_, ":") > 0) {
+            return fail_with_remedy("ddlaunch runs one program, so it cannot take a second one behind \":\"",
+                                    "use srun --multi-prog, with ddlaunch in front of each program");
+        }
         return has_taken_ && !names_hosts_;
     }
 

@@ -1,7 +1,5 @@
 #include "run/hangs/worker_tree.hpp"
 
-#include <unistd.h>
-
 #include <algorithm>
 #include <map>
 #include <set>
@@ -67,9 +65,9 @@ int hash_of_peers(const std::vector<TreeProcess>& tree, std::uint16_t store_port
     for (const TreeProcess& process : tree) {
         add_connections(process.facts.pid, own);
     }
-    for (const pid_t child : os::children_of(::getpid())) {
-        if (os::read_process(child).value_or(os::ProcessFacts()).command.starts_with("ddl-")) {
-            add_connections(child, of_helpers);
+    for (const os::ProcessFacts& process : os::all_processes()) {  // A Slurm task may use the helper of a neighbour.
+        if (process.command.starts_with("ddl-")) {
+            add_connections(process.pid, of_helpers);
         }
     }
     int sum = 0;

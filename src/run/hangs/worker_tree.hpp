@@ -26,7 +26,7 @@ struct TreeProcess {
 [[nodiscard]] std::vector<pid_t> processes_outside(const std::vector<pid_t>& workers);
 
 // Returns wire::Activity::peers_hash. A connection to a peer has an ephemeral port at both ends, and leads neither to
-// the store nor to a helper of the agent, such as its server for MPI.
+// the store nor to a helper of an agent, such as its server for MPI.
 [[nodiscard]] int hash_of_peers(const std::vector<TreeProcess>& tree, std::uint16_t store_port);
 
 }  // namespace ddl::run

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/plural.hpp"
 #include "base/text.hpp"
 #include "os/clock.hpp"
 
@@ -38,7 +39,7 @@ void Journal::begin_round(const core::StartWorkers& start, const std::string& lo
                    .world_size = round.world_size,
                    .base_rank = round.base_rank,
                    .workers = plan_.workers,
-                   .nodes = round.group_world_size,
+                   .nodes = plan_.task ? plan_.task->nodes : round.group_world_size,
                    .store = store_,
                    .logs = logs_});
     if (plan_.logs.kept_rounds > 0 && !logs_.empty()) {
@@ -51,7 +52,8 @@ std::string Journal::round_line(const wire::Assignment& round) const {
     constexpr int kShown = 16;
     std::vector<std::string> places;
     if (plan_.task) {  // each rank has an agent, so a list of the agents would name each machine many times
-        places.push_back(std::to_string(round.world_size) + " ranks, one in each task");
+        places.push_back(std::to_string(round.world_size) + " ranks on " + counted_text(plan_.task->nodes, "node") +
+                         ", one in each task");
     } else if (const std::optional<core::Overview> view = node_.overview(os::now())) {
         for (const wire::NodeStatus& node : view->status.nodes) {
             if (node.group_rank >= 0 && node.group_rank < kShown) {

@@ -7,6 +7,7 @@
 
 #include "base/text.hpp"
 #include "core/deadline.hpp"
+#include "core/live/task_nodes.hpp"
 #include "core/notice.hpp"
 #include "os/clock.hpp"
 #include "os/wall_clock.hpp"
@@ -133,7 +134,9 @@ void LiveJob::on_local_call(os::Fd fd, std::string_view bytes) {
 
 void LiveJob::ask(std::function<void(const wire::JobStatus&)> done, std::optional<Duration> window) {
     const core::Party caller{Way::kLocal, PeerId{++last_local_}};
-    own_questions_[caller.peer] = std::move(done);
+    own_questions_[caller.peer] = [this, done = std::move(done)](const wire::JobStatus& status) {
+        done(parts_.plan.task ? core::with_machines_as_nodes(status, parts_.plan.task->nodes) : status);
+    };
     parts_.loop.post([this, caller, window] { on_request(caller, 0, {control::GetStatus{window}}); });
 }
 
@@ -216,6 +219,10 @@ void LiveJob::on_request_from_outside(const core::PortArrived& caller, core::Par
 void LiveJob::on_request(core::Party from, std::uint64_t id, const control::Request& request) {
     refresh_time_limit();
     core::Overview view = overview();
+    if (parts_.plan.task && (std::holds_alternative<control::DrainNode>(request.command) ||
+                             std::holds_alternative<control::ResizeJob>(request.command))) {
+        view = core::with_machines_as_nodes(std::move(view), parts_.plan.task->nodes);
+    }
     const auto refuse = [&](const std::string& why) {
         send(from, {control::Refusal{why}, id});
     };
@@ -373,6 +380,11 @@ void LiveJob::deliver(core::Envelopes envelopes) {
 }
 
 void LiveJob::send(core::Party to, control::Message message) {
+    const bool is_for_this_agent = to.way == Way::kLocal && own_questions_.contains(to.peer);
+    if (auto* const status = std::get_if<wire::JobStatus>(&message.body);
+        status != nullptr && parts_.plan.task && !is_for_this_agent) {
+        *status = core::with_machines_as_nodes(std::move(*status), parts_.plan.task->nodes);
+    }
     if (to == core::kThisNode) {
         parts_.loop.post([this, message = std::move(message)] { on_message(core::kThisNode, message); });
     } else if (to.way != Way::kLocal) {

@@ -12,6 +12,7 @@
 #include <optional>
 #include <utility>
 
+#include "base/text.hpp"
 #include "core/mpi/mpi_signs.hpp"
 #include "os/clock.hpp"
 #include "os/procfs.hpp"
@@ -65,6 +66,17 @@ private:
     std::vector<stacks::AddressRange> data_;
 };
 
+// With large pages or mlockall, the data of an MPI library is in memory even if the process has never touched it.
+bool shows_touched_pages(pid_t pid) {
+    constexpr std::int64_t kSmallPageBytes = 4096;
+    const std::string status = os::read_whole("/proc/" + std::to_string(pid) + "/status").value_or("");
+    const auto has_locked_memory = [](std::string_view line) {
+        return line.starts_with("VmLck:") && !line.ends_with(" 0 kB");
+    };
+    return ::sysconf(_SC_PAGESIZE) == kSmallPageBytes && ::access("/proc/self/pagemap", F_OK) == 0 &&
+           std::ranges::none_of(split(status, '\n'), has_locked_memory);
+}
+
 class MpiScan {
 public:
     MpiScan(const os::Fd& agent, std::vector<pid_t> workers, const std::vector<std::string>& ignored)
@@ -78,7 +90,8 @@ public:
         restart_pace();
         do {
             if (const std::optional<os::ProcessFacts> found = scan()) {
-                const std::string name = found->command + " (pid " + std::to_string(found->pid) + ")";
+                const char certainty = shows_touched_pages(found->pid) ? kCertainMpiStart : '?';
+                const std::string name = certainty + found->command + " (pid " + std::to_string(found->pid) + ")";
                 // A failed send means that the job is over, so the result is ignored.
                 static_cast<void>(os::send_whole(agent_.get(), name));
                 return;

@@ -8,13 +8,13 @@
 namespace ddl::run {
 
 MpiWatch::MpiWatch(Children& children, const plan::LaunchPlan& plan, const std::vector<std::string>& inherited,
-                   std::function<void(const std::string&)> warn)
-    : warn_(std::move(warn)),
+                   Report report)
+    : report_(std::move(report)),
       is_served_(plan.mpi.served()),
       start_(children.loop()),
       helper_(children, [this](std::string_view name) {
           found_ = printable(name);
-          warn_if_found();
+          report_if_found();
       }) {
     // An MPI launcher that started this agent can serve one worker per node, but would give several workers the same
     // rank. With several workers, its inherited variables therefore do not count as a launcher.
@@ -37,7 +37,7 @@ void MpiWatch::start_helper() {
 
 void MpiWatch::begin_round(int world_size) {
     world_size_ = world_size;
-    warn_if_found();
+    report_if_found();
 }
 
 void MpiWatch::add_worker(pid_t worker) {
@@ -57,12 +57,14 @@ void MpiWatch::drain() {
     }
 }
 
-void MpiWatch::warn_if_found() {
+void MpiWatch::report_if_found() {
     if (world_size_ > 1 && !found_.empty()) {
         const char* const remedy = is_served_ ? "its wrapper must pass on the variables that --mpi sets"
-                                              : "add --mpi=on to join them, or --mpi=off to silence this";
-        warn_(std::exchange(found_, "") + " has started MPI on its own, so the " + std::to_string(world_size_) +
-              " workers do not form one MPI world; " + remedy);
+                                              : "add --mpi=on to join them, or --mpi=off to leave them apart";
+        const std::string found = std::exchange(found_, "");
+        report_(found.substr(1) + " has started MPI on its own, so the " + std::to_string(world_size_) +
+                    " workers do not form one MPI world; " + remedy,
+                found.front() == kCertainMpiStart);
     }
 }
 

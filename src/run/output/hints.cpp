@@ -48,6 +48,8 @@ std::string hint_for_error(const Death& death, const LocalProgram& local) {
     switch (known == nullptr ? ErrorCause::kUnknown : known->cause) {
         case ErrorCause::kGpuMemory:
             return "the GPU's memory is full; use a smaller batch, or look for other processes on that GPU";
+        case ErrorCause::kHiddenGpu:
+            return "NCCL cannot open another task's GPU; give srun --gres-flags=allow-task-sharing or --gpu-bind=none";
         case ErrorCause::kHostMemory:
             return "the host ran out of memory (RAM); use less, or raise the job's limit (ulimit -v, memory.max)";
         case ErrorCause::kKilledLoader:

@@ -54,6 +54,7 @@ constexpr auto kKnownErrors = std::to_array<KnownError>({
     {kGpuMemory, "NCCL*unhandled cuda error", "NCCL WARN Cuda failure*out of memory"},
     {kGpuMemory, "RESOURCE_EXHAUSTED*Out of memory while trying to allocate"},
     {kGpuMemory, "RESOURCE_EXHAUSTED: Failed to allocate request for"},
+    {kHiddenGpu, "", "Cuda failure*invalid device ordinal"},  // NCCL, if Slurm hides a peer's GPU.
     {kUnknown, "OutOfMemoryError"},
     {kUnknown, "static TLS block"},
     {kUnknown, "unable to mmap"},  // This error often means too many mappings, not too little memory.

@@ -15,6 +15,7 @@ enum class ErrorCause : std::uint8_t {
     // No cause is known. A row with this value keeps an error from matching a later row that it merely resembles.
     kUnknown,
     kGpuMemory,
+    kHiddenGpu,
     kHostMemory,
     kKilledLoader,
     kLockedMemory,

@@ -28,6 +28,11 @@ constexpr auto kSlowFlush = std::chrono::seconds(2);
 // A job that has all its nodes restarts within this time. If the wait is longer, snapshots are written to disk.
 constexpr auto kPromptRestart = std::chrono::seconds(5);
 
+// Returns the number of ranks whose snapshots this agent keeps, if it keeps any.
+int kept_ranks(const plan::LaunchPlan& plan) {
+    return plan.task ? plan.task->group_size : plan.workers;
+}
+
 std::uint64_t size_of_part(const os::Fd& part) {
     struct stat facts {};
     return ::fstat(part.get(), &facts) == 0 ? static_cast<std::uint64_t>(facts.st_size) : 0;
@@ -94,7 +99,7 @@ void SnapshotService::answer(int connection, const wire::PartRequest& sent, os::
 void SnapshotService::begin_round(const wire::Assignment& round) {
     const std::uint64_t generation = round.generation.number();
     perform(table_.begin_round(
-        {generation, static_cast<std::uint64_t>(round.base_rank), static_cast<std::uint64_t>(plan_.workers)}));
+        {generation, static_cast<std::uint64_t>(round.base_rank), static_cast<std::uint64_t>(kept_ranks(plan_))}));
     wait_timer_.cancel();
     watch_memory();
     spare_.begin_round(generation);
@@ -196,6 +201,9 @@ void SnapshotService::on_spares_called(const wire::JobNote& call) {
 
 void SnapshotService::describe(wire::control::NodeReport& report, std::int64_t first_step,
                                std::int64_t last_step) const {
+    if (plan_.leaves_snapshots_to_neighbour()) {
+        report.snapshot.reset();  // The first task of the group knows what is on disk.
+    }
     const core::SnapshotKeeper* const keeper = table_.last_resumed();
     if (keeper == nullptr) {
         return;
@@ -205,6 +213,7 @@ void SnapshotService::describe(wire::control::NodeReport& report, std::int64_t f
     };
     if (report.snapshot) {
         report.written_step = step_of(keeper->share_on_disk());
+        report.written_ranks = kept_ranks(plan_);
         report.snapshot->disk_step = step_of(keeper->on_disk());
         report.snapshot->write_time = keeper->write_time();
     }

@@ -1,12 +1,13 @@
-// Warns when a worker waits for a store that nobody serves, because its script has changed MASTER_PORT.
+// Finds a worker that waits for a store that nobody serves, because its script or a wrapper has changed MASTER_PORT.
 //
-// When the agent serves the store, PyTorch's rank 0 does not start one, whatever the port. Many programs never use the
-// store, so a store without clients proves nothing: the worker's Python stack must show that it is connecting. The
-// checks become less frequent over time, and stop once the store has a client. Driver owns this object, which never
-// stops a worker.
+// When the agent serves the store, PyTorch's rank 0 does not start one, whatever the port. So the store is then opened
+// at that port too, or else a warning is printed. The worker's Python stack must show that it is connecting, because
+// another program may be about to listen at its MASTER_PORT. The checks become less frequent over time. Driver owns
+// this object, which never stops a worker.
 #pragma once
 
 #include <functional>
+#include <optional>
 #include <string>
 
 #include "net/timer.hpp"
@@ -17,20 +18,23 @@ namespace ddl::run {
 
 class StoreWaitWatch {
 public:
-    StoreWaitWatch(net::Loop& loop, const StoreHost& store, const Workers& workers,
+    StoreWaitWatch(net::Loop& loop, StoreHost& store, const Workers& workers,
                    std::function<void(const std::string&)> warn);
 
     void begin_round(const plan::LaunchPlan& plan, const wire::Assignment& round);
 
 private:
-    void look_after(Duration wait);
+    [[nodiscard]] Duration shortest_pause() const;
+    void look(Duration age);
 
-    const StoreHost& store_;
+    StoreHost& store_;
     const Workers& workers_;
     std::function<void(const std::string&)> warn_;
     net::Timer timer_;
     std::string address_;
-    bool was_connecting_ = false;
+    std::uint16_t port_ = 0;
+    bool is_under_slurm_ = false;
+    std::optional<Duration> waits_since_;  // The round's age when the worker was first seen to wait in vain.
 };
 
 }  // namespace ddl::run

@@ -39,6 +39,8 @@ struct WorkerChannel::Worker {
     std::unique_ptr<net::Watch> watch;
     std::optional<os::SharedMemory> memory;
     std::optional<UncaughtError> uncaught;
+    // Another task's worker may ask before this agent has begun the round. Its request waits here.
+    std::optional<std::pair<wire::PartRequest, os::Fd>> early_request;
     std::string answer;   // to a request about notes
     int local_rank = -1;  // until its hello
     bool stays = false;
@@ -55,6 +57,7 @@ WorkerChannel::~WorkerChannel() {
 
 void WorkerChannel::close() {
     at_abstract_name_.reset();
+    for_other_tasks_.reset();
     if (const std::string path = std::exchange(path_, ""); !path.empty()) {
         ::unlink(path.c_str());
     }
@@ -67,6 +70,10 @@ Result<void> WorkerChannel::open(const std::string& path) {
         static_cast<void>(listen(os::abstract_name(path), at_abstract_name_));  // without it, workers use the path
     }
     return listening;
+}
+
+Result<void> WorkerChannel::open_for_other_tasks(const std::string& name) {
+    return listen(os::abstract_name(name), for_other_tasks_);
 }
 
 Result<bool> WorkerChannel::restore_path() {
@@ -102,6 +109,12 @@ void WorkerChannel::begin_round(std::uint64_t generation, int base_rank, int wor
         shared.page->steps.training = 0;
     }
     set_stop_phase(wire::StopPhase::kRunning);
+    for (auto next = workers_.begin(); next != workers_.end();) {
+        const auto& [fd, worker] = *next++;
+        if (auto early = std::exchange(worker->early_request, std::nullopt)) {
+            answer_part_request(fd, early->first, std::move(early->second));
+        }
+    }
 }
 
 void WorkerChannel::await_last_snapshot() {
@@ -243,6 +256,10 @@ void WorkerChannel::send_answer(int fd, std::string_view rest) {
 }
 
 void WorkerChannel::answer_part_request(int fd, const wire::PartRequest& request, os::Fd passed) {
+    if (request.generation > generation_ && for_other_tasks_) {
+        workers_.at(fd)->early_request.emplace(request, std::move(passed));
+        return;
+    }
     if (request.generation == generation_) {
         asked_for_parts_(fd, request, std::move(passed));
     } else {

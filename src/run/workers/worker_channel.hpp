@@ -53,6 +53,8 @@ public:
 
     // Error: the socket cannot be made.
     [[nodiscard]] Result<void> open(const std::string& path);
+    // Also listens at this abstract name, for the workers of other Slurm tasks, whose snapshots this agent keeps.
+    [[nodiscard]] Result<void> open_for_other_tasks(const std::string& name);
     // Listens at the path again if it was removed: then true.
     [[nodiscard]] Result<bool> restore_path();
     void close();                                    // nobody can call any more
@@ -141,6 +143,7 @@ private:
     std::string path_;
     std::optional<Listener> at_path_;
     std::optional<Listener> at_abstract_name_;
+    std::optional<Listener> for_other_tasks_;
     std::map<int, std::unique_ptr<Worker>> workers_;  // by descriptor
     std::uint64_t generation_ = 0;
     int base_rank_ = 0;

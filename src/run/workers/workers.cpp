@@ -164,7 +164,8 @@ Workers::Workers(Children& children, const plan::LaunchPlan& plan, std::string n
       working_directory_(current_directory()),
       scratch_(
           children.loop(), channel, [this] { return scratch_directories(); },
-          [this](const std::string& text) { warn_(text); }) {
+          [this](const std::string& text) { warn_(text); }),
+      input_(children.loop()) {
 }
 
 Workers::~Workers() = default;
@@ -200,7 +201,17 @@ void Workers::serve_mpi(std::string directory, std::function<void(const std::str
         warn(text);
     };
     if (plan::needs_mpi_watch(plan_)) {
-        mpi_watch_ = std::make_unique<MpiWatch>(children_, plan_, inherited_, warn_);
+        mpi_watch_ =
+            std::make_unique<MpiWatch>(children_, plan_, inherited_, std::bind_front(&Workers::on_lone_mpi, this));
+    }
+}
+
+// Under torchrun each worker is also a separate MPI world, so other launchers' command lines get only a warning.
+void Workers::on_lone_mpi(const std::string& text, bool is_certain) {
+    if (is_certain && plan_.is_own_command_line) {
+        sink_(core::WorkerJudged{-1, {wire::VerdictKind::kDoNotRetry, text}});
+    } else {
+        warn_(text);
     }
 }
 
@@ -230,6 +241,9 @@ void Workers::start(const wire::Assignment& assignment, const std::string& job_i
             fresh.push_back(place_of(assignment, job_id, local_rank));
         }
     }
+    if (!fresh.empty() && !begin_input(fresh.front().local_rank, !kept.empty())) {
+        return;
+    }
     pump_.use_terminal_for_stdout(!testing_ && needs_terminal(plan_, inherited_, shim_));
     pump_.prepare(fresh);
     begin_mpi(assignment);
@@ -249,6 +263,16 @@ void Workers::start(const wire::Assignment& assignment, const std::string& job_i
         fork_awaited();
     }
     count_kills_soon();
+}
+
+bool Workers::begin_input(int first_fresh, bool keeps_workers) {
+    const Result<int> input = plan_.stdin_mode == plan::StdinMode::kNone ? -1 : input_.begin_round(keeps_workers);
+    if (!input) {
+        sink_(core::WorkerJudged{-1, {wire::VerdictKind::kDoNotRetry, input.error().message}});
+        sink_(core::StartFailed{first_fresh, input.error().message, EIO});
+    }
+    standard_in_ = input.value_or(-1);
+    return input.has_value();
 }
 
 // A new checkout or a sync has replaced it. One that was only renamed is still the job's.
@@ -407,9 +431,6 @@ os::ExitStatus Workers::status_by_mpi(Worker& worker, os::ExitStatus status) {
     if (mpi_) {
         mpi_->drain(worker.local_rank);
     }
-    if (mpi_watch_) {
-        mpi_watch_->drain();
-    }
     if (worker.mpi_failure) {
         worker.stopped = false;
         return {.signalled = false, .number = worker.mpi_failure->exit_code};
@@ -536,7 +557,7 @@ std::optional<Workers::Start> Workers::prepare_one(plan::RankPlace place) {
     request.standard_err = streams->err ? streams->err.get() : -1;
     const bool has_stdin = plan_.stdin_mode == plan::StdinMode::kAll ||
                            (plan_.stdin_mode != plan::StdinMode::kNone && place.rank == plan_.stdin_rank);
-    request.standard_in = has_stdin ? STDIN_FILENO : -1;
+    request.standard_in = has_stdin ? standard_in_ : -1;
     request.cgroup = cgroup_directory_;
     request.descriptor_limit = descriptor_limit_;
     request.leads_session = leads_session(plan_, request.environment);
@@ -613,6 +634,9 @@ void Workers::ended(int serial, os::ExitStatus status) {
     status = status_by_mpi(worker, worker.wrapped_failure.value_or(status));
     worker.reaped = true;
     pump_.drain(worker.local_rank);
+    if (mpi_watch_) {
+        mpi_watch_->drain();
+    }
     core::WorkerEnded ended;
     ended.local_rank = worker.local_rank;
     ended.signalled = status.signalled;

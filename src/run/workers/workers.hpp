@@ -27,6 +27,7 @@
 #include "run/output/log_pump.hpp"
 #include "run/workers/crash_catcher.hpp"
 #include "run/workers/exit_watch.hpp"
+#include "run/workers/input_replay.hpp"
 #include "run/workers/last_output.hpp"
 #include "run/workers/left_children.hpp"
 #include "run/workers/scratch_keeper.hpp"
@@ -63,7 +64,7 @@ public:
     // Ends it and removes its files; the workers must have ended.
     void end_preload();
     // Where the plan serves MPI, start() returns before its workers run, too. `directory`: for the files of a round.
-    // Workers that start MPI on their own get a warning. Call it before the first thread starts.
+    // Workers that start MPI on their own end the job. Call it before the first thread starts.
     void serve_mpi(std::string directory, std::function<void(const std::string&)> warn);
     // Removes those files; the workers must have ended.
     void end_mpi();
@@ -144,6 +145,8 @@ private:
     [[nodiscard]] std::optional<Start> prepare_one(plan::RankPlace place);
     // Takes `forked` as the worker if it has a pid, else spawns one.
     [[nodiscard]] bool start_one(const Start& start, os::Child forked = {});
+    [[nodiscard]] bool begin_input(int first_fresh, bool keeps_workers);
+    void on_lone_mpi(const std::string& text, bool is_certain);
     void reenter_working_directory();
     [[nodiscard]] std::vector<std::string> scratch_directories() const;
     void fork_awaited();
@@ -218,6 +221,8 @@ private:
     LeftChildren left_children_;
     std::string working_directory_;  // as it was called at the start
     ScratchKeeper scratch_;
+    InputReplay input_;
+    int standard_in_ = -1;  // What this round's workers read, if they may.
 };
 
 }  // namespace ddl::run

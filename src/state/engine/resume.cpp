@@ -69,7 +69,6 @@ void list_disk(const AgentParts& agent, ResumeOffer& offer, FailedLoads& failed)
 }
 
 FailedLoads list_node(SnapshotSession& session, ResumeOffer& offer, const WaitLimit& limit) {
-    StagingFolder::remove_leftovers(session.agent, session.world.generation);
     offer.location = own_location();
     offer.mark = session.marks.get_mark(limit);
     std::set<wire::PartName> parts;
@@ -229,6 +228,7 @@ Resumed resume_snapshot(SnapshotSession& session, Contact contact, const std::op
                         ResumeRules rules, const WaitLimit& limit) {
     const ddlaunch::World& world = session.world;
     ResumeOffer offer{static_cast<std::uint64_t>(world.node), std::move(contact)};
+    StagingFolder::remove_leftovers(session.agent, world.generation);
     FailedLoads failed = is_first_on_node(world) ? list_node(session, offer, limit) : FailedLoads();
     rules.uses_pieces = session.uses_pieces;
     if (rules.uses_pieces && world.rank == 0) {

@@ -5,6 +5,7 @@
 
 #include "base/concat.hpp"
 #include "base/slurm_step.hpp"
+#include "base/text.hpp"
 #include "state/format/checksum.hpp"
 #include "state/peers/transfer.hpp"
 #include "worker/agent_link.hpp"
@@ -24,12 +25,21 @@ std::string absolute_directory(const std::string& directory) {
     return path;
 }
 
-// To snapshots, a node is the ranks of one agent, since that agent keeps their parts.
-ddlaunch::World with_agents_as_nodes(ddlaunch::World world) {
-    if (!worker::text_of(kOwnAgentVariable).empty()) {
-        world.local_rank = 0;
-        world.local_world_size = 1;
-        world.node = world.rank;
+// To snapshots, a node is the ranks whose parts one agent keeps. `world.nodes` stays the number of agents, because size
+// notes report it to the coordinator. A World that the program has made itself may not contain the task's group.
+ddlaunch::World with_nodes_of_snapshots(ddlaunch::World world) {
+    const std::string text = worker::text_of(kSnapshotNodeVariable);
+    std::vector<int> numbers;
+    for (const std::string_view number : split(text, ',')) {
+        numbers.push_back(static_cast<int>(parse_integer(number).value_or(0)));
+    }
+    if (numbers.size() == 3) {
+        const int first = numbers[1];
+        const int end = first + numbers[2];
+        const bool has_group = first <= world.rank && world.rank < end && end <= world.world_size;
+        world.node = has_group ? numbers[0] : world.rank;
+        world.local_rank = has_group ? world.rank - first : 0;
+        world.local_world_size = has_group ? end - first : 1;
         world.nodes = world.world_size;
     }
     return world;
@@ -56,7 +66,7 @@ std::string debug_snapshot() {
 
 SnapshotSession::SnapshotSession(ddlaunch::World own_world, const std::string& directory,
                                  ddlaunch::SnapshotOptions own_options)
-    : world(with_agents_as_nodes(std::move(own_world))),
+    : world(with_nodes_of_snapshots(std::move(own_world))),
       options(std::move(own_options)),
       named_directory(directory),
       agent(world.generation, absolute_directory(directory), wire::TrainingKey{checksum_of(options.identity)}),

@@ -24,7 +24,10 @@ void SizeNotes::ask_for(const NeededSize& size) {
     if (std::ranges::none_of(worker::notes_with_prefix(wire::kSizeNotePrefix), needs_another_size)) {
         const std::string cause = size.least_nodes > 0 ? "parts of its snapshot are on none of the present nodes"
                                                        : cause_of_fixed_size(rules_);
-        put({false, size.world_size, size.nodes, cause, false, size.least_nodes, true});
+        // The coordinator counts agents. Where each rank has one, as in Slurm tasks, the ranks give their number.
+        const int nodes = size.nodes > 0 && world_.nodes == world_.world_size ? size.world_size : size.nodes;
+        const int least_nodes = size.least_nodes > 0 ? std::max(size.least_nodes, world_.nodes + 1) : 0;
+        put({false, size.world_size, nodes, cause, false, least_nodes, true});
     }
 }
 

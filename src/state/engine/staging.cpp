@@ -63,7 +63,7 @@ StagingFolder::StagingFolder(const AgentParts& agent, wire::SnapshotId snapshot,
     : owner_(::getpid()) {
     // Use the next run number in the folder's name, so that cleanup skips this folder until the next round.
     ++snapshot.run;
-    const fs::path in_memory = os::staging_directory_of(agent.socket());
+    const fs::path in_memory = agent.staging_directory();
     const std::string name = concat({wire::to_text(snapshot), ".files", std::to_string(random_word())});
     const bool fits = has_room_in_memory(agent, in_memory, bytes) && make_private_folder(in_memory);
     std::error_code error;
@@ -118,8 +118,8 @@ void StagingFolder::fill(const std::vector<PartFile>& files) const {
 
 void StagingFolder::remove_leftovers(const AgentParts& agent, std::uint64_t generation) {
     std::error_code ignored;
-    for (fs::directory_iterator entry(os::staging_directory_of(agent.socket()), ignored);
-         entry != fs::directory_iterator(); entry.increment(ignored)) {
+    for (fs::directory_iterator entry(agent.staging_directory(), ignored); entry != fs::directory_iterator();
+         entry.increment(ignored)) {
         const auto snapshot = wire::snapshot_in_name(entry->path().filename().native());
         if (snapshot && snapshot->generation != generation) {
             fs::remove_all(entry->path(), ignored);

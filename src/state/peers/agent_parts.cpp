@@ -2,9 +2,9 @@
 
 #include <sys/mman.h>
 
-#include <cstdlib>
 #include <utility>
 
+#include "base/slurm_step.hpp"
 #include "os/shared_memory.hpp"
 #include "os/unix_socket.hpp"
 #include "os/write_all.hpp"
@@ -12,14 +12,15 @@
 #include "wire/word_codec.hpp"
 #include "wire/worker_message.hpp"
 #include "worker/agent_link.hpp"
+#include "worker/world_variables.hpp"
 
 namespace ddl::state {
 
 AgentParts::AgentParts(std::uint64_t generation, std::string directory, wire::TrainingKey key)
     : request_{.generation = generation, .key = key, .directory = std::move(directory)} {
-    if (const char* const path = std::getenv(wire::kAgentSocketVariable)) {
-        socket_ = path;
-    }
+    const std::string own_agent = worker::text_of(wire::kAgentSocketVariable);
+    socket_ = own_agent.empty() ? "" : worker::variable(kSnapshotSocketVariable).value_or(own_agent);
+    staging_directory_ = os::staging_directory_of(own_agent);
 }
 
 std::optional<AgentParts::Answer> AgentParts::exchange(const wire::PartRequest& request, int passed) const {

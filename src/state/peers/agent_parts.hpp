@@ -53,8 +53,13 @@ public:
     [[nodiscard]] wire::TrainingKey key() const {
         return request_.key;
     }
+    // Returns the socket of the agent that holds the parts. For a Slurm task, that may be the agent of a neighbour.
     [[nodiscard]] const std::string& socket() const {
         return socket_;
+    }
+    // Returns the folder in memory for files of snapshots, which the worker's own agent removes at the end.
+    [[nodiscard]] const std::string& staging_directory() const {
+        return staging_directory_;
     }
 
     // Asks the agent to keep the snapshot `id` on disk. Returns the snapshot that the agent now preserves, or nullopt
@@ -66,6 +71,7 @@ private:
     [[nodiscard]] std::optional<Answer> exchange(const wire::PartRequest& request, int passed) const;
 
     std::string socket_;
+    std::string staging_directory_;
     wire::PartRequest request_;
 };
 

@@ -95,6 +95,7 @@ struct NodeReport {
     // The step of a snapshot of this round whose share on this node has been written to disk.
     std::optional<std::int64_t> written_step{};
     std::optional<WorkAtRisk> at_risk{};
+    int written_ranks = 0;  // The number of ranks that the share of `written_step` belongs to.
 };
 // The coordinator appoints one node at a time as the witness, which watches that the job still works. At the start of a
 // round this is the node of rank 0. The witness sends WorkStopped once its workers have not worked for a minute. The

@@ -78,6 +78,8 @@ def says_nodes(finding):
 
 def own_variable(finding):
     forms = {"DDLAUNCH_GENERATION": r"\d+", "DDLAUNCH_SPAWN_ID": r"\w+\.\d+", "DDLAUNCH_AGENT_SOCKET": r"/.*\.sock"}
+    if "SLURM_JOB_ID" in finding.line.environment():
+        forms["DDLAUNCH_SERVED_PORT"] = r"\d+"
     if given(finding, "local_addr"):
         forms["DDLAUNCH_LOCAL_ADDR"] = re.escape(value(finding, "local_addr").strip("[]"))
     return finding.there is None and finding.aspect in forms and re.fullmatch(forms[finding.aspect], finding.here)
@@ -117,7 +119,7 @@ def platform_supplies_nodes(finding):
 
 
 def platform_supplies_workers(finding):
-    per_node = visible_gpus(finding) or (CPUS if finding.line.platform.startswith("Slurm") else 1)
+    per_node = visible_gpus(finding) or 1
     return (finding.line.platform and not given(finding, "nproc_per_node") and not is_standalone(finding)
             and finding.there == 1
             and finding.here == per_node and (finding.line.own_name or finding.ours["nodes"][1] > 1))
@@ -184,6 +186,25 @@ def ignored_flag_counts(finding):
 def generated_id(finding):
     return (finding.there in ("none", GENERATED) and finding.there != value(finding, "rdzv_id")
             and finding.here in (GENERATED, *(PLATFORM_IDS if finding.line.platform else ())))
+
+
+def is_own_line_under_slurm(finding):
+    return finding.line.own_name and "SLURM_JOB_ID" in finding.line.environment()
+
+
+def task_variable_describes_worker(finding):
+    same = {"SLURM_PROCID": "RANK", "SLURM_LOCALID": "LOCAL_RANK", "SLURM_NTASKS": "WORLD_SIZE",
+            "SLURM_NPROCS": "WORLD_SIZE", "SLURM_STEP_NUM_TASKS": "WORLD_SIZE",
+            "SLURM_NTASKS_PER_NODE": "LOCAL_WORLD_SIZE"}
+    return is_own_line_under_slurm(finding) and finding.here in finding.ours.get(same.get(finding.aspect), ())
+
+
+def id_has_other_name(finding):
+    if not is_own_line_under_slurm(finding) or "TORCHELASTIC_RUN_ID" in finding.ours:
+        return False
+    if finding.aspect == "TORCHELASTIC_RUN_ID":
+        return "DDLAUNCH_RUN_ID" in finding.ours
+    return finding.here in (GENERATED, value(finding, "rdzv_id"), *PLATFORM_IDS)
 
 
 def free_port(finding):

@@ -45,12 +45,13 @@ COMPARE_MEMBERS(Supervision, forward_signals, restart_grace, shutdown_timeout, t
 COMPARE_MEMBERS(TestPlan, when, fail_on, python)
 COMPARE_MEMBERS(TypedCommand, before_resume, after_resume)
 COMPARE_MEMBERS(LaunchPlan, platform, rendezvous, job, workers, role, node_name, program, preload, mpi, test,
-                supervision, logs, views, worker_store, worker_variables, sets_slurm_variables, task, stands_for_srun,
-                store_ports, store_port_is_optional, second_store_port, master_addr, master_addr_is_optional,
-                loopback_only, stdin_mode, stdin_rank, virtual_local_rank, gpus_per_worker, inherited_environment,
-                devices, placements, binding, fixed_environment, sources, given_flags, notes, log_level, events_file,
-                result_file, debug_log, error_file, typed_command, chooses_snapshot, gather_events, exit_code_class,
-                exit_code_pod, store_compat, store_allow, store_tls, store_key, user, allowed_users)
+                supervision, logs, views, worker_store, worker_variables, sets_slurm_variables, hides_run_id,
+                is_own_command_line, requeues, task, snapshot_socket, stands_for_srun, store_ports,
+                store_port_is_optional, second_store_port, master_addr, master_addr_is_optional, loopback_only,
+                stdin_mode, stdin_rank, virtual_local_rank, gpus_per_worker, inherited_environment, devices, placements,
+                binding, fixed_environment, sources, given_flags, notes, log_level, events_file, result_file, debug_log,
+                error_file, typed_command, chooses_snapshot, gather_events, exit_code_class, exit_code_pod,
+                store_compat, store_allow, store_tls, store_key, user, allowed_users)
 }  // namespace ddl::plan
 
 namespace ddl::cli::testing {
@@ -82,8 +83,11 @@ Result<plan::LaunchPlan> plan_in(Context context, const std::string& program) {
     context.flags.push_back(program);
     plan::Requested requested = launch_of(context.flags, context.environment).requested;
     EXPECT_TRUE(plan::add_config(requested, context.config, "job.conf", {}));
-    Result<plan::LaunchPlan> made = plan::make_plan(
-        requested, plan::testing::machine({{"./train", plan::testing::elf_file()}}, context.environment));
+    plan::HostFacts host = plan::testing::machine({{"./train", plan::testing::elf_file()}}, context.environment);
+    host.links_worker_library = [](const std::string&) {
+        return true;
+    };
+    Result<plan::LaunchPlan> made = plan::make_plan(requested, host);
     if (made) {
         made->sources.clear();
         made->given_flags.clear();

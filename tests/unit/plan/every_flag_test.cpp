@@ -68,7 +68,7 @@ TEST(EveryFlag, OnFailuresAndMembershipIsJobWideOrKnownToBeANodesOwn) {
     const std::vector<std::string_view> others = split(
         "standalone nnodes rdzv-endpoint rdzv-backend rdzv-id "  // these say which job it is
         "join-timeout node-rank master-addr master-port local-addr token-file allow-users node-check on-node-excluded "
-        "on-job-end hook-timeout end-notice restart-grace shutdown-timeout signals-to-handle forward-signals "
+        "on-job-end hook-timeout end-notice requeue restart-grace shutdown-timeout signals-to-handle forward-signals "
         "signal-ranks-only teardown-timeout keep-children crash-stacks exit-code "
         "allow-inexact "  // a node without it still refuses, which loses nothing
         "resume",         // rank 0 decides, and the other nodes warn of a difference

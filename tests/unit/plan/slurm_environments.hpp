@@ -77,10 +77,10 @@ inline Environment batch_script() {
             "SLURM_TASKS_PER_NODE=1(x3)"};
 }
 
-// salloc -N2
+// salloc -N2, typed on the job's node n0
 inline Environment salloc_shell() {
-    return {"SLURM_JOBID=3",         "SLURM_JOB_ID=3", "SLURM_JOB_NODELIST=n[1-2]",
-            "SLURM_JOB_NUM_NODES=2", "SLURM_NNODES=2", "SLURM_NODELIST=n[1-2]"};
+    return {"SLURM_JOBID=3",         "SLURM_JOB_ID=3", "SLURM_JOB_NODELIST=n[0-1]",
+            "SLURM_JOB_NUM_NODES=2", "SLURM_NNODES=2", "SLURM_NODELIST=n[0-1]"};
 }
 
 // salloc -N2 with LaunchParameters=use_interactive_step

@@ -6,7 +6,6 @@
 #include "plan/dry_run.hpp"
 #include "plan/rendezvous/hosting.hpp"
 #include "plan/schedulers/own_step.hpp"
-#include "plan/schedulers/slurm_variables.hpp"
 #include "plan/shell_words.hpp"
 #include "plan/worker_environment.hpp"
 #include "unit/plan/plan_fixture.hpp"
@@ -21,6 +20,7 @@ using Changes = std::vector<std::pair<std::string, const char*>>;
 // The second task of n2 in "srun -N3 -n5 -m cyclic".
 Environment cyclic_task(const Changes& changes = {}) {
     const Changes task = {{"SLURM_STEP_NUM_TASKS", "5"},
+                          {"SLURM_GTIDS", "1,4"},
                           {"SLURM_STEP_TASKS_PER_NODE", "2(x2),1"},
                           {"SLURM_PROCID", "4"},
                           {"SLURM_LOCALID", "1"}};
@@ -107,7 +107,107 @@ TEST(SlurmTasks, OneTaskWithSeveralGpusHasAWorkerForEach) {
     EXPECT_EQ(task_plan(task).workers, 2);
     EXPECT_EQ(task_plan(task, request({{Flag::kGpusPerWorker, "2"}})).workers, 1);
     EXPECT_EQ(task_plan(changed(task, {{"DDLAUNCH_WORKER_FOR", "task"}})).workers, 1);
-    EXPECT_EQ(task_plan(changed(srun_task(0), {{"DDLAUNCH_WORKER_FOR", "gpu"}})).workers, 1);
+    EXPECT_THAT(task_plan(task).notes, ::testing::Contains(HasSubstr("so it runs a worker for each")));
+}
+
+// Returns the number of workers of a node's only task for this program, or the refusal.
+std::string workers_for(const std::vector<std::string>& program, int gpus, const char* typed = nullptr) {
+    const Files files = {{"./ours", elf_file()},
+                         {"./solver", elf_file()},
+                         {"/bin/sh", elf_file()},
+                         {"./run.sh", executable_file("#!/bin/sh\nexec python3 train.py")},
+                         {"./tool", executable_file("#!/usr/bin/python3\n")}};
+    HostFacts host = machine(files, changed(srun_task(0), {{"SLURM_GPUS_ON_NODE", std::to_string(gpus).c_str()}}));
+    host.gpus = [] {
+        return GpuInventory{true, {}};
+    };
+    host.links_worker_library = [](const std::string& path) {
+        return path == "./ours";
+    };
+    const Result<LaunchPlan> plan =
+        make_plan(typed == nullptr ? request({}, program) : request({{Flag::kNprocPerNode, typed}}, program), host);
+    return plan ? std::to_string(plan->workers) : plan.error().message;
+}
+
+TEST(SlurmTasks, OnlyPythonAndTheLibrarysProgramsAreMultiplied) {
+    for (const char* program : {"train.py", "python3", "./tool", "./ours"}) {
+        EXPECT_EQ(workers_for({program, "train.py"}, 4), "4") << program;
+    }
+    for (const char* program : {"./solver", "./run.sh"}) {
+        EXPECT_THAT(workers_for({program}, 4),
+                    ::testing::AllOf(HasSubstr("--nproc-per-node=gpu"), HasSubstr("--nproc-per-node=1")));
+        EXPECT_EQ(workers_for({program}, 4, "gpu"), "4");
+        EXPECT_EQ(workers_for({program}, 4, "1"), "1");
+        EXPECT_EQ(workers_for({program}, 1), "1");
+    }
+}
+
+TEST(SlurmTasks, NoTaskBecomesAWorkerForEachCpu) {
+    EXPECT_EQ(workers_for({"train.py"}, 0), "1");
+    EXPECT_EQ(workers_for({"./solver"}, 0), "1");
+    EXPECT_EQ(workers_for({"./solver"}, 0, "cpu"), "4");
+}
+
+TEST(SlurmTasks, ALoneTaskOfUnevenNodesAgreesWithTheOthers) {
+    const auto group_rank = [](const char* request_per_task, const char* binding) {
+        const Changes lone = {{"SLURMD_NODENAME", "n3"},   {"SLURM_PROCID", "2"},
+                              {"SLURM_LOCALID", "0"},      {"SLURM_TRES_PER_TASK", request_per_task},
+                              {"SLURM_GPUS_ON_NODE", "1"}, {"CUDA_VISIBLE_DEVICES", "0"},
+                              {"SLURM_TRES_BIND", binding}};
+        return seen_by_worker(cyclic_task(lone), request({}), "GROUP_WORLD_SIZE");
+    };
+    for (const char* request_per_task : {"gres/gpu=1", "cpu=4,gres/gpu:a100=1", "gres/gpu:1", "gres:gpu:1"}) {
+        EXPECT_EQ(group_rank(request_per_task, "gres/gpu:per_task:1"), "5") << request_per_task;
+    }
+    EXPECT_EQ(group_rank(nullptr, "gres/gpu:single:1"), "5");
+    EXPECT_EQ(group_rank("gres/gpu=1", "gres/gpu:none"), "3");
+    EXPECT_EQ(group_rank("cpu=1", nullptr), "3");
+}
+
+TEST(SlurmTasks, ThoseWithConsecutiveRanksKeepTheirSnapshotsTogether) {
+    const auto group_in = [](const char* ranks_of_node) {
+        return seen_by_worker(cyclic_task({{"SLURM_GTIDS", ranks_of_node}}), request({}), "DDLAUNCH_SNAPSHOT_NODE");
+    };
+    EXPECT_EQ(group_in("3,4"), "1,3,2");
+    EXPECT_EQ(group_in("1,4"), "7,4,1");
+    EXPECT_EQ(task_plan(cyclic_task()).snapshot_socket, "");
+    const Changes first = {{"SLURM_GTIDS", "3,4"}, {"SLURM_PROCID", "3"}, {"SLURM_LOCALID", "0"}};
+    const std::string socket = task_plan(cyclic_task(first)).snapshot_socket;
+    EXPECT_NE(socket, "");
+    EXPECT_EQ(task_plan(cyclic_task({{"SLURM_GTIDS", "3,4"}})).snapshot_socket, socket);
+}
+
+TEST(SlurmTasks, AnyProgramGetsAnMpiWorldWhereSrunOffersOne) {
+    const Environment task = changed(srun_task(0), {{"PMI_FD", "17"}});
+    EXPECT_TRUE(task_plan(task).mpi.served());
+    EXPECT_FALSE(task_plan(srun_task(0)).mpi.served());
+    EXPECT_FALSE(task_plan(task, request({{Flag::kMpi, "off"}})).mpi.served());
+    EXPECT_FALSE(task_plan(task, request({{Flag::kStandalone, "1"}})).mpi.served()) << "each task is a job";
+}
+
+// Returns "follows Slurm", or the note that says why Lightning does not.
+std::string lightning_in(const Environment& environment, const Requested& requested = request({})) {
+    HostFacts host = machine({}, environment);
+    host.read_file = [](const std::string& path) {
+        return read_one_of({{"train.py", "import lightning"}}, path);
+    };
+    const LaunchPlan plan = make_plan(requested, host).value();
+    const std::vector<Variable> variables = worker_environment(plan, {}, environment);
+    return std::ranges::count(variables, "TORCHELASTIC_RUN_ID", &Variable::name) == 0 ? "follows Slurm"
+                                                                                      : join(plan.notes, "\n");
+}
+
+TEST(SlurmTasks, LightningFollowsSlurmWhereItsChecksPass) {
+    const Environment one_each = changed(srun_task(0), {{"SLURM_GPUS_ON_NODE", "1"}});
+    const Environment tasks = cyclic_task({{"SLURM_PROCID", "0"}, {"SLURM_LOCALID", "0"}});
+    EXPECT_EQ(lightning_in(one_each), "follows Slurm");
+    EXPECT_EQ(lightning_in(tasks), "follows Slurm");
+    EXPECT_THAT(lightning_in(srun_task(0)), HasSubstr("because the workers are not the tasks"));
+    EXPECT_THAT(lightning_in(one_each, request({{Flag::kNnodes, "2:3"}})), HasSubstr("not the tasks"));
+    EXPECT_THAT(lightning_in(changed(one_each, {{"SLURM_JOB_NAME", "bash"}})), HasSubstr("is called bash"));
+    EXPECT_THAT(lightning_in(changed(tasks, {{"SLURM_NTASKS_PER_NODE", nullptr}})), HasSubstr("no --ntasks-per-node"));
+    EXPECT_THAT(lightning_in(changed(tasks, {{"SLURM_GPUS_ON_NODE", "2"}, {"CUDA_VISIBLE_DEVICES", "0"}})),
+                HasSubstr("do not see all GPUs"));
 }
 
 TEST(SlurmTasks, WhatIsForANodeIsLeftToItsFirstTask) {
@@ -125,66 +225,29 @@ TEST(SlurmTasks, WhatIsForANodeIsLeftToItsFirstTask) {
 
 TEST(SlurmVariables, TheFlagAndTheUsersOwnValuesDecide) {
     constexpr std::string_view kNames = "SLURM_PROCID SLURM_LOCALID SLURM_NTASKS SLURM_NTASKS_PER_NODE";
-    Requested requested = request({{Flag::kNprocPerNode, "2"}});
+    Requested requested = request({{Flag::kNprocPerNode, "2"}, {Flag::kWorkerVariables, "torchrun"}});
     EXPECT_EQ(seen_by_worker(srun_task(1), requested, kNames), "1 0 3 1");
-    requested.set(Flag::kWorkerVariables, {"slurm", "--worker-variables"});
+    requested.unset(Flag::kWorkerVariables);
     EXPECT_EQ(seen_by_worker(srun_task(1), requested, kNames), "4 1 5 2");
     requested.inherited = {{"SLURM_PROCID", "9", "--env"}};
     EXPECT_EQ(seen_by_worker(srun_task(1), requested, kNames), "9 1 5 2");
 }
 
-TEST(SlurmVariables, APythonScriptGetsThemIfItReadsNoOthers) {
-    const auto expects = [](const std::string& script, const Program& program = {{"python3", "a.py"}, "PATH", "a.py"}) {
-        HostFacts host = machine();
-        host.read_file = [&script](const std::string& /*path*/) {
-            return Result<std::string>(script);
-        };
-        return expects_slurm_variables(program, false, host);
-    };
-    EXPECT_TRUE(expects("rank = int(os.environ['SLURM_PROCID'])"));
-    EXPECT_TRUE(expects("os.environ[\"RANK\"] = os.getenv(\"SLURM_PROCID\")\nprint(os.environ[\"RANK\"])"));
-    EXPECT_TRUE(expects("# not 'RANK'\ngpu = os.environ['SLURM_LOCALID']"));
-    EXPECT_FALSE(expects("node = os.environ['SLURM_PROCID']\nif os.environ['LOCAL_RANK'] == '0': pass"));
-    EXPECT_FALSE(expects("Trainer(num_nodes=int(os.environ['SLURM_NTASKS']))"));
-    EXPECT_FALSE(expects("jax.distributed.initialize()", {{"nsys", "profile", "python", "a.py"}, "", "nsys"}));
-    EXPECT_TRUE(expects("", {{"./train"}, "", "./train"}));
+TEST(SlurmVariables, TheStepsCountsAgreeWithTheTasks) {
+    const Requested one = request({{Flag::kNprocPerNode, "1"}});
+    EXPECT_EQ(seen_by_worker(srun_task(1), one, "SLURM_STEP_NUM_TASKS SLURM_STEP_TASKS_PER_NODE SLURM_TASKS_PER_NODE"),
+              "5 1(x5) 1(x5)");
 }
 
-// Whether the workers of a batch script get their own variables, if the file ./w has the text `script`.
-bool gets_variables(const std::string& script, const Requested& requested) {
-    const Files files = {{"./w", script.empty() ? elf_file() : executable_file(script)},
-                         {"/bin/sh", elf_file()},
-                         {"/bin/bash", elf_file()}};
-    HostFacts host = machine(files, {"SLURM_JOB_ID=9", "SLURM_NTASKS=8"});
-    host.read_file = [&script](const std::string& path) {
-        return read_one_of({{"./w", script}}, path);
-    };
-    const Result<LaunchPlan> plan = make_plan(requested, host);
-    EXPECT_TRUE(plan) << plan.error().message;
-    return plan && plan->sets_slurm_variables;
-}
-
-TEST(SlurmVariables, PythonBehindAWrapperKeepsTheTasks) {
-    const auto two_of = [](std::vector<std::string> program) {
-        return request({{Flag::kNprocPerNode, "2"}, {Flag::kNoPython, "1"}}, std::move(program));
-    };
-    EXPECT_TRUE(gets_variables("#!/bin/sh\n# no python\nexec ./train $ds", two_of({"./w"})));
-    EXPECT_FALSE(gets_variables("#!/bin/sh\nNODE_RANK=$SLURM_PROCID /opt/bin/python3 -m t", two_of({"./w"})));
-    EXPECT_FALSE(gets_variables("cd x;torchrun t", two_of({"/bin/bash", "-e", "./w"})));
-    EXPECT_FALSE(gets_variables("", two_of({"/bin/bash", "-c", "\"$PYTHON\" -m t"})));
-    EXPECT_TRUE(gets_variables("", two_of({"/bin/bash", "-c", "./train"})));
-    EXPECT_FALSE(gets_variables("#!/usr/bin/python3\nimport lightning", two_of({"./w"})));
-    EXPECT_TRUE(gets_variables("#!/usr/bin/python3\nrank = os.environ['SLURM_PROCID']", two_of({"./w"})));
-    Requested torchrun = two_of({"./w"});
-    EXPECT_TRUE(gets_variables("", torchrun));
-    torchrun.says_torchrun = true;
-    EXPECT_FALSE(gets_variables("", torchrun));
-}
-
-TEST(SlurmVariables, AShellScriptThatIsAloneKeepsTheAllocations) {
-    const Requested alone = request({{Flag::kStandalone, "1"}}, {"./w"});
-    EXPECT_FALSE(gets_variables("#!/bin/sh\nsrun ./train", alone));
-    EXPECT_TRUE(gets_variables("", alone)) << "a compiled program would wait for seven others";
+TEST(SlurmVariables, StayForAnotherLaunchersLineAndForSeparateJobs) {
+    Requested requested = request({{Flag::kNprocPerNode, "2"}});
+    EXPECT_TRUE(task_plan({"SLURM_JOB_ID=9"}, requested).sets_slurm_variables);
+    EXPECT_FALSE(task_plan({}, requested).sets_slurm_variables);
+    EXPECT_FALSE(task_plan(srun_task(1), request({{Flag::kStandalone, "1"}})).sets_slurm_variables);
+    requested.command_line = "ddlaunch accelerate launch train.py";
+    EXPECT_FALSE(task_plan(srun_task(1), requested).sets_slurm_variables);
+    requested.set(Flag::kWorkerVariables, {"slurm", "--worker-variables"});
+    EXPECT_TRUE(task_plan(srun_task(1), requested).sets_slurm_variables);
 }
 
 TEST(SlurmEndpoint, ANodeThatWaitsAtAForeignAddressNamesTheFirstNode) {
@@ -240,6 +303,11 @@ TEST(StepOptions, AnUnknownOneIsNamed) {
     EXPECT_EQ(split_line("-n 4 -c"), "-c: no program follows this option");
 }
 
+TEST(StepOptions, ASecondProgramIsRefused) {
+    EXPECT_THAT(split_line("-np 1 ./server : -np 2 ./trainer"), HasSubstr("srun --multi-prog"));
+    EXPECT_EQ(split_line("./a --separator :"), "untouched");
+}
+
 TEST(StepOptions, LeaveOtherLinesToTheParser) {
     for (const char* line : {"--mpi=pmix --nproc 2 -m train -n 4", "-np 4 --hostfile h ./a", "--np 2 ./a",
                              "--exclude n1 ./a", "--export ALLOC_CONF ./a", "--export ALL --launcher ssh ./a",
@@ -250,10 +318,7 @@ TEST(StepOptions, LeaveOtherLinesToTheParser) {
 
 std::string step_for(const Changes& changes, const std::optional<StepOptions>& options = std::nullopt,
                      const Requested& requested = request({})) {
-    HostFacts host = machine({}, changed(batch_script(), changes));
-    host.answer_of = [](const std::vector<std::string>& /*command*/) {
-        return "JobId=2 Nodes=n1 GRES=gpu:a100:4(IDX:0-3) Nodes=n[2-3] GRES=gpu:a100:2(IDX:0-1)";
-    };
+    const HostFacts host = machine({}, changed(batch_script(), changes));
     const Result<std::optional<OwnStep>> planned = plan_own_step(requested, options, {"ddlaunch", "./a"}, host);
     if (!planned) {
         return planned.error().message;
@@ -289,37 +354,22 @@ TEST(OwnStep, HasMpirunsCountOnEveryNode) {
               "--ntasks-per-node=1 ddlaunch DDLAUNCH_WORKER_FOR=gpu ./a");
 }
 
-TEST(OwnStep, FitsOneTaskPerNodeToTheTypedOptions) {
-    const auto step_with = [](const char* gpus, const std::string& option) {
-        const Changes job = {{"SLURM_NTASKS", "12"},
-                             {"SLURM_TASKS_PER_NODE", "4(x3)"},
-                             {"SLURM_JOB_CPUS_PER_NODE", "16(x3)"},
-                             {"SLURM_GPUS_ON_NODE", gpus}};
-        return step_for(job, StepOptions{{option}});
-    };
-    const std::string whole_node = " --ntasks-per-node=1 --cpus-per-task=16 --gpu-bind=none ";
-    const std::string command = "ddlaunch DDLAUNCH_WORKER_FOR=gpu ./a";
-    EXPECT_EQ(step_with("2", "--cpus-per-task=2"), "--ntasks=3" + whole_node + command);
-    EXPECT_EQ(step_with("2", "--nodes=2"), "--ntasks=2" + whole_node + "--nodes=2 " + command);
-    EXPECT_EQ(step_with("4", "--nodes=1"), "--ntasks=1" + whole_node + "--nodes=1 " + command);
-    for (const std::string option : {"--gpus-per-task=1", "--ntasks-per-gpu=2", "--ntasks-per-socket=1"}) {
-        EXPECT_EQ(step_with("2", option), option + " " + command);
-    }
+TEST(OwnStep, HasAllTasksOfTheJobWhateverItsGpus) {
+    const Changes job = {{"SLURM_NTASKS", "12"}, {"SLURM_TASKS_PER_NODE", "4(x3)"}, {"SLURM_GPUS_ON_NODE", "2"}};
+    EXPECT_EQ(step_for(job), "ddlaunch DDLAUNCH_WORKER_FOR=gpu ./a");
 }
 
-TEST(OwnStep, DerivesNoMoreWorkersThanGpus) {
-    const auto has_one_task_per_node = [](Changes changes, const std::optional<StepOptions>& options = std::nullopt) {
-        changes.insert(
-            changes.end(),
-            {{"SLURM_NTASKS", "12"}, {"SLURM_TASKS_PER_NODE", "4(x3)"}, {"SLURM_JOB_CPUS_PER_NODE", "16,8(x2)"}});
-        return step_for(changes, options).starts_with("--ntasks=3 --ntasks-per-node=1 --cpus-per-task=8 ");
+TEST(OwnStep, TakesALaunchFromTheLoginNodeIntoItsAllocation) {
+    const auto shell_for = [](const char* node) {
+        return Changes{{"SLURMD_NODENAME", nullptr}, {"SLURM_JOB_NUM_NODES", "1"}, {"SLURM_JOB_NODELIST", node}};
     };
-    EXPECT_TRUE(has_one_task_per_node({{"SLURM_GPUS_ON_NODE", "2"}}));
-    EXPECT_FALSE(has_one_task_per_node({{"SLURM_GPUS_ON_NODE", "2"}}, StepOptions{{"--ntasks=12"}}));
-    EXPECT_FALSE(has_one_task_per_node({{"SLURM_GPUS_ON_NODE", "4"}}));
-    EXPECT_FALSE(has_one_task_per_node({}));
-    EXPECT_TRUE(has_one_task_per_node({{"SLURM_GPUS_ON_NODE", "4"}, {"SLURM_GPUS", "8"}})) << "other nodes have fewer";
-    EXPECT_TRUE(has_one_task_per_node({{"SLURMD_NODENAME", nullptr}})) << "salloc";
+    EXPECT_EQ(step_for(shell_for("n1")), "ddlaunch DDLAUNCH_WORKER_FOR=gpu ./a");
+    EXPECT_EQ(step_for(shell_for("n0.cluster")), "none");
+    const HostFacts login = machine({}, changed(batch_script(), shell_for("n1")));
+    for (const Flag flag : {Flag::kNprocPerNode, Flag::kNnodes, Flag::kStandalone}) {
+        EXPECT_THAT(error_of(request({{flag, "1"}}), login), HasSubstr("env -u SLURM_JOB_ID")) << spelling(flag);
+    }
+    EXPECT_TRUE(make_plan(request({{Flag::kNnodes, "2"}, {Flag::kRdzvEndpoint, "n1:29400"}}), login));
 }
 
 }  // namespace

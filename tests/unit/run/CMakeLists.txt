@@ -6,7 +6,7 @@ ddl_unit_test(run_test ALONE
   LINKS ddl_run ddl_net ddl_core ddl_plan ddl_wire ddl_os ddl_base nlohmann_json::nlohmann_json)
 # A program of its own, because token_file_test.cpp changes the process's user.
 ddl_unit_test(access_test SOURCES job_access_test.cpp token_file_test.cpp LINKS ddl_run)
-ddl_unit_test(hints_test SOURCES hints_test.cpp LINKS ddl_run)
+ddl_unit_test(hints_test SOURCES hints_test.cpp result_outcome_test.cpp LINKS ddl_run)
 ddl_unit_test(disk_job_test SOURCES disk_job_test.cpp part_writer_test.cpp LINKS ddl_run)
 # Real processes, so of its own: a crash here must not hide the results above.
 ddl_unit_test(run_processes_test ALONE SOURCES children_test.cpp file_process_test.cpp guard_test.cpp launch_test.cpp workers_test.cpp LINKS ddl_commands nlohmann_json::nlohmann_json)

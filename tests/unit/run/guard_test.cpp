@@ -18,7 +18,6 @@ namespace {
 
 using testing::ends_within;
 using testing::pidfd_of;
-using testing::Pipe;
 using testing::shell;
 
 struct Guarded {
@@ -38,7 +37,7 @@ struct GuardedJob {
 // An agent with its guard and one worker. `start` is the worker's way to start a child that tries to survive.
 // `free` are descriptors that the agent closes first, so that the guard's pipe may get their numbers.
 GuardedJob start_job(const std::string& start, const std::vector<int>& free = {}, const std::string& directory = "") {
-    Pipe pipe;
+    testing::Pipe pipe;
     GuardedJob job;
     job.agent = ::fork();
     if (job.agent == 0) {
@@ -180,7 +179,7 @@ TEST(Guard, LeavesAtOnceWhenDismissed) {
 }
 
 TEST(Guard, HasItsOwnSessionAndNameAndNoneOfOurDescriptors) {
-    Pipe output;
+    testing::Pipe output;
     Guarded agent;
     auto& guard = agent.guard;
     // Once the guard has let go of the write end, which it inherited by fork, the pipe ends.

@@ -103,6 +103,7 @@ std::vector<Example> examples() {
         {kHost, "terminate called after throwing an instance of 'std::bad_alloc'\n  what():  std::bad_alloc"},
         {"lower num_workers",
          raised("RuntimeError: DataLoader worker (pid 13) is killed by signal: Killed. ") + kCausing + loader_gone},
+        {"allow-task-sharing", nccl_error("cuda", "Cuda failure 101 'invalid device ordinal'")},
         {kLocked, nccl_error("system", "Call to ibv_reg_mr_iova2 failed with error Cannot allocate memory")},
         {kLocked, "ib_log.c:246  UCX  ERROR mlx5_0: ibv_create_cq() failed: Cannot allocate memory"},
         {kLocked, "ibvwrap.cc:278 NCCL WARN Call to ibv_create_qp failed with error Cannot allocate memory\n" +
