@@ -157,7 +157,8 @@ void set_slurm_place(Environment& environment, const LaunchPlan& plan, const Ran
     if (environment.has("SLURM_STEP_NUM_TASKS")) {
         set("SLURM_STEP_NUM_TASKS", std::to_string(place.world_size));
     }
-    // A node does not know the other nodes' numbers of workers, unless they can all be equal.
+    // Slurm's lists of tasks per node are rewritten only if the total fits equal counts on all nodes, because an agent
+    // does not know the other nodes' counts.
     const std::string nodes = place.group_world_size > 1 ? "(x" + std::to_string(place.group_world_size) + ")" : "";
     for (const char* name : {"SLURM_TASKS_PER_NODE", "SLURM_STEP_TASKS_PER_NODE"}) {
         if (environment.has(name) && plan.workers * place.group_world_size == place.world_size) {
@@ -166,7 +167,8 @@ void set_slurm_place(Environment& environment, const LaunchPlan& plan, const Ran
     }
 }
 
-// A machine's first group has the machine's number, because the first few nodes have special duties for snapshots.
+// Tells the worker which ranks share its snapshots. A machine's first group of tasks gets the machine's node number, so
+// that the low numbers, which have special duties for snapshots, belong to different machines.
 void set_snapshot_node(Environment& environment, const LaunchPlan& plan, const TaskPlace& task) {
     const bool is_first_group = task.rank - task.first_of_group == task.local_rank;
     const int node = is_first_group ? task.node : task.nodes + task.first_of_group;

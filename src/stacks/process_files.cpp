@@ -21,7 +21,8 @@ os::Fd open_mapped_file(pid_t pid, const std::string& path) {
     return os::Fd(fd >= 0 ? fd : ::open(path.c_str(), kFlags));
 }
 
-// A program that uses `environ` itself has that variable in place of libc's, and its mappings come first.
+// The symbol __environ is looked up in the executable before libc, because an executable that uses `environ` has its
+// own copy of that variable.
 std::vector<std::string> present_environment(pid_t pid) {
     constexpr std::size_t kMaxEntries = 8192;
     constexpr std::size_t kEntryBytes = 256;

@@ -16,8 +16,9 @@
 namespace ddl::commands {
 namespace {
 
-// The first task sends this signal to the whole step, so that all agents stop together. Slurm may deliver it to every
-// process, and the others ignore it. SIGTERM would reach the workers twice, and end their children while they save.
+// The first task sends this signal to the whole step, so that all agents stop together. Slurm may deliver a signal to
+// every process of the step, and workers ignore SIGWINCH. SIGTERM would reach a worker from both Slurm and its agent,
+// and could end the worker's children during a save.
 constexpr int kStopTheStep = SIGWINCH;
 
 class AgentParent {
@@ -75,7 +76,7 @@ private:
                     STDERR_FILENO,
                     "ddlaunch: warning: --requeue: this job cannot be requeued, because " + problem + "\n"));
             }
-            if (!job) {  // Controllers are often busy when a job starts.
+            if (!job) {  // slurmctld is often too busy to answer when a job starts, so the question is repeated.
                 alarm_.start(std::chrono::minutes(1), [this] { ask_for_limit(); });
             }
             return;
@@ -100,7 +101,7 @@ private:
     run::Children children_;
     net::Timer alarm_;
     std::unique_ptr<run::Command> command_;
-    std::optional<Duration> notice_;  // It is set by Slurm's first answer.
+    std::optional<Duration> notice_;  // How long before its time limit the job stops, once that is known.
     bool has_warned_ = false;
     AgentEnd end_;
 };
@@ -113,7 +114,7 @@ Result<AgentEnd> await_agent(const ParentOptions& options) {
     for (int signal = SIGRTMIN; signal <= SIGRTMAX; ++signal) {
         handled.push_back(signal);
     }
-    if (::isatty(STDIN_FILENO) == 0) {  // In a terminal, the signal means that the window has a new size.
+    if (::isatty(STDIN_FILENO) == 0) {  // In a terminal, SIGWINCH means that the window has a new size.
         handled.push_back(kStopTheStep);
     }
     return os::SignalSource::open(handled).transform(

@@ -1,7 +1,7 @@
 // Waits for the agent that this process has forked for --requeue, and passes signals on to it, SIGTERM only once.
 //
-// In the job's first task, it also says if the job cannot be requeued, and stops the job before its time limit. It asks
-// Slurm for the limit again before that stop, since the limit may have been raised.
+// In the job's first task, await_agent() also warns if the job cannot be requeued, and stops the job before its time
+// limit. It asks Slurm for the limit again before that stop, since the limit may have been raised.
 #pragma once
 
 #include <sys/types.h>

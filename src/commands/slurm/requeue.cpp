@@ -44,7 +44,7 @@ bool retry_with_pauses(const std::function<bool()>& attempt) {
     return false;
 }
 
-// Unlike those of flock(), these locks reach other nodes on GPFS too.
+// Takes or releases a lock on the whole file. It uses fcntl(), because GPFS keeps the locks of flock() on one node.
 bool set_lock(const os::Fd& file, decltype(flock::l_type) type) {
     struct flock whole_file {};
     whole_file.l_type = type;
@@ -100,8 +100,8 @@ public:
         if (has_locks ? set_lock(record_file_, F_WRLCK) : is_first_task) {
             return conclude(outcome_of(*end, earlier.id), *end);
         }
-        // The last task reports the job's exit code. An earlier code could make Slurm kill that task, and is wrong if a
-        // spare has replaced this agent.
+        // Only the task that ends last exits with the job's code. A failure code from an earlier task could make Slurm
+        // kill the last one, and would be wrong if a spare had replaced this agent.
         return has_locks && plan_.rendezvous.max_nodes > 1 ? 0 : end->exit_code;
     }
 
@@ -114,7 +114,8 @@ private:
         return {"scontrol", "--oneliner", "show", "job", job_};
     }
 
-    // In a job of one node every failure begins on that node, so no node is suspected.
+    // Reads the job's result file. A job of one node gets no failure limit, because all its failures begin on that
+    // node.
     [[nodiscard]] core::RunOutcome read_outcome() const {
         const int machines = plan_.task ? plan_.task->nodes : plan_.rendezvous.max_nodes;
         const int limit = plan_.job.auto_failure_limit ? 2 : plan_.job.node_failure_limit;
@@ -124,7 +125,7 @@ private:
                                       machines > 1 ? limit : 0);
     }
 
-    // A write in place also works on a disk that has filled up since.
+    // Overwrites the record in place, which needs no new space and so also works on a full disk.
     bool write_record() const {
         const std::string text = core::to_text(record_);
         return ::pwrite(record_file_.get(), text.data(), text.size(), 0) == std::ssize(text);
@@ -184,7 +185,7 @@ private:
         core::RequeueDecision decision;
         const bool is_done = retry_with_pauses([&] {
             job = parse_slurm_job(run::answer_of(show_job(), kSlurmCommandLimit));
-            if (job && job->nodes.empty()) {  // Slurm has requeued it.
+            if (job && job->nodes.empty()) {  // A job that Slurm has already requeued lists no nodes.
                 job->nodes = expand_node_list(variable("SLURM_JOB_NODELIST"), plan::kMaxNodes).value_or(sick);
             }
             const auto replaceable =
@@ -206,7 +207,8 @@ private:
         return decision.why_not;
     }
 
-    // Slurm takes a new list only for a pending job, which a requeued one is for at least two minutes by default.
+    // Adds `nodes` to the job's ExcNodeList, which is `all` so far. Slurm accepts that change only while the job is
+    // pending. By default, a requeued job stays pending for at least two minutes.
     void exclude(const std::vector<core::SickNode>& nodes, std::vector<std::string> all) const {
         for (const core::SickNode& node : nodes) {
             all.push_back(node.name);

@@ -7,7 +7,8 @@
 namespace ddl::core {
 namespace {
 
-// The machine has the state of its first task that does not run, unless that task has only finished.
+// Merges a task's status into its machine's. The machine shows the state of its first task that neither runs nor has
+// finished. Without such a task, it shows as running until all its tasks have finished.
 void add_task(wire::NodeStatus& machine, wire::NodeStatus task) {
     using enum wire::NodeState;
     if (machine.state == kFinished || (machine.state == kRunning && task.state != kFinished)) {

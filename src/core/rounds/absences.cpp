@@ -18,7 +18,7 @@ std::vector<std::string> not_present(const Job& job, std::vector<std::string> na
     return names;
 }
 
-// A machine with several Slurm tasks has its name once for each, and these entries are adjacent.
+// Whether some machine runs several Slurm tasks. `node_names` then repeats that machine's name in adjacent entries.
 bool has_tasks(const Job& job) {
     return std::ranges::adjacent_find(job.settings.node_names) != job.settings.node_names.end();
 }

@@ -15,7 +15,7 @@
 namespace ddl::core {
 namespace {
 
-// The presence of one Slurm task says nothing about the other tasks of its machine.
+// Whether the machine runs several Slurm tasks. If so, one of its agents may be present while another has failed.
 bool has_several_tasks(const Job& job, const std::string& machine) {
     return std::ranges::count(job.settings.node_names, machine) > 1;
 }

@@ -12,7 +12,8 @@ namespace ddl::plan {
 
 namespace {
 
-// Only a node's only task may become several workers. Where Slurm does not manage the GPUs, they are counted.
+// Returns the default number of workers for a task. That is one, unless each node has a single task, which then gets a
+// worker for each GPU. If Slurm names no GPUs, "auto" makes ddlaunch count them itself.
 Setting workers_of(const SlurmStep& step, std::string_view worker_for) {
     if (worker_for == kWorkerForTask || step.tasks > std::ssize(step.nodes)) {
         return {"1", kEachSlurmTask};

@@ -364,7 +364,8 @@ void note_unused_tasks(const Allocation& allocation, const HostFacts& host, Requ
     }
 }
 
-// A node that meets others at an endpoint may well be outside their allocation.
+// Refuses a launch on a machine outside its Slurm allocation, such as a login node. A launch that joins other nodes at
+// an endpoint is allowed, because a job may span machines inside and outside the allocation.
 Result<void> check_inside_allocation(const TypedJob& job, const Requested& typed, const HostFacts& host) {
     const bool meets_others = job.place == Place::kShared && !job.standalone && (!job.nodes_said || job.nodes.max > 1);
     if (meets_others || host.by_starter || host.is_another || !is_outside_allocation(host)) {

@@ -148,7 +148,8 @@ int choose_shared_gpu(int local_rank, int visible, int gpus_of_node) {
     return (local_rank + shift) % visible;
 }
 
-// Returns the count of --gpus-per-task, or 0. Slurm 23.11 has replaced "a100:2" by "cpu=4,gres/gpu:a100=2".
+// Returns the count of --gpus-per-task, or 0. Before release 23.11, Slurm gives it in SLURM_GPUS_PER_TASK, as in
+// "a100:2". Later releases give it in SLURM_TRES_PER_TASK, as in "cpu=4,gres/gpu:a100=2".
 std::int64_t requested_gpus_per_task(const Variables& variables) {
     const std::string_view older = variables.text("SLURM_GPUS_PER_TASK");
     std::int64_t count = 0;

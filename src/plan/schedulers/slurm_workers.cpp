@@ -39,14 +39,15 @@ void allow_worker_for_each_gpu(Asked& asked, const HostFacts& host, LaunchPlan& 
                                     "--nproc-per-node=1 for one process, as under srun"}));
     }
     const bool is_first_node = parse_integer(lookup(host.environment, "SLURM_NODEID").value).value_or(0) == 0;
-    // With these two requests the nodes may have different numbers of GPUs, so each prints its own line.
+    // In a heterogeneous job or with --gpus, nodes may differ in their number of GPUs, so each node prints the note.
     if (is_first_node || is_set(host, "SLURM_HET_SIZE") || is_set(host, "SLURM_GPUS")) {
         plan.notes.push_back(concat({"this node's only task has ", gpus, " GPUs, so it runs a worker for each; for ",
                                      "one process, ", with_srun, "pass --nproc-per-node=1"}));
     }
 }
 
-// The variables of such a task tell its job which share of the work it has.
+// Whether each task of the step runs a separate job. Such a job needs SLURM_PROCID as it came, to pick its share of the
+// work.
 bool is_one_of_several_jobs(const HostFacts& host, const LaunchPlan& plan) {
     return plan.rendezvous.max_nodes == 1 && !is_set(host, "SLURM_PTY_PORT") &&
            parse_integer(lookup(host.environment, "SLURM_STEP_NUM_TASKS").value) > 1;

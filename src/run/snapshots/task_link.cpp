@@ -109,7 +109,7 @@ void TaskLink::report(const core::AgentEvent& event) {
         while_worker_runs_ = std::move(first_agent);
         return;
     }
-    // A worker that has only lost a peer is as little to blame as one that was stopped.
+    // A worker that has failed only because a peer died is reported as stopped, so that it is not blamed.
     const bool has_failed = ended->signalled || ended->status != 0;
     const bool has_lost_peer = core::last_words(ended->message, ended->stderr_tail).kind == core::Words::kPeerLost;
     const WorkerReport report{place,

@@ -68,7 +68,8 @@ Duration StoreWaitWatch::shortest_pause() const {
     return is_under_slurm_ ? std::chrono::seconds(1) : kWaitBeforeWarning;
 }
 
-// Under Slurm, agents and the library also use the store, so a client does not prove that PyTorch has connected.
+// Checks whether the first worker waits for a store. Outside Slurm, the checks end once the store has a client. Under
+// Slurm they go on, because that client may be an agent or ddlaunch's library while PyTorch still waits.
 void StoreWaitWatch::look(Duration age) {
     constexpr int kAgePerPause = 8;
     const bool has_clients = !store_.visitors().empty();

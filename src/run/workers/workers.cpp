@@ -206,7 +206,8 @@ void Workers::serve_mpi(std::string directory, std::function<void(const std::str
     }
 }
 
-// Under torchrun each worker is also a separate MPI world, so other launchers' command lines get only a warning.
+// Handles a worker that has started MPI by itself. With ddlaunch's own command line, the job fails. With another
+// launcher's, the user gets only a warning, because that launcher would let the job run.
 void Workers::on_lone_mpi(const std::string& text, bool is_certain) {
     if (is_certain && plan_.is_own_command_line) {
         sink_(core::WorkerJudged{-1, {wire::VerdictKind::kDoNotRetry, text}});

@@ -25,8 +25,9 @@ std::string absolute_directory(const std::string& directory) {
     return path;
 }
 
-// To snapshots, a node is the ranks whose parts one agent keeps. `world.nodes` stays the number of agents, because size
-// notes report it to the coordinator. A World that the program has made itself may not contain the task's group.
+// Returns `world` with the node and the local rank that snapshots use: the ranks whose parts one agent keeps count as
+// one node. `world.nodes` stays the number of agents, because size notes report it to the coordinator. If the program
+// has built its own World, whose ranks do not fit the task's group, each rank counts as a node.
 ddlaunch::World with_nodes_of_snapshots(ddlaunch::World world) {
     const std::string text = worker::text_of(kSnapshotNodeVariable);
     std::vector<int> numbers;
