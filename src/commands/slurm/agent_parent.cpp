@@ -72,9 +72,7 @@ private:
         const std::string problem = job ? job->why_not_requeueable : "scontrol does not answer on this node";
         if (!notice_ && !problem.empty()) {
             if (!std::exchange(has_warned_, true)) {
-                static_cast<void>(os::write_all(
-                    STDERR_FILENO,
-                    "ddlaunch: warning: --requeue: this job cannot be requeued, because " + problem + "\n"));
+                tell_user("warning: --requeue: this job cannot be requeued, because " + problem);
             }
             if (!job) {  // slurmctld is often too busy to answer when a job starts, so the question is repeated.
                 alarm_.start(std::chrono::minutes(1), [this] { ask_for_limit(); });
@@ -107,6 +105,10 @@ private:
 };
 
 }  // namespace
+
+void tell_user(const std::string& line) {
+    static_cast<void>(os::write_all(STDERR_FILENO, "ddlaunch: " + line + "\n"));
+}
 
 Result<AgentEnd> await_agent(const ParentOptions& options) {
     std::vector<int> handled = {SIGCHLD, SIGHUP,  SIGINT, SIGQUIT, SIGTERM, SIGUSR1,

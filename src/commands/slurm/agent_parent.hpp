@@ -30,6 +30,9 @@ struct AgentEnd {
     bool had_stop_signal = false;
 };
 
+// Prints a line of ddlaunch on stderr. The parent of the agent has no console to print it through.
+void tell_user(const std::string& line);
+
 // Blocks until the agent has ended. The signals stay blocked afterwards, so a requeue cannot end this process.
 [[nodiscard]] Result<AgentEnd> await_agent(const ParentOptions& options);
 

@@ -43,12 +43,8 @@ std::string step_of(pid_t srun, const plan::HostFacts& host) {
 // such a step as JOB.TBD, which scancel refuses.
 void pass_on(int signal, const run::Child& srun, const plan::HostFacts& host) {
     const std::string step = signal == SIGUSR1 || signal == SIGUSR2 ? "" : step_of(srun.pid(), host);
-    const auto cancel = [signal, &step] {
-        const auto result =
-            run::run_command({{"scancel", "--signal=" + std::to_string(signal), step}, kSlurmAnswerLimit});
-        return result && result->succeeded();
-    };
-    if (step.empty() || step.ends_with(".TBD") || !cancel()) {
+    const std::vector<std::string> cancel = {"scancel", "--signal=" + std::to_string(signal), step};
+    if (step.empty() || step.ends_with(".TBD") || !run::succeeds(cancel, kSlurmAnswerLimit)) {
         srun.kill(signal);
     }
 }

@@ -19,7 +19,6 @@
 #include "commands/subcommands.hpp"
 #include "core/rounds/restart_policy.hpp"
 #include "os/procfs.hpp"
-#include "os/write_all.hpp"
 #include "plan/flags/grammar.hpp"
 #include "run/children/command.hpp"
 #include "run/launch.hpp"
@@ -27,10 +26,6 @@
 
 namespace ddl::commands {
 namespace {
-
-void tell_user(const std::string& line) {
-    static_cast<void>(os::write_all(STDERR_FILENO, "ddlaunch: " + line + "\n"));
-}
 
 // Slurm's controller may be too busy to answer. The first pause is short, because a requeue's own SIGTERM may have
 // ended the command, and SIGKILL follows.
@@ -49,11 +44,6 @@ bool set_lock(const os::Fd& file, decltype(flock::l_type) type) {
     struct flock whole_file {};
     whole_file.l_type = type;
     return ::fcntl(file.get(), F_OFD_SETLK, &whole_file) == 0;
-}
-
-bool succeeds(const std::vector<std::string>& command) {
-    const Result<run::CommandResult> result = run::run_command({command, kSlurmCommandLimit});
-    return result && result->succeeded();
 }
 
 class RequeuedRun {
@@ -195,7 +185,8 @@ private:
             decision =
                 core::decide_requeue(record_, outcome, run_, job.value_or(SlurmJob{.is_running = true}), replaceable);
             return !decision.why_not.empty() ||
-                   (job && (decision.is_requeued_already || succeeds({"scontrol", "requeue", job_})));
+                   (job &&
+                    (decision.is_requeued_already || run::succeeds({"scontrol", "requeue", job_}, kSlurmCommandLimit)));
         });
         if (!is_done) {
             return job ? "Slurm has refused it" : "Slurm does not answer";
@@ -215,7 +206,8 @@ private:
         }
         const std::vector<std::string> update = {"scontrol", "update", "JobId=" + job_,
                                                  "ExcNodeList=" + join(all, ",")};
-        const bool is_done = nodes.empty() || retry_with_pauses([&update] { return succeeds(update); });
+        const bool is_done =
+            nodes.empty() || retry_with_pauses([&update] { return run::succeeds(update, kSlurmCommandLimit); });
         for (const core::SickNode& node : nodes) {
             tell_user(concat({"for the administrators: node ", node.name, " seems faulty (", node.reason, "); job ",
                               job_, is_done ? " now excludes it" : " could not exclude it"}));

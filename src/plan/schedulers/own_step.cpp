@@ -19,10 +19,6 @@ std::optional<Allocation> allocation_of(const HostFacts& host) {
     return allocation == nullptr ? std::nullopt : std::optional(*allocation);
 }
 
-bool is_defined(const HostFacts& host, std::string_view name) {
-    return lookup(host.environment, name).found;
-}
-
 // Returns the number of nodes that the step will have. Of a range such as "2-4", srun takes as many as it can.
 std::int64_t nodes_of_step(const Allocation& allocation, const StepOptions& options) {
     const std::string typed = options.value("--nodes").value_or("");
@@ -46,7 +42,8 @@ bool is_in_allocation(const HostFacts& host) {
 
 bool is_outside_allocation(const HostFacts& host) {
     const std::string_view list = lookup(host.environment, "SLURM_JOB_NODELIST").value;
-    if (list.empty() || is_defined(host, "SLURMD_NODENAME") || is_defined(host, "SLURM_STEP_ID")) {
+    if (list.empty() || lookup(host.environment, "SLURMD_NODENAME").found ||
+        lookup(host.environment, "SLURM_STEP_ID").found) {
         return false;
     }
     const auto is_this_host = [&host](const std::string& node) {
@@ -80,7 +77,7 @@ Result<std::optional<OwnStep>> plan_own_step(const Requested& requested, const s
     }
     StepOptions options = typed.value_or(StepOptions{});
     const bool counts_workers = options.value("--ntasks") || options.is_of_mpirun;
-    if (!is_defined(host, "SLURM_HET_SIZE")) {
+    if (!lookup(host.environment, "SLURM_HET_SIZE").found) {
         add_total_of_mpirun(nodes_of_step(*allocation, options), options);
     }
     step.command.insert(step.command.end(), options.for_srun.begin(), options.for_srun.end());

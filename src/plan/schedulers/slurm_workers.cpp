@@ -14,10 +14,6 @@
 namespace ddl::plan {
 namespace {
 
-bool is_set(const HostFacts& host, std::string_view name) {
-    return lookup(host.environment, name).found;
-}
-
 // Python programs and programs with our library take their GPU from LOCAL_RANK. Any other may drive all GPUs itself.
 bool takes_one_gpu(const LaunchPlan& plan, const HostFacts& host) {
     const std::string& name = plan.program.argv.front();
@@ -31,7 +27,8 @@ bool takes_one_gpu(const LaunchPlan& plan, const HostFacts& host) {
 // Called if the command gives no number of workers, and this node's only task has several GPUs.
 void allow_worker_for_each_gpu(Asked& asked, const HostFacts& host, LaunchPlan& plan) {
     const std::string gpus = std::to_string(plan.workers);
-    const char* const with_srun = is_set(host, kWorkerForVariable) ? "put srun in front of ddlaunch, and " : "";
+    const char* const with_srun =
+        lookup(host.environment, kWorkerForVariable).found ? "put srun in front of ddlaunch, and " : "";
     if (!takes_one_gpu(plan, host)) {
         return asked.refuse(concat({"this node's only task has ", gpus, " GPUs, and ddlaunch cannot tell whether ",
                                     quoted(plan.program.target), " uses one of them or all"}),
@@ -40,7 +37,8 @@ void allow_worker_for_each_gpu(Asked& asked, const HostFacts& host, LaunchPlan& 
     }
     const bool is_first_node = parse_integer(lookup(host.environment, "SLURM_NODEID").value).value_or(0) == 0;
     // In a heterogeneous job or with --gpus, nodes may differ in their number of GPUs, so each node prints the note.
-    if (is_first_node || is_set(host, "SLURM_HET_SIZE") || is_set(host, "SLURM_GPUS")) {
+    if (is_first_node || lookup(host.environment, "SLURM_HET_SIZE").found ||
+        lookup(host.environment, "SLURM_GPUS").found) {
         plan.notes.push_back(concat({"this node's only task has ", gpus, " GPUs, so it runs a worker for each; for ",
                                      "one process, ", with_srun, "pass --nproc-per-node=1"}));
     }
@@ -49,14 +47,14 @@ void allow_worker_for_each_gpu(Asked& asked, const HostFacts& host, LaunchPlan& 
 // Whether each task of the step runs a separate job. Such a job needs SLURM_PROCID as it came, to pick its share of the
 // work.
 bool is_one_of_several_jobs(const HostFacts& host, const LaunchPlan& plan) {
-    return plan.rendezvous.max_nodes == 1 && !is_set(host, "SLURM_PTY_PORT") &&
+    return plan.rendezvous.max_nodes == 1 && !lookup(host.environment, "SLURM_PTY_PORT").found &&
            parse_integer(lookup(host.environment, "SLURM_STEP_NUM_TASKS").value) > 1;
 }
 
 // srun's --mpi serves every program, also one behind a script. The agent does so instead, because Slurm's server
 // cannot serve a restart, or more ranks than there are tasks.
 void serve_mpi_like_srun(const HostFacts& host, MpiPlan& mpi) {
-    if (mpi.detect && (is_set(host, "PMI_FD") || is_set(host, "PMIX_RANK"))) {
+    if (mpi.detect && (lookup(host.environment, "PMI_FD").found || lookup(host.environment, "PMIX_RANK").found)) {
         mpi.pmi = mpi.pmix = true;
         mpi.reason = "srun has --mpi";
     }
@@ -80,7 +78,8 @@ std::string why_lightning_ignores_slurm(const Scheduler& scheduler, const HostFa
     if (plan.task && (plan.task->has_own_gpus || plan.gpus_per_worker > 0 || plan.virtual_local_rank)) {
         return "its workers do not see all GPUs of their node";
     }
-    return plan.task && !is_set(host, "SLURM_NTASKS_PER_NODE") ? "the job has no --ntasks-per-node" : "";
+    return plan.task && !lookup(host.environment, "SLURM_NTASKS_PER_NODE").found ? "the job has no --ntasks-per-node"
+                                                                                 : "";
 }
 
 bool mentions_lightning(const Program& program, const HostFacts& host) {

@@ -116,6 +116,11 @@ std::string answer_of(const std::vector<std::string>& arguments, Duration limit)
     return result && result->succeeded() ? result->out : "";
 }
 
+bool succeeds(const std::vector<std::string>& arguments, Duration limit) {
+    const Result<CommandResult> result = run_command({arguments, limit});
+    return result && result->succeeded();
+}
+
 std::string version_of_program(const std::string& program, Duration limit) {
     constexpr std::size_t kMaxVersionBytes = 120;
     const std::string text = answer_of({program, "--version"}, limit);

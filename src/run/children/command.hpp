@@ -79,6 +79,8 @@ private:
 [[nodiscard]] Result<CommandResult> run_command(CommandRequest request);
 // Runs a command, blocks until it ends, and returns its output. Returns an empty string if the command fails.
 [[nodiscard]] std::string answer_of(const std::vector<std::string>& arguments, Duration limit);
+// Runs a command, blocks until it ends, and returns whether it has exited with 0 within the limit.
+[[nodiscard]] bool succeeds(const std::vector<std::string>& arguments, Duration limit);
 // Runs `program --version`, blocks until it ends, and returns the first line of output, such as "Python 3.11.2".
 [[nodiscard]] std::string version_of_program(const std::string& program, Duration limit);
 
