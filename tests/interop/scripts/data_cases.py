@@ -26,7 +26,7 @@ import torch
 from accelerate import skip_first_batches
 from data_loaders import Augmented, draw
 from ddlaunch import _lines
-from ddlaunch.pytorch.data import packing, position, random_state, recorder, replay, shuffle_buffer, workers
+from ddlaunch.pytorch.data import packing, position, random_state, reachable, recorder, replay, shuffle_buffer, workers
 from ddlaunch.pytorch.data.batches import Batches
 from ddlaunch.pytorch.data.loader import Loader
 from ddlaunch.pytorch.data.trainer_epoch import Epoch
@@ -385,14 +385,57 @@ def only_a_long_replay_gives_way_to_an_incomplete_state_and_only_if_that_is_allo
     assert "--allow-inexact" in lines[0]
 
 
+def waits_between_marks(packing_costs, search_cost=0.0):
+    """Returns the seconds from each mark to the next in a pass whose batches take 1 s each, on simulated clocks.
+
+    Each mark spends the next of `packing_costs` on packing its state, and `search_cost` on finding the generators.
+    """
+    read, marked_at, spent = [], [], []
+    generators_among = reachable.generators_among
+
+    def pack(*arguments):
+        marked_at.append(len(read))
+        spent.append(next(packing_costs))
+        return packing.pack(*arguments)
+
+    def search(*arguments, **options):
+        spent.append(search_cost)
+        return generators_among(*arguments, **options)
+
+    times = types.SimpleNamespace(monotonic=read.__len__, thread_time=lambda: sum(spent))
+    with mock.patch.multiple(recorder, time=times, pack=pack), mock.patch.object(reachable, "generators_among", search):
+        read.extend(Batches(loaders.JUMPING["stateful stream without workers"]()))
+    return np.diff(marked_at).tolist()
+
+
+# With its sending, a mark that is packed in this time costs 19 ms. A share of 0.2 % allows one in ten batches.
+PACKING_SECONDS = 0.0095
+
+
 @case
 def marks_are_rare_if_they_are_costly():
-    """A batch takes 1 s, and a mark 20 ms with its sending, so a share of 0.2 % allows one in ten batches."""
-    read = []
-    times = types.SimpleNamespace(monotonic=read.__len__, thread_time=itertools.count(0, 0.01).__next__)
-    with mock.patch.object(recorder, "time", times), mock.patch.object(recorder, "pack", wraps=packing.pack) as pack:
-        read.extend(Batches(loaders.JUMPING["stateful stream without workers"]()))
-    assert 10 <= pack.call_count <= 12, pack.call_count
+    waits = waits_between_marks(itertools.repeat(PACKING_SECONDS))
+    assert set(waits[1:]) == {10} and len(waits) >= 10, waits
+
+
+@case
+def marks_are_rare_if_every_second_one_is_costly():
+    waits = waits_between_marks(itertools.cycle([PACKING_SECONDS, 0]))
+    assert set(waits[2::2]) == {10}, waits
+
+
+@case
+def marks_are_not_delayed_by_one_slow_mark():
+    for earlier in (0, 1, 4):
+        costs = itertools.chain([PACKING_SECONDS] * earlier, [5], itertools.repeat(PACKING_SECONDS))
+        waits = waits_between_marks(costs)
+        assert len(waits) >= 10 and max(waits) == 10, (earlier, waits)
+
+
+@case
+def marks_are_charged_once_for_the_search_for_generators():
+    waits = waits_between_marks(itertools.repeat(0), search_cost=2 * PACKING_SECONDS)
+    assert set(waits[1:]) == {10}, waits
 
 
 @case

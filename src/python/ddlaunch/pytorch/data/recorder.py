@@ -19,7 +19,7 @@ from .shuffle_buffer import ShuffledStream, shuffles_in
 # The marks of all workers together take at most this share of the time. So a resume loads only the batches of
 # 1 / _TIME_SHARE times as long as a round of marks takes.
 _TIME_SHARE = 0.002
-# These estimates give the time of the first mark. Later marks are timed by what the previous one has cost.
+# These estimates give the cost of a mark until one has been measured.
 _SECONDS_PER_MARK, _SECONDS_PER_BUFFERED_SAMPLE = 200e-6, 2e-6
 
 
@@ -51,6 +51,29 @@ class Report:
     obstacle: str = ""  # The reason why marks cannot be made or restored.
 
 
+class _Schedule:
+    """Decides when a worker's next mark is due. A cost is the CPU time of the worker's thread, in seconds.
+
+    Each mark is followed by a wait in proportion to its cost. A mark may be slow by chance, for example because of an
+    import or a garbage collection, so no mark counts for more than the costliest mark before it. The waits of a pass
+    still add up to the cost of all its marks except the costliest.
+    """
+
+    def __init__(self, workers: int, estimated_cost: float) -> None:
+        self._workers, self._highest_cost = workers, estimated_cost
+        self.note_mark(estimated_cost)
+
+    def is_due(self) -> bool:
+        return time.monotonic() >= self._due
+
+    def note_mark(self, cost: float) -> None:
+        self._due = time.monotonic() + min(cost, self._highest_cost) * self._workers / _TIME_SHARE
+        self._highest_cost = max(cost, self._highest_cost)
+
+    def stop(self) -> None:
+        self._due = float("inf")
+
+
 class Recorder:
     """`attach` adds a report to a batch. `init_fn` is the loader's worker_init_fn, which may hold generators too."""
 
@@ -58,7 +81,7 @@ class Recorder:
         # The fetcher holds this object. A circle of references would keep a stream's iterator alive after its pass.
         self._fetcher: Any = weakref.proxy(fetcher)
         self._fetch, self._attach = type(fetcher).fetch, attach
-        self._dataset, self._workers, self._number = fetcher.dataset, task.workers, task.number
+        self._dataset, self._number = fetcher.dataset, task.number
         self._roots = {"dataset": fetcher.dataset, "collate_fn": fetcher.collate_fn, "worker_init_fn": init_fn}
         self._wanted = task.mark if task.mark and (task.mark["number"] > task.number or "state" in task.mark) else None
         self._filler: list[Any] = []  # This holds the batch that is repeated in place of those before the mark.
@@ -70,16 +93,14 @@ class Recorder:
         self._hides_shuffle = not shuffles and any(map(shuffles_in, objects.values()))
         # The streams of `datasets` that have been given a state and have not begun since, each with its former state.
         self._loaded_streams: list[tuple[Any, Any]] = []
-        self._schedule(_SECONDS_PER_MARK + _SECONDS_PER_BUFFERED_SAMPLE * sum(one.buffer_size for one in shuffles))
+        buffered_samples = sum(one.buffer_size for one in shuffles)
+        self._schedule = _Schedule(task.workers, _SECONDS_PER_MARK + _SECONDS_PER_BUFFERED_SAMPLE * buffered_samples)
 
     def fetch(self, index: Any) -> Any:
         self._number += 1
         if self._wanted:
             return self._approach(self._wanted, index)
-        return self._load(index) if time.monotonic() < self._due else self._load_and_mark(index)
-
-    def _schedule(self, cost: float) -> None:
-        self._due = time.monotonic() + cost * self._workers / _TIME_SHARE
+        return self._load_and_mark(index) if self._schedule.is_due() else self._load(index)
 
     def _load(self, index: Any) -> Any:
         try:
@@ -105,20 +126,24 @@ class Recorder:
         began = time.thread_time()
         try:
             data = self._capture_data()
+            search_began = time.thread_time()
             objects = {} if data is None else reachable.objects_below(self._roots)
             generators = reachable.generators_among(objects)
+            searching = time.thread_time() - search_began
             state = None if data is None else pack((data, _states_of(generators)), self._max_bytes)
         except Exception as error:  # The program's state_dict() may raise any exception, but the training must go on.
-            self._due = float("inf")
+            self._schedule.stop()
             return self._attach(Report(obstacle=f"the data's state cannot be saved ({error})"), self._load(index))
         if state is None:
             return self._load_observed(index)
-        cost = time.thread_time() - began
+        saving = time.thread_time() - began - searching + (self._shuffled.seconds if self._shuffled else 0)
         batch = self._load(index)
+        check_began = time.thread_time()
         counters = dict(self._numbers(objects).items() - self._first_numbers.items())
         mark = Mark(number=self._number - 1, state=state, checksum=_checksum(generators), counters=counters)
-        # Checking and sending the mark take about as long again.
-        self._schedule(2 * (cost + (self._shuffled.seconds if self._shuffled else 0)))
+        checking = time.thread_time() - check_began
+        # Sending the state cannot be measured here. It is assumed to take as long as saving the state.
+        self._schedule.note_mark(searching + 2 * saving + checking)
         return self._attach(Report(mark=mark), batch)
 
     def _approach(self, mark: Mark, index: Any) -> Any:
