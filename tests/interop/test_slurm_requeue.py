@@ -1,6 +1,7 @@
 """When --requeue and requeue.sbatch requeue a job and when it ends; and the manual's chains and arrays."""
 import re
 import shlex
+import signal
 
 import pytest
 from harness.fixtures import PYTHON, python_package
@@ -132,6 +133,21 @@ def test_a_sick_node_is_excluded(with_flag, slurm, tasks, text, flag):
     slurm.cluster.start_requeued(job.number)
     job.await_end("COMPLETED", restarts=1)
     assert [slurm.cluster.job(job.number)[key] for key in ("ExcNodeList", "NodeList")] == ["n2", "n[1,3]"]
+
+
+@pytest.mark.parametrize("waits", [False, True], ids=["at once", "stopped while it waits"])
+@pytest.mark.parametrize("node", ["n1", "n2"], ids=["coordinator", "member"])
+def test_a_node_that_falls_sick_is_excluded_before_rejoin_timeout(with_flag, slurm, node, waits):
+    """SIGWINCH is what the first task sends to the step before the time limit."""
+    text = f"[ $SLURMD_NODENAME = {node} ] && sleep 1 && touch {node}.sick && exit 1; exec sleep 600"
+    job = with_flag(text, "-N2 --ntasks-per-node=2", "--max-restarts=1", "--node-check=test ! -e $SLURMD_NODENAME.sick",
+                    *["--rdzv-conf=rejoin_timeout=600"] * waits)
+    if waits:
+        wait_until(lambda: "waiting for nodes" in job.said(), job.said, 20)
+        slurm.cluster.ask("scancel", f"--signal={signal.SIGWINCH:d}", f"{job.number}.0")
+    wait_until(lambda: "is requeued" in job.said(), job.said, 20)
+    print(job.said())
+    assert slurm.cluster.job(job.number)["ExcNodeList"] == node, job.said()
 
 
 def test_a_node_that_no_other_can_replace_is_not_excluded(with_flag, slurm):

@@ -70,8 +70,8 @@ std::string Quorum::text(Instant now) const {
         const auto here = std::count_if(round.voters.begin(), round.voters.end(),
                                         [this, now](const wire::Contact& voter) { return promise_of(voter) > now; });
         if (here < needed(round)) {
-            return std::to_string(here) + " of the " + std::to_string(round.voters.size()) +
-                   " voting nodes are present, " + std::to_string(needed(round)) + " are needed";
+            return std::to_string(here) + " of the " + std::to_string(round.voters.size()) + " voters are present, " +
+                   std::to_string(needed(round)) + " are needed";
         }
     }
     return "";

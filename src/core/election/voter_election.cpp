@@ -332,7 +332,7 @@ void VoterElection::stand() {
     if (campaign_.current() && size > 2 && take_if_due(searching().stuck_at, now_)) {
         emit(Say{Severity::kWarning,
                  {"cannot elect a new coordinator: " + std::to_string(count_votes(round, campaign_.current()->votes)) +
-                  " of the " + std::to_string(size) + " voting nodes are left, " + std::to_string(size / 2 + 1) +
+                  " of the " + std::to_string(size) + " voters are left, " + std::to_string(size / 2 + 1) +
                   " are needed; waiting for " + round.voters.front().name + " to come back"}});
     }
     campaign_.begin_trial(ballot_, next_term(), now_);

@@ -41,7 +41,7 @@ std::string missing_ranks_text(const Job& job) {
             ranks.push_back(rank);
         }
     }
-    return ", node rank " + cpu_list_text(ranks);
+    return (has_tasks(job) ? ", rank " : ", node rank ") + cpu_list_text(ranks);
 }
 
 }  // namespace
@@ -68,7 +68,8 @@ void Absences::note_present(const std::string& node) {
 std::optional<wire::JobOver> Absences::give_up(const Job& job) {
     constexpr auto kAllHaveCome = std::chrono::seconds(10);
     const std::vector<std::string>& started = job.settings.node_names;
-    const auto able = static_cast<int>(started.size() - unable_.size());
+    // Spares that were started elsewhere are present, but not in the scheduler's list.
+    const int able = std::max(static_cast<int>(started.size() - unable_.size()), job.roster.counts().present);
     if (started.empty() || able >= job.sizes().min) {
         give_up_at_.reset();
         return std::nullopt;

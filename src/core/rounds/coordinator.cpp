@@ -20,12 +20,23 @@ bool has_several_tasks(const Job& job, const std::string& machine) {
     return std::ranges::count(job.settings.node_names, machine) > 1;
 }
 
+// Names one agent of the machine for a message.
+std::string agent_text(const Job& job, const std::string& machine) {
+    return (has_several_tasks(job, machine) ? "a task on node " : "node ") + machine;
+}
+
 using wire::StopReason;
 
 constexpr Duration kNoticeInterval = std::chrono::seconds(10);
 
 int world_size_of(const Proposal& round) {
     return assign_ranks(round.order).front().world_size;
+}
+
+// Whether the job waits long enough for a lost node to reboot, or for a replacement to be started elsewhere.
+bool waits_for_new_agents(const Job& job) {
+    constexpr auto kShortestReboot = std::chrono::seconds(60);
+    return job.settings.terms.rejoin_timeout > kShortestReboot;
 }
 
 bool is_own_node_leaving(const Job& job) {
@@ -387,7 +398,7 @@ void Coordinator::welcome(PeerId id, const wire::Hello& hello) {
     admission_.correct_settings(job_, id, hello.terms);
     constexpr int kFewNodes = 16;  // with more the count that is said again and again is enough
     if (id != PeerId::kLocal && is<Gathering>() && job_.settings.terms.max_nodes <= kFewNodes) {
-        job_.say(Severity::kInfo, "node " + hello.node.name + " (" + job_.address_of(job_.roster.at(id)) +
+        job_.say(Severity::kInfo, agent_text(job_, hello.node.name) + " (" + job_.address_of(job_.roster.at(id)) +
                                       ") joined: " + count_text(job_));
     }
     end_if_too_few_can_come();
@@ -594,9 +605,7 @@ void Coordinator::on_leaving(PeerId id, const wire::Leaving& leaving) {
     const bool begun = history_.has_begun();
     const bool enough = !begun || peer.survivor_of < 0 || job_.roster.counts().present >= job_.sizes().min;
     // An orderly reboot sends SIGTERM, too. A job that would wait long enough for a lost node waits for this one.
-    constexpr auto kShortestReboot = std::chrono::seconds(60);
-    const bool may_reboot =
-        id != PeerId::kLocal && job_.settings.terms.rejoin_timeout > kShortestReboot && !policy_.is_used_up(job_.now);
+    const bool may_reboot = id != PeerId::kLocal && waits_for_new_agents(job_) && !policy_.is_used_up(job_.now);
     const bool may_return = leaving.signal == SIGTERM && (job_.settings.terms.nodes_are_replaced || may_reboot);
     const bool lacks_successor = id == PeerId::kLocal && !(begun && mandate_->successor(job_));
     if (is_stop_requested_ || (!may_return && (!enough || lacks_successor))) {
@@ -660,13 +669,21 @@ void Coordinator::on_unfit(PeerId id, const wire::Leaving& leaving) {
     job_.note(wire::EventKind::kNodeExcluded, job_.roster.at(id), "is excluded: " + why);
     if (job_.roster.at(id).member) {
         settlement_.note(loss, job_.now);
+        if (!is_replaced && !waits_for_new_agents(job_)) {
+            absences_.note_unable(job_, loss.node, why, kExitTooFewNodes);
+        }
     } else if (id != PeerId::kLocal && !is_replaced) {
         admission_.report_unable(job_, loss.node, why);
         absences_.note_unable(job_, loss.node, why, kExitTooFewNodes);
     }
-    if (id == PeerId::kLocal && !is_replaced && !(history_.has_begun() && mandate_->successor(job_))) {
-        wire::JobOver over =
-            launcher_verdict(kExitTooFewNodes, describe(loss) + "; no other node can take over as coordinator");
+    // A successor would not know that no replacement can come, so this coordinator ends the job before it leaves.
+    const bool lacks_spare = id == PeerId::kLocal && !settlement_.ends_the_job() &&
+                             job_.roster.counts().present < job_.sizes_by_flags().min && absences_.give_up(job_);
+    const bool lacks_successor = id == PeerId::kLocal && !(history_.has_begun() && mandate_->successor(job_));
+    if (!is_replaced && (lacks_successor || lacks_spare)) {
+        const char* const lack =
+            lacks_successor ? "; no other node can take over as coordinator" : "; no spare can replace it";
+        wire::JobOver over = launcher_verdict(kExitTooFewNodes, describe(loss) + lack);
         over.deaths = settlement_.deaths(job_.now, evidence_of_nodes(job_, history_.places()));
         end_job(std::move(over));
         return;
@@ -756,7 +773,7 @@ void Coordinator::note_loss(const Peer& peer, const std::string& why) {
     if (is<Gathering>()) {
         absences_.note_left(peer.node().name, why);
         const std::string others = is_large(job_.settings.terms) ? count_text(job_) : roster_text();
-        job_.say(Severity::kWarning, "node " + job_.name_of(peer) + " left (" + why + "): " + others);
+        job_.say(Severity::kWarning, agent_text(job_, job_.name_of(peer)) + " left (" + why + "): " + others);
     } else if (peer.member && !final_round_ && (mandate_->is_lapsing(job_) || leases_.are_excused(job_.now))) {
         // It has left because this coordinator granted no lease, and will be back.
         mandate_->succession().expect(static_cast<int>(history_.places().size()));
@@ -881,6 +898,7 @@ void Coordinator::advance() {
     }
     if (is<Stopping>() && job_.roster.counts().ending_workers == 0) {
         settle();
+        end_if_too_few_can_come();
     }
     if (is<Gathering>() && job_.has_opened() && job_.roster.counts().present < job_.sizes().min) {
         for (const PeerId id : job_.leavers) {
@@ -1221,8 +1239,11 @@ void Coordinator::say_farewell() {
 
 std::string Coordinator::roster_text() const {
     const auto* gathering = std::get_if<Gathering>(&phase_);
+    // A job of fixed size, such as one with an agent in each Slurm task, needs no reason for keeping its size.
+    const bool is_elastic = job_.settings.terms.min_nodes < job_.settings.terms.max_nodes;
+    const std::string why_kept = is_elastic || job_.snapshot_needs.lacks_parts() ? job_.sizes().why_kept : "";
     return absences_.roster_text(job_, history_.places(), gathering != nullptr && history_.has_begun()) +
-           (gathering != nullptr ? gathering->time_text(job_.now) + as_hint(job_.sizes().why_kept) : "");
+           (gathering != nullptr ? gathering->time_text(job_.now) + as_hint(why_kept) : "");
 }
 
 UserMessage Coordinator::progress_message() const {

@@ -104,7 +104,12 @@ std::string Job::names_of(const std::vector<PeerId>& ids) const {
     for (const PeerId id : ids) {
         names.push_back(roster.at(id).node().name);
     }
-    if (names.size() != 1 && std::set(names.begin(), names.end()).size() == names.size()) {
+    const std::set distinct(names.begin(), names.end());
+    // The scheduler's list repeats a name if that machine has several tasks. Such a machine is named once.
+    if (std::ranges::adjacent_find(settings.node_names) != settings.node_names.end()) {
+        return node_list_text({distinct.begin(), distinct.end()}, kNamesShown);
+    }
+    if (names.size() != 1 && distinct.size() == names.size()) {
         return node_list_text(names, kNamesShown);
     }
     names.resize(std::min(ids.size(), kNamesShown));

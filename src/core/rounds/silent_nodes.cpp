@@ -8,7 +8,9 @@ namespace ddl::core {
 namespace {
 
 std::string subject_of(const Job& job, const std::vector<PeerId>& nodes) {
-    return nodes.size() == 1 ? "node " + job.names_of(nodes) + " is" : "nodes " + job.names_of(nodes) + " are";
+    // Several agents are one node if they are the Slurm tasks of one machine.
+    const std::string names = job.names_of(nodes);
+    return names == job.names_of({nodes.front()}) ? "node " + names + " is" : "nodes " + names + " are";
 }
 
 void note_each(Job& job, wire::EventKind event, const std::vector<PeerId>& nodes, const std::string& what) {

@@ -20,12 +20,26 @@ void merge_warning(ResultJson& result, const ResultJson& event) {
         return known.at("generation") == event.at("generation") &&
                core::lasting_part(known.value("text", "")) == core::lasting_part(event.value("text", ""));
     };
-    if ((!is_failed_write && event.at("event") != "warning") || std::any_of(history.begin(), history.end(), is_same)) {
+    const bool is_warning = is_failed_write || event.at("event") == "warning" || event.at("event") == "node_excluded";
+    if (!is_warning || std::any_of(history.begin(), history.end(), is_same)) {
         return;
     }
     history.push_back(event);
     if (is_failed_write) {
         result.at("last_write_error") = concat({event.value("host", ""), ": ", event.value("text", "")});
+    }
+}
+
+// A sick node writes its result before the job has recorded its exclusion, which --requeue must find in the file.
+void merge_exclusions(ResultJson& result, const ResultJson& other) {
+    const ResultJson::json_pointer path("/account/nodes");
+    for (const ResultJson& node : other.value(path, ResultJson::array())) {
+        if (node.at("excluded") == true && result.contains(path)) {
+            auto& nodes = result.at(path).get_ref<ResultJson::array_t&>();
+            const auto known =
+                std::ranges::find(nodes, node.at("name"), [](const ResultJson& one) { return one.at("name"); });
+            (known == nodes.end() ? nodes.emplace_back(node) : *known).at("excluded") = true;
+        }
     }
 }
 
@@ -75,6 +89,7 @@ std::string merged_results(const std::string& kept, const std::string& other) tr
         return kept;
     }
     merge_steps(result, addition);
+    merge_exclusions(result, addition);
     for (const ResultJson& event : addition.at("history")) {
         merge_warning(result, event);
     }

@@ -1,4 +1,4 @@
-// Merges the snapshot information of two results of the same job. This code does no I/O.
+// Merges the snapshots, warnings and excluded nodes of two results of the same job. This code does no I/O.
 //
 // The result file is first written before the last snapshot reaches the disk, because SIGKILL may follow. By the time
 // the snapshot is on disk, the nodes have disconnected from each other. So each node adds its own parts to the result

@@ -300,7 +300,7 @@ TEST(CoordinatorQuorum, SaysWhatItWaitsForThoughMinNodesAreHere) {
     coordinator.step(TimePassed{});
     EXPECT_THAT(
         coordinator.sent<wire::Notice>(0).message.line(),
-        AllOf(HasSubstr("1 of 3 nodes present (minimum 1): n0"), HasSubstr("1 of the 3 voting nodes are present, 2")));
+        AllOf(HasSubstr("1 of 3 nodes present (minimum 1): n0"), HasSubstr("1 of the 3 voters are present, 2")));
 }
 
 TEST(CoordinatorQuorum, WithoutOneItsVerdictIsDoubtful) {

@@ -94,7 +94,7 @@ TEST(Quorum, EndsAtOnceWithTheConnections) {
     EXPECT_TRUE(holds(quorum, at(11)));
     quorum.lost("c");
     EXPECT_FALSE(holds(quorum, at(11)));
-    EXPECT_EQ(quorum.text(at(11)), "1 of the 3 voting nodes are present, 2 are needed");
+    EXPECT_EQ(quorum.text(at(11)), "1 of the 3 voters are present, 2 are needed");
     quorum.on_answer("stranger", at(11));
     EXPECT_FALSE(holds(quorum, at(11)));
 }

@@ -77,6 +77,15 @@ TEST(Absences, WaitsForThoseOnTheirWayBeforeItGivesUp) {
     EXPECT_FALSE(absences.next_deadline());
 }
 
+TEST(SilentNodes, NamesAMachineWithSeveralTasksOnce) {
+    Job job = job_of(1);
+    job.settings.node_names = {"n0", "n0"};
+    job.roster.add(kN1, "");
+    job.roster.greet(kN1, job.roster.at(PeerId::kLocal).hello.value());
+    EXPECT_TRUE(SilentNodes().overdue(job, {PeerId::kLocal, kN1}, 5s).empty());
+    EXPECT_TRUE(std::get<Say>(job.effects.at(0)).message.line().starts_with("node n0 is silent"));
+}
+
 TEST(Gathering, TheLastCallBeginsAnewWhenMinIsReachedAgain) {
     Gathering gathering(second(600));
     const auto with = [](int ready) {

@@ -349,7 +349,7 @@ TEST(Takeover, SaysOnceThatTooFewAreLeft) {
         EXPECT_EQ(voter.said().empty(), voter.now() < lost + seconds(5)) << "by then all have noticed the loss";
     }
     EXPECT_EQ(voter.said(),
-              "cannot elect a new coordinator: 2 of the 5 voting nodes are left, 3 are needed; waiting for n0 "
+              "cannot elect a new coordinator: 2 of the 5 voters are left, 3 are needed; waiting for n0 "
               "to come back\n");
 }
 

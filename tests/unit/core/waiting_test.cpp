@@ -101,6 +101,76 @@ TEST(CoordinatorWaiting, GoesOnWhileEnoughNodesCanCome) {
     EXPECT_THAT(coordinator.say(5, wire::Unable{"", "n2", 2, "no such file"}), HasSubstr("0:job_over 2"));
 }
 
+// Runs round 1 in a Slurm step that has two tasks on each of h1 and h2.
+CoordinatorHarness step_of_four_tasks(Duration rejoin_timeout = std::chrono::seconds(60)) {
+    CoordinatorSettings settings = coordinator_settings();
+    settings.terms.min_nodes = settings.terms.max_nodes = 4;
+    settings.terms.rejoin_timeout = rejoin_timeout;
+    settings.node_names = {"h1", "h1", "h2", "h2"};
+    CoordinatorHarness job(settings);
+    for (int task = 0; task < 4; ++task) {
+        wire::Hello hello = job.hello(task);
+        hello.node.name = settings.node_names[static_cast<std::size_t>(task)];
+        hello.node.requested_rank = task;
+        job.arrive(task);
+        job.say(task, hello);
+        EXPECT_THAT(job.said(), HasSubstr(task == 0 ? "" : "a task on node " + hello.node.name));
+        job.say(task, CoordinatorHarness::ready(task));
+    }
+    return job;
+}
+
+// Lets task 2 exit, and the other tasks end their workers.
+void lose_task_2(CoordinatorHarness& job) {
+    job.gone(2);
+    for (const int task : {0, 1, 3}) {
+        job.say(task, CoordinatorHarness::ready(task, 1));
+    }
+}
+
+TEST(CoordinatorWaiting, DoesNotCallTasksNodes) {
+    CoordinatorHarness job = step_of_four_tasks();
+    job.step(SnapshotNeeds{true, 4, 4, "flat buffers"});
+    lose_task_2(job);
+    job.gone(1);
+    EXPECT_EQ(
+        job.said(),
+        "a task on node h1 left (closed): 2 of 4 tasks on 2 nodes present; missing 2 tasks: h1 (closed); 60 s left\n");
+}
+
+TEST(CoordinatorWaiting, EndsAtOnceIfTheStepHasNoSpareForASickNode) {
+    CoordinatorHarness job = step_of_four_tasks();
+    job.say(2, wire::Leaving{.unfit = "ECC errors"});
+    lose_task_2(job);
+    EXPECT_EQ(job.sent<wire::JobOver>(0).exit_code, kExitTooFewNodes);
+    EXPECT_EQ(job.sent<wire::JobOver>(0).why,
+              "too few nodes can take part: 3 of 4 tasks on 2 nodes present; missing 1 task: h2 (ECC errors)");
+}
+
+TEST(CoordinatorWaiting, ASickCoordinatorDoesNotHandOverAStepWithoutASpare) {
+    CoordinatorHarness job = step_of_four_tasks();
+    job.say(0, wire::Leaving{.unfit = "ECC errors"});
+    EXPECT_THAT(job.sent<wire::JobOver>(1).why, HasSubstr("node h1 was removed as faulty (ECC errors); no "));
+}
+
+TEST(CoordinatorWaiting, AwaitsAReplacementForASickNodeUnderALongerRejoinTimeout) {
+    CoordinatorHarness job = step_of_four_tasks(std::chrono::seconds(61));
+    job.say(2, wire::Leaving{.unfit = "ECC errors"});
+    lose_task_2(job);
+    job.advance(std::chrono::seconds(10));
+    job.step(TimePassed{});
+    EXPECT_THAT(job.sent<wire::Notice>(0).message.line(),
+                ::testing::EndsWith("3 of 4 tasks on 2 nodes present; missing 1 task, rank 2; 51 s left"));
+}
+
+TEST(CoordinatorWaiting, ASpareFromOutsideTheStepReplacesASickNode) {
+    CoordinatorHarness job = step_of_four_tasks();
+    job.join(4);
+    job.say(2, wire::Leaving{.unfit = "ECC errors"});
+    lose_task_2(job);
+    EXPECT_EQ(job.count_sent<wire::JobOver>(0), 0);
+}
+
 TEST(CoordinatorWaiting, NamesWhyANodeWasLostIfItCouldSay) {
     CoordinatorHarness coordinator;
     coordinator.run();
