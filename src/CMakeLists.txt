@@ -3,7 +3,7 @@ set(bootstrap_common_sources
   base/concat base/host_text base/message base/node_list base/slurm_step base/text base/unicode
   net/address net/silence net/socket net/tls os/clock os/shared_memory os/unix_socket os/write_all
   wire/error_report wire/first_bytes wire/http_head wire/http_store wire/worker_message)
-set(state_common_sources base/secrets os/durable_file os/snapshot_directory wire/snapshot_name)
+set(state_common_sources base/secrets os/durable_file os/snapshot_directory wire/launched_files wire/snapshot_name)
 # The launcher's store is optimised for speed. The library's, which serves only jobs without an agent, is for size.
 set(store_request_sources
   core/store/kv_table core/store/store_session net/send_queue net/store_server

@@ -18,7 +18,7 @@ declare -A files_of_stage=(
     [finetuning]='interop/trainer_fine_tuning|interop/sharded_trainer|interop/lightning_snapshots'
     [unchanged]='interop/unchanged_trainers|interop/private_names'
     [parallel]='interop/megatron.*|interop/model_parallel|interop/torchtitan'
-    [histories]='interop/python_histories|interop/finished_calls|interop/python_sweeps'
+    [histories]='interop/python_histories|interop/finished_calls|interop/python_sweeps|interop/variants'
     [platforms]='interop/(browser|kubernetes|mpi.*|ray|slurm.*)'
     [compilers]='integration/compilers'
 )

@@ -149,13 +149,18 @@ constexpr FlagDetails kFlagDetails[] = {
      "trains without snapshots under `--allow-inexact`. A program that takes snapshots through ddlaunch's library "
      "does not need the flag. `--resume` chooses the snapshot from which a new launch starts."},
     {"resume",
-     "With `auto`, a launch continues the unfinished training that has the same directory and arguments. If the "
-     "program's files, variables, settings or data have changed, it ends with exit code 67 and says why. `latest` "
-     "continues despite such changes, unless the model has changed. It does not repeat a finished training, and "
-     "starts from the beginning if there is no snapshot. `never` starts a new training. A step, as in `--resume=200`, "
-     "loads the snapshot of that step whatever has changed but the model, and ends with 67 if there is none. Once "
-     "that launch has taken a snapshot, the later ones are abandoned. `never` and a step apply only to the job's "
-     "first start, and not to its restarts and requeues. Pass the same value on all nodes."},
+     "With `auto`, a launch continues the unfinished training that has the same directory, and the same `--name` or "
+     "else the same arguments. If the program's files, variables or opening state have changed, it ends with exit code "
+     "67 and says why. `latest` accepts such changes, but no other arguments apart from the job's id. It does not "
+     "repeat a finished training. `never` starts a new training. A step, as in `--resume=200`, loads the snapshot of "
+     "that step whatever has changed but the model, and ends with 67 if there is none. Once that launch has taken a "
+     "snapshot, the later ones are abandoned. `never` and a step apply only to the job's first start. Pass the same "
+     "value on all nodes."},
+    {"name",
+     "A launch continues the unfinished training of this name in the program's snapshot directory, whatever the "
+     "arguments are. Use it if they differ at each launch, as with a timestamp, or to keep two runs of one command "
+     "apart. The name may also be one that `ddlaunch snapshots list` shows. Files, variables and the opening state are "
+     "still compared. The program's own `--name` goes behind the program."},
     {"crash-stacks",
      "When a C, C++ or Fortran worker crashes, the failure report shows the stack of the thread that failed. Compile "
      "with `-g` to get files and lines. With `auto`, ddlaunch loads a small library into each native worker, which "

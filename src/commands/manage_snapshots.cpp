@@ -11,6 +11,7 @@
 #include <ctime>
 #include <filesystem>
 #include <functional>
+#include <map>
 #include <set>
 
 #include "base/concat.hpp"
@@ -185,7 +186,10 @@ public:
     // Narrows the directory's contents to `selection`, which is either the name of a training or a step number. Returns
     // false if nothing matches.
     [[nodiscard]] bool select(const std::string& selection) {
-        const auto key = wire::training_in_name(selection);
+        std::optional<wire::TrainingKey> key = wire::training_in_name(selection);
+        for (const auto& [own_key, name] : shown_names()) {
+            key = name == selection ? own_key : key;
+        }
         const auto is_other_step = [&selection](const std::optional<wire::SnapshotId>& id) {
             return !id || std::to_string(id->step) != selection;
         };
@@ -204,10 +208,11 @@ public:
 
     [[nodiscard]] int list() {
         std::vector<SnapshotRow> rows{{"STEP", "AGE", "SIZE", "WORLD SIZE", "STATE", "TRAINING", "COMMAND"}};
+        const std::map<wire::TrainingKey, std::string> names = shown_names();
         for (const auto& [key, files] : trainings_) {
             const std::optional<state::TrainingRecord> record = read_record(files);
-            const std::string name = wire::training_name(key);
-            const std::string command = record ? command_of(record->description) : "(unknown)";
+            const std::string name = printable(names.at(key));
+            const std::string command = record ? command_of(record->description, names.at(key)) : "(unknown)";
             if (files.is_finished) {
                 rows.push_back({"-", age_of(time_of(files.record)), "-", "-", "finished", name, command});
             }
@@ -223,6 +228,7 @@ public:
 
     [[nodiscard]] int list_as_json() {
         std::vector<std::string> trainings;
+        const std::map<wire::TrainingKey, std::string> names = shown_names();
         for (const auto& [key, files] : trainings_) {
             const std::optional<state::TrainingRecord> record = read_record(files);
             std::vector<std::string> snapshots;
@@ -235,10 +241,11 @@ public:
                      array_of_literals(remarks_on(id, files, record))}));
             }
             const state::Description shown = record ? record->description : state::Description();
-            trainings.push_back(run::filled(
-                R"({"name":"{}","identity":{},"command":{},"array_task":{},"finished":{},"snapshots":[{}]})",
-                {wire::training_name(key), literal_or_null(shown.identity), array_of_literals(shown.arguments),
-                 literal_or_null(shown.array_task), files.is_finished ? "true" : "false", join(snapshots, ",")}));
+            trainings.push_back(
+                run::filled(R"({"name":{},"identity":{},"command":{},"array_task":{},"finished":{},"snapshots":[{}]})",
+                            {run::string_literal(names.at(key)), literal_or_null(shown.identity),
+                             array_of_literals(shown.arguments), literal_or_null(shown.array_task),
+                             files.is_finished ? "true" : "false", join(snapshots, ",")}));
         }
         return finish(concat({R"({"trainings":[)", join(trainings, ","), "]}\n"}));
     }
@@ -364,11 +371,29 @@ private:
         return *record;
     }
 
-    [[nodiscard]] static std::string command_of(const state::Description& description) {
+    // Returns the name of each training. That is its --name, unless another training has it too or it could be a step.
+    [[nodiscard]] std::map<wire::TrainingKey, std::string> shown_names() const {
+        std::map<wire::TrainingKey, std::string> names;
+        std::map<std::string, int> uses;
+        for (const auto& [key, files] : trainings_) {
+            const auto record = state::read_training_record(path_of(files.record));
+            ++uses[names[key] = record ? record->description.declared_name : ""];
+        }
+        for (auto& [key, name] : names) {
+            if (name.empty() || uses[name] > 1 || parse_integer(name) || wire::training_in_name(name)) {
+                name = wire::training_name(key);
+            }
+        }
+        return names;
+    }
+
+    [[nodiscard]] static std::string command_of(const state::Description& description, const std::string& shown_name) {
+        const std::string& declared = description.declared_name;
+        const std::string name = declared.empty() || declared == shown_name ? "" : " (--name " + declared + ")";
         const std::string task = description.array_task.empty() ? "" : " (array task " + description.array_task + ")";
         constexpr std::size_t kIdentityColumns = 200;
         const std::string identity = cut_to_columns(printable(description.identity), kIdentityColumns);
-        return printable(state::command_text(description.arguments) + task) +
+        return printable(state::command_text(description.arguments) + name + task) +
                (identity.empty() ? "" : concat({" (identity ", identity, ")"}));
     }
 

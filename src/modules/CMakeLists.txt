@@ -61,7 +61,7 @@ ddl_module(ddlaunch_training ddlaunch-training training.cpp ddlaunch::worker_sta
 target_link_options(ddlaunch_training PRIVATE LINKER:--gc-sections)
 
 # Workers load these two, so they have neither a C++ runtime nor a sanitizer's.
-ddl_module(ddlaunch_shim ddlaunch-shim "shim.cpp;shim_variables.cpp" ${CMAKE_DL_LIBS})
+ddl_module(ddlaunch_shim ddlaunch-shim "shim.cpp;shim_files.cpp;shim_variables.cpp" ${CMAKE_DL_LIBS})
 ddl_module(ddlaunch_hook ddlaunch-hook hook.cpp)
 # Its functions have no arrays, so the usual option would protect none, and the library would look unhardened.
 set_source_files_properties(hook.cpp PROPERTIES COMPILE_OPTIONS -fstack-protector-all)

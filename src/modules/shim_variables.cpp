@@ -5,17 +5,15 @@
 // Allocators and signal handlers also call getenv(), even before any constructor has run, so it takes no lock and
 // allocates no memory.
 #include <dlfcn.h>
-#include <link.h>
 #include <sys/auxv.h>
 #include <unistd.h>
 
-#include <algorithm>
 #include <array>
 #include <atomic>
-#include <cstdint>
 #include <cstdlib>
 #include <cstring>
-#include <span>
+
+#include "modules/shim_callers.hpp"
 
 #define DDL_EXPORT extern "C" __attribute__((visibility("default")))
 
@@ -33,15 +31,6 @@ constinit std::atomic<char* (*)(const char*)> real_getenv = nullptr;
 // The real getenv() is looked up in a constructor, because dlsym() may allocate memory, which our getenv() must not.
 __attribute__((constructor)) void find_real_getenv() {
     real_getenv = reinterpret_cast<char* (*)(const char*)>(::dlsym(RTLD_NEXT, "getenv"));
-}
-
-bool is_in_executable(const void* code) {
-    const std::span segments(reinterpret_cast<const ElfW(Phdr)*>(::getauxval(AT_PHDR)), ::getauxval(AT_PHNUM));
-    const auto table = std::ranges::find(segments, PT_PHDR, &ElfW(Phdr)::p_type);
-    const std::uintptr_t base = table == segments.end() ? 0 : ::getauxval(AT_PHDR) - table->p_vaddr;
-    return std::ranges::any_of(segments, [address = reinterpret_cast<std::uintptr_t>(code) - base](const auto& one) {
-        return one.p_type == PT_LOAD && address - one.p_vaddr < one.p_memsz;
-    });
 }
 
 // Adds `name` to the list unless it is there. Two threads may add the same name at once, which does no harm.

@@ -210,11 +210,22 @@ Result<std::string> parse_resume(std::string_view text) {
     return std::to_string(*step);
 }
 
+Result<std::string> parse_name(std::string_view text) {
+    constexpr std::size_t kMaxNameBytes = 200;
+    if (text.empty() || text.size() > kMaxNameBytes || printable(text) != text) {
+        return fail("a training's name must have 1 to 200 bytes, and no control character");
+    }
+    return std::string(text);
+}
+
 // The library in the workers does what these flags ask for.
 void plan_resume_flags(Asked& asked, LaunchPlan& plan) {
     if (const std::string resume = asked.value(Flag::kResume, std::string("auto"), parse_resume); resume != "auto") {
         plan.fixed_environment.push_back({"DDLAUNCH_RESUME", resume, asked.origin(Flag::kResume)});
         plan.chooses_snapshot = true;
+    }
+    if (const std::string name = asked.value(Flag::kName, std::string(), parse_name); !name.empty()) {
+        plan.fixed_environment.push_back({"DDLAUNCH_NAME", name, asked.origin(Flag::kName)});
     }
     if (asked.on(Flag::kAllowInexact)) {
         plan.fixed_environment.push_back({"DDLAUNCH_ALLOW_INEXACT", "1", asked.origin(Flag::kAllowInexact)});

@@ -243,6 +243,11 @@ std::vector<Variable> worker_environment(const LaunchPlan& plan, const RankPlace
     for (const Variable& variable : plan.fixed_environment) {
         environment.set(variable.name, variable.value, variable.source);
     }
+    // Without this variable, Python orders a set of strings differently in each process. A script that numbers its
+    // labels or files through a set would then have other data on each rank, and after a resume.
+    if (!environment.has("PYTHONHASHSEED")) {
+        environment.set("PYTHONHASHSEED", "0", "default");
+    }
     if (environment.value(std::string(kHorovodController)) == "gloo") {
         for (const Variable& variable :
              horovod_environment(plan, place, environment.value(std::string(kNodeWorkers)))) {

@@ -60,6 +60,7 @@ Driver::Driver(const plan::LaunchPlan& plan, Children& children, DriverParts par
       store_(loop_, plan, warner(), store_access()),
       snapshots_(children, plan, {stop_limits(plan), parts_.cleanup.directory},
                  os::staging_directory_of(parts_.cleanup.socket), snapshot_callbacks()),
+      launched_(plan, snapshots_.notes(), snapshot_callbacks().say),
       task_link_(loop_, plan,
                  {std::bind_front(&Driver::tell_snapshots, this),
                   [this] {
@@ -632,7 +633,7 @@ void Driver::perform(const core::StartWorkers& effect) {
     if (live_line_) {
         live_line_->workers_start();
     }
-    workers_.start(round, effect.job_id, effect.kept);
+    workers_.start(round, effect.job_id, effect.kept, launched_.begin_round(round.generation.number()));
 }
 
 void Driver::perform(const core::BreakRound& effect) {

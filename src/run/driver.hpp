@@ -37,6 +37,7 @@
 #include "run/output/log_pump.hpp"
 #include "run/output/result_file.hpp"
 #include "run/rendezvous.hpp"
+#include "run/snapshots/launched_program.hpp"
 #include "run/snapshots/service.hpp"
 #include "run/snapshots/task_link.hpp"
 #include "run/store_host.hpp"
@@ -152,6 +153,7 @@ private:
     Neighbours neighbours_;
     StoreHost store_;
     SnapshotService snapshots_;
+    LaunchedProgram launched_;
     TaskLink task_link_;
     WorkerChannel channel_;
     ProgressWatch progress_;

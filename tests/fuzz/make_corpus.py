@@ -302,6 +302,7 @@ def main():
         write(corpus / "collective", str(number), seed)
     shard = struct.pack("<Q3s15Q", 3, b"F32", 4, 1, 2, 8, 6, 2, 4, 0, 2, 4, 6, 2, 1, 0, 16)
     write(corpus / "pieces", "table", struct.pack("<2Qc", 2, 1, b"a") + shard + struct.pack("<Qc", 1, b"b") + shard)
+    write(corpus / "pieces", "python", b"if a:  # b\r\n\tc(1e-3, \\\n f'\\N{DASH}{d['#']!r:>{e}}', r'''\n''')\nf")
     write(corpus / "pieces", "part", struct.pack("<6Q2s", 32, 50, 0, 8, 1, 1, b"ab"))
     write(corpus / "pieces", "request", struct.pack("<5Q", 2, 64, 65536, 2**64 - 1, 96))
     write(corpus / "pieces", "holders", struct.pack("<13Q", 1, 0, 2, 0, 1, 4, 1, 4, 7, 7, 80, 0, 0))

@@ -2,6 +2,7 @@
 #include "fuzz_target.hpp"
 #include "state/engine/resume_codec.hpp"
 #include "state/format/part_format.hpp"
+#include "state/format/python_tokens.hpp"
 #include "state/pieces/byte_ranges.hpp"
 #include "state/pieces/piece_finder.hpp"
 #include "wire/words.hpp"
@@ -53,12 +54,19 @@ void read_as_part(std::string_view bytes) {
     }
 }
 
+void read_as_python(std::string_view bytes) {
+    const std::string tokens = python_tokens(bytes);
+    fuzz::promise(tokens.size() <= (6 * bytes.size()) + 1, "the tokens need little memory");
+    fuzz::promise(tokens != python_tokens(std::string(bytes) + "\nx"), "a new statement is a change");
+}
+
 }  // namespace
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
     const std::string_view bytes(reinterpret_cast<const char*>(data), size);
     read_as_table(bytes);
     read_as_part(bytes);
+    read_as_python(bytes);
     if (const auto ranges = decode_range_request(bytes)) {
         fuzz::promise(bytes.starts_with(encode_range_request(*ranges)), "a request has one form");
         for (const ByteRange& range : *ranges) {

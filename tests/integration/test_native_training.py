@@ -74,7 +74,7 @@ def test_each_kind_of_state_at_other_world_sizes(launch):
     three = launch(3, ranks=3).expect(FAILED, 60)
     two = launch(10**6, ranks=2, variant="overlap")
     steps = stopped(two, after=5)  # only an interrupted training goes on with other settings
-    assert "its settings" in launch(steps + 3, ranks=4, variant="other-batch").expect(NOT_RETRIED, 60).err
+    assert "its data" in launch(steps + 3, ranks=4, variant="other-batch").expect(NOT_RETRIED, 60).err
     four = launch(steps + 3, "--resume=latest", ranks=4, variant="other-batch", code=0).expect(0, 60)
     alone = launch(steps, ranks=0, code=0).expect(0, 60)  # all ranks are seeded alike, and draw once in each step
     for saved, after, step in [(states(three, "end"), two, 3), (states(alone, "end") * 2, four, steps)]:
@@ -115,11 +115,9 @@ def test_a_finished_training_says_so_at_any_world_size_and_warns_if_it_trains_on
     assert process.err.count(TRAINS_ON) == 1, process.err
 
 
-def test_a_closed_training_with_other_shards_may_be_the_programs_next_one(launch):
+def test_a_closed_training_is_recognised_although_another_world_size_gives_it_other_shards(launch):
     launch(3).expect(FAILED, 60)
-    process = launch(3, ranks=1).expect(FAILED, 60)
-    assert course(process) == ["new", "new", "new finished"]
-    assert has_line(process, "starting a new training", "initial weights", "--resume=3"), process.err
+    assert course(launch(3, ranks=1).expect(FAILED, 60)) == ["resumed finished"] * 3
 
 
 def test_a_refusal_that_the_program_does_not_catch_is_no_crash(launch):

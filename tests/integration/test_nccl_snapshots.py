@@ -149,7 +149,8 @@ class Training:
         self.wait(lambda: self.last_step() > self.first_step + 5)
         self.job.end()
         stopped = self.last_step() + 1
-        self.agents.append(self.launch_on_one_host(stopped + 3, "--resume=latest"))
+        (record,) = self.directory.glob("*.record")
+        self.agents.append(self.launch_on_one_host(stopped + 3, f"--name={record.stem}"))
         assert set(re.findall(r"begins at step (\d+)", self.agents[-1].out)) == {str(stopped)}, self.job.said()
         assert not parts_on_disk(self.directory)
         return stopped + 3

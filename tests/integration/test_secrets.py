@@ -39,14 +39,14 @@ def test_a_warning_and_a_verdict_of_a_worker_have_no_secrets(run, ddlaunch, tmp_
 
 
 @pytest.mark.release_only
-def test_a_released_record_with_secrets_matches_its_command_and_is_not_quoted(run, ddlaunch, tmp_path):
+def test_a_released_record_with_secrets_opens_by_its_name_and_is_not_quoted(run, ddlaunch, tmp_path):
     shutil.copytree(OF_RELEASE, tmp_path, dirs_exist_ok=True)
     arguments = (tmp_path / "arguments.txt").read_text().splitlines()
     [record] = tmp_path.glob("snapshots/*.record")
     assert "made-up-1" in record.read_text()
 
-    def launch(*words):
-        job = run([ddlaunch, "--standalone", f"--python={PYTHON}", "train.py", *words],
+    def launch(*words, flags=()):
+        job = run([ddlaunch, "--standalone", f"--python={PYTHON}", *flags, "train.py", *words],
                   env={"PYTHONPATH": python_package(), "PYTHONDONTWRITEBYTECODE": "1"}).expect(0, 60)
         assert "made-up" not in job.err
         return job
@@ -55,5 +55,5 @@ def test_a_released_record_with_secrets_matches_its_command_and_is_not_quoted(ru
     assert "made-up" not in listed and len(json.loads(listed)["trainings"]) == 1
     changed = launch(*(word.replace("made-up-1", "made-up-9") for word in arguments))
     assert changed.out == "0\n" and "--wandb_key ***" in changed.err
-    assert [launch(*arguments).out for _ in range(2)] == ["10\n", "20\n"]
+    assert launch(*arguments, flags=[f"--name={record.stem}"]).out + launch(*arguments).out == "10\n20\n"
     assert not any(b"made-up" in path.read_bytes() for path in tmp_path.glob("snapshots/*"))

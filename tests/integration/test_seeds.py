@@ -1,5 +1,4 @@
 """The generators that a script does not seed repeat after a restart if it has a training, and only then."""
-import importlib
 import json
 import random
 import signal
@@ -20,6 +19,8 @@ fact = __import__('ddlaunch')._seed.on_training() if os.getenv('TRAINS', '1') ==
 with open('drawn.' + os.environ['RANK'], 'a') as file:
     print(json.dumps({'drawn': drawn, 'order': list(set('abcdefghijkl')), 'has_drawn': fact[-1:]}), file=file)
 """
+# Without --snapshots, ddlaunch does not seed Python's own generator.
+OWN_SEED = "import ddlaunch, os, random; random.seed(os.environ['RANK'])"
 FAILS = """
 import time
 while not all(os.path.exists(f'drawn.{rank}') and os.path.getsize(f'drawn.{rank}') for rank in (0, 1)): time.sleep(0.02)
@@ -30,7 +31,7 @@ raise SystemExit(os.environ['TORCHELASTIC_RESTART_COUNT'] == '0')
 @pytest.fixture
 def script(project):
     def write(text):
-        project.write("train.py", "# uses ddlaunch.Training\n" + text)
+        project.write("train.py", text)
         return project
 
     project.variables["PYTHONPATH"] += f":{python_package()}"
@@ -52,8 +53,7 @@ def all_differ(*rows):
 
 
 @pytest.mark.parametrize("first_lines, flags", [
-    ("", ["--snapshots"]), pytest.param("import ddlaunch", [], marks=pytest.mark.tier("release")),
-    ("import random, numpy.random; random.getrandbits(24); import ddlaunch", [])], ids=str)
+    ("", ["--snapshots"]), (f"import numpy.random; {OWN_SEED}", [])], ids=str)
 def test_a_fork_draws_what_the_first_worker_of_its_rank_drew(script, first_lines, flags):
     job = script(f"import torch\n{first_lines}{DRAWS}{FAILS_ONCE}")
     job.restarted(*flags).expect(0)
@@ -110,15 +110,22 @@ def test_a_seeded_script_is_unchanged(script, order):
     assert results(job, "has_drawn") == [["0"]] * 2
 
 
-def test_a_training_that_the_launcher_cannot_see_warns_of_its_sets(script):
+def test_sets_keep_their_order_behind_a_thin_script(script):
     job = script(DRAWS)
     job.write("main.py", "import train")
-    assert "PYTHONHASHSEED" not in job.launch().expect(0).err
-    assert job.launch(program=["main.py"]).expect(0).err.count("PYTHONHASHSEED") == 1
+    job.launch(program=["main.py"]).expect(0)
+    assert len({tuple(order) for rank in results(job, "order") for order in rank}) == 1
+
+
+@pytest.mark.parametrize("seeds, flags, lines", [
+    ("", [], 1), ("random.seed(1)", [], 0), ("", ["--snapshots"], 0)], ids=str)
+def test_a_seed_is_advised_only_for_a_shuffle_that_has_none(script, seeds, flags, lines):
+    job = script(f"import random, ddlaunch\n{seeds}\nrandom.shuffle(list(range(100))){DRAWS}")
+    assert job.launch(*flags).expect(0).err.count("call random.seed()") == lines
 
 
 def test_a_node_that_takes_over_a_rank_draws_its_values(script, cluster):
-    job = script(f"import ddlaunch{DRAWS}import time\nwhile not os.path.exists('go'): time.sleep(0.02)")
+    job = script(f"{OWN_SEED}{DRAWS}import time\nwhile not os.path.exists('go'): time.sleep(0.02)")
     command = [job.ddlaunch, "--nnodes=2", "--nproc-per-node=1", "--rdzv-endpoint=h0", "--max-restarts=1", "train.py"]
     hosts = cluster(3)
     agents = [host.run(command, env=job.variables) for host in hosts[:2]]
@@ -130,23 +137,3 @@ def test_a_node_that_takes_over_a_rank_draws_its_values(script, cluster):
     agents[0].expect(0)
     (first, again), (other, other_again) = results(job)
     assert (again, other_again) == (first, other) and all_differ(first, other)
-
-
-def test_the_draws_of_imports_are_undone(monkeypatch):
-    monkeypatch.syspath_prepend(python_package())
-    seed = importlib.import_module("ddlaunch._seed")
-    monkeypatch.setattr(seed, "own_modules", dict)
-    for generator in map(random.Random, range(20)):
-        unused = generator.getstate()[1]
-        generator.getrandbits(100)
-        assert seed._before_draws_of_imports(generator.getstate()[1]) == unused
-
-
-def test_only_a_generator_that_the_system_has_seeded_is_taken_for_unseeded(monkeypatch):
-    monkeypatch.syspath_prepend(python_package())
-    is_seeded_by_system = importlib.import_module("ddlaunch._seed")._is_seeded_by_system
-    used = random.Random()
-    used.random()
-    assert all(is_seeded_by_system(random.Random().getstate()[1]) for _ in range(50))
-    for generator in [used, *map(random.Random, [0, 42, -1, 2 ** 64, 0.5, "text", b"bytes" * 100])]:
-        assert not is_seeded_by_system(generator.getstate()[1])

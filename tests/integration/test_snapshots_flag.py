@@ -201,6 +201,8 @@ os.write(1, f"{own} {any('/ddlaunch/' in file for file in loaded)}\\n".encode())
 def test_a_fork_gets_the_package_if_that_watches_from_the_start(project, flags, top, loads):  # noqa: F811
     if not flags:
         project.variables["PYTHONPATH"] += f":{python_package()}"
+    (project.folder / "site-packages/torch-2.dist-info").mkdir()
+    (project.folder / "site-packages/torch-2.dist-info/RECORD").write_text("torch/__init__.py,,\n")
     project.write("train.py", top + LOADS_THE_PACKAGE_LATE + FAILS_ONCE)
     done = project.restarted(*flags).expect(0, 60)
     assert done.out == 2 * "['__main__'] True\n" + 2 * f"['__main__'] {loads}\n"

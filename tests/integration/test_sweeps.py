@@ -44,8 +44,10 @@ def launch(run, ddlaunch, tmp_path):
 def test_each_setting_gets_its_own_result_and_the_old_files_stay(launch, tmp_path):
     before = files_in(tmp_path)
     assert not any(b"hunter2" in content for content in before.values())
-    job = launch(SEED="7").expect(0)
-    assert "SEED" in job.err and told(job, "result") == told(launch(ranks=0, SEED="7").expect(0), "result")
+    for flags in ([], ["--resume=latest"]):
+        assert "SEED" in launch(*flags, SEED="7").expect(REFUSED).err
+    job = launch("--name=seven", SEED="7").expect(0)
+    assert told(job, "result") == told(launch(ranks=0, SEED="7").expect(0), "result")
 
     for name, ranks in (("RATE", 2), ("LOG", 2), ("RATE", 3)):
         job = launch("--max-restarts=2", ranks=ranks, **{name: "12345"}).expect(REFUSED)
@@ -63,8 +65,7 @@ def test_the_user_may_accept_a_change(launch):
 
 
 def test_a_requeue_continues_in_spite_of_a_change_but_takes_no_other_run_of_a_sweep(launch):
-    job = launch(SEED="7", SLURM_JOB_ID="8", SLURM_RESTART_COUNT="1").expect(0)
-    assert told(job, "begins") == 0 and "SEED" in job.err
+    assert "SEED" in launch(SEED="7", SLURM_JOB_ID="8", SLURM_RESTART_COUNT="1").expect(REFUSED).err
 
     job = launch(RATE="12345", SLURM_JOB_ID="8", SLURM_RESTART_COUNT="2").expect(0)
     assert told(job, "begins") >= 60 and "RATE" in job.err
@@ -73,14 +74,13 @@ def test_a_requeue_continues_in_spite_of_a_change_but_takes_no_other_run_of_a_sw
 READER = """
 import multiprocessing, os, shutil
 from os import getenv
-from helper import setting
-early = os.environ.get("EARLY"), setting("THROUGH_HELPER"), "EARLY_FLAG" in os.environ
 import ddlaunch
+from helper import setting
+setting("THROUGH_HELPER")  # getenv("IN_COMMENT")
 from ddlaunch._lifecycle import open_training
 late = getenv("COM" + "puted".upper()), os.environ.pop("POPPED"), "FLAG" in os.environ, os.environ["RANK"]
 copies = dict(os.environ), {**os.environ}, os.environ.copy(), list(os.environ.items()), shutil.get_terminal_size()
-copy = copies[0]
-copy.get("FROM_COPY"), getenv("HF_TOKEN"), getenv("REDIS_HOST")
+getenv("HF_TOKEN"), getenv("REDIS_HOST")
 os.environ["WRITTEN"] = os.environ["AFTER_COPY"]
 snapshots = open_training("snapshots", None, "the model")
 print(bool(snapshots.resume()), getenv("IN_LOOP"))
@@ -89,7 +89,7 @@ snapshots.wait()
 """
 
 
-@pytest.mark.parametrize("flag", ["--preload=off", "--snapshots", "--preload=ddlaunch,helper"])
+@pytest.mark.parametrize("flag", ["--preload=off", "--snapshots", "--preload=helper", "--preload=ddlaunch,helper"])
 def test_python_counts_the_reads_of_its_own_code(run, ddlaunch, tmp_path, flag):
     (tmp_path / "train.py").write_text(READER)
     (tmp_path / "helper.py").write_text("import os\ndef setting(name): return os.getenv(name)\nsetting('IMPORTED')")
@@ -98,6 +98,6 @@ def test_python_counts_the_reads_of_its_own_code(run, ddlaunch, tmp_path, flag):
     run(command, env=env).expect(0)
     (record,) = tmp_path.glob("snapshots/*.record")
     assert set(re.findall(r"\nname=(.*)", record.read_text())) == {
-        "EARLY", "THROUGH_HELPER", "EARLY_FLAG", "IMPORTED", "COMPUTED", "POPPED", "FLAG", "AFTER_COPY", "FROM_COPY"}
+        "THROUGH_HELPER", "IMPORTED", "COMPUTED", "POPPED", "FLAG", "AFTER_COPY", "REDIS_HOST"}
     assert run(command, env={**env, "IN_LOOP": "1"}).expect(0).out == "True 1\n"
     assert "POPPED" in run(command, env={**env, "POPPED": "2"}).expect(REFUSED).err

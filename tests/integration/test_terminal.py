@@ -206,7 +206,9 @@ def test_ctrl_z_fg_and_ctrl_c(on_terminal, ddlaunch, mark, tmp_path, told, first
 
 
 def test_without_a_shell_ctrl_z_stops_nothing_and_ctrl_c_ends_a_worker_that_reads(on_terminal, ddlaunch, mark):
-    program = "import pdb, time; pdb.Pdb(nosigint=True).set_trace()\ninput('first?'); print('sleeps'); time.sleep(60)"
+    # Python handles a signal that arrives just before a sleep only after that sleep, so each is short.
+    program = ("import pdb, time; pdb.Pdb(nosigint=True).set_trace()\ninput('first?'); print('sleeps')\n"
+               "for _ in range(600): time.sleep(0.1)")
     answers = [(b"(Pdb)", b"c\n"), (b"first?", b"\x1a\n"), (b"sleeps", b"\x03")]
     command = agent(ddlaunch, ["--no-python", "/usr/bin/python3", "-c", program], workers_here=1)
     code, said = said_until_end(*on_terminal(command), answers)

@@ -4,6 +4,8 @@ The program is described as under a trainer, by its model, but needs no PyTorch.
 import functools
 import json
 import os
+import re
+import shlex
 import shutil
 import signal
 import subprocess
@@ -24,7 +26,8 @@ import ddlaunch, net
 from ddlaunch._lifecycle import open_training
 open("settings.yaml").close()
 steering = dict(os.environb)  # These variables steer the test, and are no settings of the training.
-directory = "snapshots" + os.environ["TORCHELASTIC_RESTART_COUNT"] * (b"NEW_FOLDERS" in steering)
+directory = steering.get(b"FOLDER", b"snapshots").decode()
+directory += os.environ["TORCHELASTIC_RESTART_COUNT"] * (b"NEW_FOLDERS" in steering)
 snapshots = open_training(directory, None, "the model")
 newest = snapshots.resume()
 step, seed = (newest.step, bytes(newest.own.data)) if newest else (0, steering.get(b"SEED", b"1"))
@@ -60,6 +63,10 @@ class Project:
     def command(self, *words, status=0):
         return self.run([self.ddlaunch, "snapshots", *words]).expect(status, 60)
 
+    def advised_flags(self):
+        """The flags with which the last launch has said that a training can be continued."""
+        return shlex.split(re.search(r"pass (--name=.*?|'--name=.*?)(; to delete| to continue it)", self.job.err)[1])
+
     def files(self):
         return {path.name: path.read_bytes() for path in self.directory.iterdir() if path.name != ".gitignore"}
 
@@ -73,12 +80,78 @@ def project(tmp_path, ddlaunch, run):
 def test_an_edit_is_refused_and_the_line_gives_the_way_on(project, name):
     assert project.launch() + project.launch(arguments=["--more=more.txt", "--local-rank=0", "losses.json"]) == [0, 10]
     with open(project.folder / name, "a") as file:
-        file.write("# edited\n")
+        file.write("edited = True\n")
     before = project.files()
     assert project.launch(status=67) == [] and name in project.job.err and project.files() == before
-    assert project.launch("--resume=never") == [0] and "--resume=20" in project.job.err
+    assert project.launch("--resume=never") == [0]
     assert before.items() <= project.files().items()
-    assert project.launch("--resume=20") + project.launch() == [20, 30]
+    assert project.launch(*project.advised_flags()) + project.launch() == [20, 30]
+
+
+def test_comments_and_layout_of_python_are_no_change(project):
+    (project.folder / "net.py").write_text("if True:\n    width=[1,2]\n")
+    assert project.launch() == [0]
+    (project.folder / "net.py").write_bytes(b"# wider\r\n\r\nif True:  # always\r\n  width = [1,\r\n    2]")
+    assert project.launch() == [10] and "warning" not in project.job.err
+
+
+def test_a_launch_with_other_arguments_prints_the_name_that_continues_the_training(project):
+    assert project.launch(arguments=["--run=091500"]) + project.launch(arguments=["--run=131742"]) == [0, 0]
+    (flag,) = project.advised_flags()
+    assert f" {flag.removeprefix('--name=')} " in project.command("list", "snapshots").out
+    assert project.launch(flag, arguments=["--run=170000"]) + project.launch(flag, arguments=[]) == [10, 20]
+    assert project.launch(arguments=["--run=131742"]) == [10]
+
+
+def test_a_declared_name_takes_the_place_of_the_arguments(project):
+    name = "Ann's run №1"
+    assert project.launch(f"--name={name}", arguments=["1"]) == [0]
+    assert project.launch("--name", name, arguments=["2"]) == [10]
+    assert project.launch("--name=other", arguments=["2"]) == [0]
+    assert project.advised_flags() == [f"--name={name}"]
+    listed = json.loads(project.command("list", "snapshots", "--json").out)["trainings"]
+    assert {one["name"] for one in listed} == {name, "other"}
+    (project.folder / "net.py").write_text("edited = True")
+    assert project.launch("--name=other", status=67) + project.launch("--name=other", "--resume=latest") == [10]
+    project.command("discard", "snapshots", name)
+    assert project.launch(f"--name={name}") + project.launch("--name=other") == [0, 20]
+    for wrong in ("", "a\nb", "x" * 201):
+        assert project.launch(f"--name={wrong}", status=2) == [] and "--name" in project.job.err
+
+
+def test_latest_accepts_another_job_id_but_no_other_arguments(project):
+    def link(job, *arguments, flags=(), status=0):
+        return project.launch("--resume=latest", *flags, arguments=arguments, status=status, SLURM_JOB_ID=job)
+
+    assert link("4711", "--run=job4711") + link("4712", "--run=job4712") == [0, 10]
+    assert link("4713", "--run=job4713", "--dropout=0.2", status=67) == []
+    assert link("4714", "--dropout=0.2", flags=project.advised_flags()) == [20]
+
+
+@pytest.mark.parametrize("step, begins_at", [("0", 10), ("1", 0)])
+def test_a_requeue_with_other_arguments_continues_only_the_training_of_its_step(project, step, begins_at):
+    assert project.launch("--env=SLURM_STEP_ID=0", arguments=["otter"], SLURM_JOB_ID="8") == [0]
+    requeued = {"SLURM_JOB_ID": "8", "SLURM_RESTART_COUNT": "1"}
+    assert project.launch(f"--env=SLURM_STEP_ID={step}", arguments=["badger"], **requeued) == [begins_at]
+
+
+@pytest.mark.parametrize("first, second", [("runs/otter", "runs/badger"), ("out/mon/23/state", "out/tue/00/state")])
+def test_a_requeue_finds_its_training_in_the_folder_that_it_had_before(project, first, second):
+    assert project.launch(FOLDER=first, SLURM_JOB_ID="8") == [0]
+    assert project.launch(FOLDER=second + "x", SLURM_JOB_ID="9", SLURM_RESTART_COUNT="1") == [0]
+    assert project.launch(FOLDER=second, SLURM_JOB_ID="8", SLURM_RESTART_COUNT="1") == [10]
+
+
+def test_a_requeue_takes_no_training_of_another_launch_in_its_batch_script(project):
+    assert [project.launch(arguments=[part, "monday"], SLURM_JOB_ID="8") for part in "ab"] == [[0], [0]]
+    assert project.launch(arguments=["a", "tuesday"], SLURM_JOB_ID="8", SLURM_RESTART_COUNT="1") == [0]
+
+
+def test_an_accepted_edit_stays_accepted_after_ctrl_c_before_the_next_snapshot(project):
+    assert project.launch() == [0]
+    (project.folder / "net.py").write_text("edited = True")
+    project.launch("--resume=latest", status=1, NAN_AT="0")
+    assert project.launch() == [10]
 
 
 @pytest.mark.parametrize("net, then", [("", "import late"), ("import runpy; runpy.run_path('late.py')", ""),
@@ -87,7 +160,7 @@ def test_code_counts_however_and_whenever_it_is_loaded(project, net, then):
     (project.folder / "net.py").write_text(net)
     (project.folder / "late.py").touch()
     assert project.launch(THEN=then) + project.launch() == [0, 10]
-    (project.folder / "late.py").write_text("# edited")
+    (project.folder / "late.py").write_text("edited = True")
     assert project.launch(status=67) == [] and "late.py has changed" in project.job.err
 
 
@@ -137,15 +210,15 @@ def test_the_schedulers_variables_tell_a_requeue_and_the_tasks_of_an_array(proje
                                               ("os.kill(os.getpid(), 9)", False)])
 def test_an_edit_starts_anew_only_after_ctrl_c_or_the_programs_own_error(project, end, is_replaced):
     project.start("--preload=off", THEN=end).wait(60)
-    (project.folder / "net.py").write_text("# edited")
+    (project.folder / "net.py").write_text("edited = True")
     assert project.launch(status=0 if is_replaced else 67) == [0] * is_replaced
 
 
 UNSEEDED = """
 import random, sys
 from ddlaunch._lifecycle import open_training
-def train(data):
-    snapshots = open_training("snapshots", None, "", lambda: {"data": str(data)})
+def train(value, trait="data"):
+    snapshots = open_training("snapshots", None, "", lambda: {trait: str(value)})
     print(newest.step if (newest := snapshots.resume()) else 0, flush=True)
     snapshots.take(10, b"")
     snapshots.wait()
@@ -154,24 +227,43 @@ def train(data):
 
 def test_an_unseeded_script_is_compared_once_it_has_the_seed_of_its_training(project):
     (project.folder / "train.py").write_text(UNSEEDED + "train([random.random(), open('data').read()])")
-    (project.folder / "data").write_text("first")
-    assert project.launch() + project.launch() == [0, 10]
-    (project.folder / "data").write_text("replaced")
-    assert project.launch(status=67) == [] and "its data" in project.job.err
+    (project.folder / "data").write_text("first\0")
+    assert project.launch("--snapshots") + project.launch("--snapshots") == [0, 10]
+    (project.folder / "data").write_text("replaced\0")
+    assert project.launch("--snapshots", status=67) == [] and "its data" in project.job.err
 
 
-@pytest.mark.parametrize("call, step", [("train(os.getpid())", 10), ("for _ in range(1): train(os.getpid())", 0)])
-def test_a_restart_with_other_data_continues_only_a_call_that_cannot_be_repeated(project, call, step):
-    (project.folder / "train.py").write_text(
-        f"import os{UNSEEDED}{call}\nsys.exit(os.environ['TORCHELASTIC_RESTART_COUNT'] == '0')")
-    assert project.launch("--max-restarts=1") == [0, step] and "its data" in project.job.err
-
-
-@pytest.mark.parametrize("wrapper, step", [(["timeout", "60"], 10), (["sh", "-c", '"$@"; exit', "sh"], 0)])
-def test_a_restart_with_other_data_continues_only_under_a_wrapper_of_one_command(run, ddlaunch, wrapper, step):
-    program = f"import os{UNSEEDED}train(os.getpid())\nsys.exit(os.environ['TORCHELASTIC_RESTART_COUNT'] == '0')"
+@pytest.mark.parametrize("wrapper", [[], ["sh", "-c", '"$@"; exit', "sh"]])
+@pytest.mark.parametrize("trait, step", [("data", 10), ("optimizer", 0)])
+def test_a_launchs_only_training_continues_with_other_data_but_no_other_optimizer(run, ddlaunch, wrapper, trait, step):
+    program = (f"import os{UNSEEDED}for _ in range(1): train(os.getpid(), '{trait}')\n"
+               "sys.exit(os.environ['TORCHELASTIC_RESTART_COUNT'] == '0')")
     command = [ddlaunch, "--standalone", "--max-restarts=1", "--no-python", *wrapper, PYTHON, "-c", program]
-    assert run(command, env={"PYTHONPATH": python_package()}).expect(0, 60).out == f"0\n{step}\n"
+    job = run(command, env={"PYTHONPATH": python_package()}).expect(0, 60)
+    assert job.out == f"0\n{step}\n" and f"differs in its {trait[:5]}" in job.err
+
+
+LATE_GROUPS = """
+import os, sys
+from ddlaunch._lifecycle import open_training
+from ddlaunch._snapshots import Fact
+snapshots = open_training("snapshots", None, "")
+newest = snapshots.resume()
+is_first_round = os.environ["TORCHELASTIC_RESTART_COUNT"] == "0" and not os.path.exists("drawn")
+snapshots._describe(Fact.TRAIT, f"groups={dict(os.environb)[b'RATE']}{is_first_round}")
+print(newest.step if newest else 0, flush=True)
+snapshots.take(10, b"")
+snapshots.wait()
+open("drawn", "w").close()
+sys.exit(is_first_round)
+"""
+
+
+def test_an_optimizer_that_is_built_late_must_have_the_trainings_groups_too(project):
+    (project.folder / "train.py").write_text(LATE_GROUPS)
+    assert project.launch("--max-restarts=1", RATE="1") + project.launch(RATE="1") == [0, 0, 10]
+    assert project.launch(RATE="2", status=67) == [] and "optimiser" in project.job.err
+    assert project.launch("--resume=10", RATE="2") == [10]
 
 
 def test_a_finished_training_is_remembered_and_ends_a_chain(project):
@@ -261,7 +353,7 @@ def test_a_living_owner_keeps_its_training_and_a_killed_one_does_not(project, ho
     owner.wait_for_text("10 1", 60, "out")
     project.launch("--resume=latest", on=there, status=67)
     project.command("discard", "snapshots", status=2)
-    assert project.launch(on=there, status=67) == [] and "--resume=never" in project.job.err
+    assert project.launch(on=there, status=67) == [] and "--name" in project.job.err
     for pid in children(owner.pid):  # as if its host had died, so nobody removes the owner file
         os.kill(pid, signal.SIGKILL if "ddl-owner" in Path(f"/proc/{pid}/comm").read_text() else 0)
     owner.signal(signal.SIGKILL)

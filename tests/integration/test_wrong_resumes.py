@@ -70,14 +70,18 @@ def test_a_loop_that_makes_extra_steps_is_stopped(launch, kind):
     assert not job.out and ALLOW in job.err
 
 
-@pytest.mark.parametrize("flags", [in_release([]), in_release(["--resume=latest"])])
-def test_a_changed_program_only_gets_a_warning(launch, tmp_path, flags):
-    """Without --resume, the settings change before a restart. With it, a file that ddlaunch does not know changes."""
+@pytest.mark.tier("release")
+def test_changed_settings_end_a_restart_and_only_get_a_warning_under_resume_latest(launch, tmp_path):
     (tmp_path / "rate").write_text("0.001")
-    job = launch("right" if flags else "right rate", restarts=0 if flags else 1)
+    job = launch("right rate")
     wait_until(lambda: list(tmp_path.glob("snapshots/*.record")), job.describe, 60, 0.01)
     (tmp_path / "rate").write_text("0.002")
-    if flags:
-        job.expect(128 + signal.SIGKILL, 60)
-        job = launch("right", *flags, fault=False)
+    assert "rate has changed" in job.expect(REFUSED, 60).err
+    job = launch("right rate", "--resume=latest", fault=False)
     assert "differs" in job.expect(0, 60).err and "once more" not in job.err
+
+
+@pytest.mark.tier("release")
+def test_resume_latest_does_not_accept_lost_state_after_a_crash(launch):
+    launch("forgetful", restarts=0).expect(128 + signal.SIGKILL, 60)
+    assert "state was lost" in launch("forgetful", "--resume=latest", fault=False).expect(REFUSED, 60).err

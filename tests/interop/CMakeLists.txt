@@ -14,13 +14,13 @@ endforeach()
 # These start warm, and spend much of their time waiting.
 foreach(name data_position finished_calls lightning_snapshots named_state overlapped_copies own_master_port ported_loop
              python_histories python_sweeps released_snapshots sick_weights snapshot_safety store_clients store_tls
-             torch_culprits torch_state trainer_snapshots trainer_state training)
+             torch_culprits torch_state trainer_snapshots trainer_state training variants)
   set_tests_properties(interop/${name} PROPERTIES PROCESSORS 2)
 endforeach()
 # In --release, these may take most of their stage's time.
 foreach(name comparison doors kubernetes training training_faults slow_ranks torch_faults trainer_snapshots
              lightning_snapshots sharded_trainer trainer_fine_tuning unchanged_trainers python_histories
-             private_names model_parallel torchtitan megatron generated_resumes)
+             private_names model_parallel torchtitan megatron generated_resumes variants)
   set_tests_properties(interop/${name} PROPERTIES TIMEOUT 3600)
 endforeach()
 # The longest start first.

@@ -239,6 +239,9 @@ LINES = [
     entry("`DDLAUNCH_*` variables", "Not set", "Set",
           "ddlaunch's library needs them, and so does the cleanup after a worker", "None",
           allows={"DDLAUNCH_*": rules.own_variable}, shown="torchrun t.py"),
+    entry("`PYTHONHASHSEED` is not set", "Each Python process orders a set of strings differently", "Sets it to 0",
+          "Labels or files from a set must keep their order after a restart", "`export PYTHONHASHSEED=random`",
+          allows={"PYTHONHASHSEED": rules.fixed_hash_seed}, shown="torchrun t.py"),
     entry("`TORCH_DISABLE_SHARE_RDZV_TCP_STORE=1` with a static rendezvous", "The variable is ignored",
           "Rank 0 serves the store, if the job has one node or the command names no backend. If the command has an "
           "endpoint, that store takes a free port",

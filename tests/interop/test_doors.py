@@ -179,7 +179,8 @@ def test_same_workers(case, runs):
     assert (set(their_codes), set(our_codes)) == ({case.codes[0]}, {case.codes[1]}), said
     assert sorted(theirs) == sorted(ours) == list(range(case.workers or len(theirs))), said
     found = differences(theirs, ours)
-    always = {"DDLAUNCH_*"} | ({"TORCHELASTIC_ERROR_FILE"} if "TORCHELASTIC_ERROR_FILE" in theirs[0] else set())
+    always = {"DDLAUNCH_*", "PYTHONHASHSEED"}
+    always |= {"TORCHELASTIC_ERROR_FILE"} & theirs[0].keys()
     assert {grouped(name) for name in found} - case.either == {*case.differs, *always}, found
 
 

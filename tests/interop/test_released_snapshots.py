@@ -59,7 +59,7 @@ KINDS = {
     "classes_lightning": Kind(RELEASE_0_6, "_snapshots", ranks=1, flags=("--snapshots",)),
     # These three cover the marks of loaders, the seed that a training keeps, and the file that ends in ".finite".
     "loaders": Kind(RELEASE_0_7, ranks=1),
-    "unseeded": Kind(RELEASE_0_7),
+    "unseeded": Kind(RELEASE_0_7, flags=("--snapshots",)),  # Only that flag's hook seeds Python's `random`.
     "not_finite": Kind(RELEASE_0_7, ranks=1),
 }
 FINISHED_KIND = "training_cpp"  # the folder "finished" has what its undisturbed run has left

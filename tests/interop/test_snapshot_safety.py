@@ -14,8 +14,9 @@ NOT_RETRIED = 67
 
 @pytest.fixture
 def launch(run, ddlaunch, trainer_python):
-    def start(script, *arguments, flags=(), status=0):
-        env = {"PYTHONPATH": python_package(), "HF_HUB_OFFLINE": "1", "OMP_NUM_THREADS": "1"}
+    def start(script, *arguments, flags=(), status=0, action=""):
+        env = {"PYTHONPATH": python_package(), "HF_HUB_OFFLINE": "1", "OMP_NUM_THREADS": "1",
+               "DDLAUNCH_TEST_ACTION": action}
         program = ["--no-python", trainer_python, SCRIPTS / script, *arguments]
         return run(agent(ddlaunch, program, *flags, workers_here=1), env=env).expect(status, 300)
 
@@ -29,8 +30,7 @@ def test_data_is_rebuilt_and_code_is_refused(launch):
 @pytest.mark.parametrize("case", ["trainer logs", "lightning hook"])
 def test_a_call_is_announced_then_refused_and_the_snapshot_is_kept(launch, tmp_path, case):
     def train(action, status):
-        (tmp_path / "action").write_text(action)
-        return launch("marked_training.py", *case.split(), flags=["--snapshots"], status=status)
+        return launch("marked_training.py", *case.split(), flags=["--snapshots"], status=status, action=action)
 
     said = train("publish", 3).err
     assert said.count("os.makedirs") == 1 and "add_safe_globals" in said
@@ -43,8 +43,7 @@ def test_a_call_is_announced_then_refused_and_the_snapshot_is_kept(launch, tmp_p
 
 def test_a_checkpoint_that_the_script_has_not_asked_for_calls_nothing(launch, tmp_path):
     def train(action, status):
-        (tmp_path / "action").write_text(action)
-        return launch("marked_training.py", "lightning", "checkpoint", flags=["--snapshots"], status=status)
+        return launch("marked_training.py", "lightning", "checkpoint", flags=["--snapshots"], status=status, action=action)
 
     train("publish", 3)
     for part in list(tmp_path.rglob("run*-step*")):

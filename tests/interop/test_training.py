@@ -135,6 +135,40 @@ def test_a_debugged_rank_starts_from_a_snapshot_alone(run, ddlaunch, env, tmp_pa
     assert debugged.out.splitlines()[0].replace("begin", "end") in first.out
 
 
+COUNTING = """
+import os, sys, time, ddlaunch, torch
+model, data = torch.nn.Linear(1, 1), ddlaunch.Batches(range(10))
+training = ddlaunch.Training("snapshots", model=model, stall_budget=1,
+                             **({} if sys.argv[1] == "steps" else {"data": data}))
+
+def step():
+    if training.step == 27 and not training.resumed:
+        os._exit(1)
+    time.sleep(0 if training.resumed else 0.1)
+    training.step_done()
+
+if sys.argv[1] == "steps":
+    for _ in range(32):
+        step()
+else:
+    for _ in range(4 if sys.argv[1] == "epochs" else 4 - data.epoch):
+        for _batch in data:
+            step()
+training.finish()
+print(training.step)
+"""
+
+
+@pytest.mark.parametrize("loop", ["steps", "epochs", "remaining"])
+def test_a_loop_that_counts_from_0_is_stopped_although_it_reads_its_step(run, ddlaunch, env, tmp_path, loop):
+    (tmp_path / "train.py").write_text(COUNTING)
+    job = run(agent(ddlaunch, ["train.py", loop], "--max-restarts=1", workers_here=1), env=env)
+    if loop == "remaining":
+        assert job.expect(0, 120).out == "40\n"
+    else:
+        assert "counts from 0 again" in job.expect(67, 120).err and not job.out
+
+
 def test_only_unnamed_objects_that_lose_state_are_reported(run, env, trainer_python):
     outcomes = json.loads(run([trainer_python, SCRIPTS / "unnamed_cases.py"], env=env).expect(0, 120).out)
     assert outcomes and not any(outcomes.values()), "\n".join(filter(None, outcomes.values()))
@@ -186,34 +220,6 @@ def test_only_ranks_that_the_program_spawns_are_refused(run, ddlaunch, env, tmp_
     command = agent(ddlaunch, ["train.py", kind], workers_here=workers)
     job = run(command, env={**env, "GLOO_SOCKET_IFNAME": "lo"}).expect(67 if is_refused else 0, 120)
     assert ("has spawned its 2 ranks itself" in job.err) == is_refused, job.err
-
-
-SPAWNS_ONE = """
-import os, sys, ddlaunch, torch
-
-def train(_rank):
-    restarts = int(os.environ["TORCHELASTIC_RESTART_COUNT"])
-    data = ddlaunch.Batches(torch.utils.data.DataLoader(torch.utils.data.TensorDataset(torch.arange(4) + restarts)))
-    training = ddlaunch.Training("snapshots", data=data)
-    print(training.step, flush=True)
-    for _epoch in range(data.epoch, 1):
-        for _batch in data:
-            training.step_done()
-    training.finish()
-    sys.exit(restarts == 0)
-
-if __name__ == "__main__":
-    {}
-"""
-
-
-@RELEASE
-@pytest.mark.parametrize("call, step", [("torch.multiprocessing.spawn(train)", 4),
-                                        ("for _ in range(1): torch.multiprocessing.spawn(train)", 0)])
-def test_a_spawned_child_with_other_data_continues_only_if_it_is_started_once(run, ddlaunch, env, tmp_path, call, step):
-    (tmp_path / "train.py").write_text(SPAWNS_ONE.format(call))
-    job = run(agent(ddlaunch, ["train.py"], "--max-restarts=1", workers_here=1), env=env).expect(0, 120)
-    assert job.out.split() == ["0", str(step)] and "its data" in job.err, job.describe()
 
 
 def test_traits_tell_folds_and_trials_apart_and_survive_a_restart(run, env, trainer_python):

@@ -4,12 +4,12 @@ from harness.fixtures import python_package
 from harness.launching import agent
 
 SCRIPT = """
-import os, random, sys
+import os, sys
 import numpy, torch
 import ddlaunch
 if sys.argv[1] == "seeded":
-    random.seed(1); numpy.random.seed(1); torch.manual_seed(1)
-drawn = random.random(), numpy.random.rand(), torch.utils.data.random_split(range(40), [30, 10])[1].indices
+    numpy.random.seed(1); torch.manual_seed(1)
+drawn = numpy.random.rand(), torch.utils.data.random_split(range(40), [30, 10])[1].indices
 drawn += tuple(set("abcdefgh"))
 model = torch.nn.Linear(1, 1)
 print(drawn, file=open("starts." + os.environ["RANK"], "a"), flush=True)
@@ -34,3 +34,23 @@ def test_a_later_launch_has_the_draws_of_the_first(kind, starts, run, ddlaunch, 
     rank_0, rank_1 = ((tmp_path / f"starts.{rank}").read_text().splitlines() for rank in (0, 1))
     assert (len(rank_0), rank_0[-1], rank_1[-1]) == (starts, rank_0[0], rank_1[0])
     assert (rank_0[0] == rank_1[0]) == (kind == "seeded")
+
+
+SEEDS = """
+import torch
+def seed_of_weights():
+    from ddlaunch import _seed
+    return _seed.seed_of_weights()
+torch.rand(1)
+print(seed_of_weights())
+for seed in (1, 2 ** 63):
+    torch.manual_seed(seed)
+    print(seed_of_weights())
+    torch.rand(1)
+    print(seed_of_weights())
+"""
+
+
+def test_a_seed_of_any_size_counts_once_weights_have_been_drawn_from_it(run, trainer_python):
+    job = run([trainer_python, "-c", SEEDS], env={"PYTHONPATH": python_package()}).expect(0, 120)
+    assert job.out.split() == ["None", "None", "1", "None", str(2 ** 63)]

@@ -32,11 +32,11 @@ void TrainingHistory::play(bool has_faults) {
     submit({dice_.one_in(3) ? Mode::kLatest : Mode::kAuto});
     run_to_end(has_faults);
     if (oracle_.must_chain_end()) {
-        cluster_.keep_last_nodes();
         submit({Mode::kLatest});
-        run_launch(Faults::kNone);
+        run_job(Faults::kNone);
         job_.print("the user removes the results, and runs the program again");
         is_second_run_ = true;
+        job_.launch.key_as_name.clear();
         results_.clear();
         checkpoints_.clear();
         oracle_.on_second_run();
@@ -46,19 +46,23 @@ void TrainingHistory::play(bool has_faults) {
 }
 
 void TrainingHistory::run_to_end(bool has_faults) {
-    bool has_succeeded = run_launch(has_faults ? Faults::kRandom : Faults::kNone);
+    bool has_succeeded = run_job(has_faults ? Faults::kRandom : Faults::kNone);
     for (std::uint64_t left = dice_.below(5); left > 0 && !has_succeeded; --left) {
         prepare_next_launch();
-        has_succeeded = run_launch(dice_.one_in(4) ? Faults::kFalseStart : Faults::kRandom);
+        has_succeeded = run_job(dice_.one_in(4) ? Faults::kFalseStart : Faults::kRandom);
     }
     if (!has_succeeded) {
         prepare_next_launch();
-        has_succeeded = run_launch(Faults::kNone);
+        has_succeeded = run_job(Faults::kNone);
+    }
+    if (!has_succeeded && !is_second_run_) {
+        follow_remedy();
+        has_succeeded = run_job(Faults::kNone);
     }
     for (const Mode advice : {Mode::kLatest, Mode::kNever}) {  // after a refusal
         if (!has_succeeded && (advice == Mode::kNever || !is_second_run_)) {
             submit({advice});
-            has_succeeded = run_launch(Faults::kNone);
+            has_succeeded = run_job(Faults::kNone);
         }
     }
     oracle_.on_program_end(has_succeeded && results_.size() == program_.calls.size());
@@ -77,6 +81,10 @@ void TrainingHistory::prepare_next_launch() {
         dice_.one_in(3) ? static_cast<void>(++launch.requeues) : submit({Mode::kAuto});
         return;
     }
+    if (!refusal_.empty() && dice_.one_in(2)) {
+        follow_remedy();
+        return;
+    }
     if (launch.edit != Edit::kNone && dice_.one_in(2)) {
         launch.edit = Edit::kNone;
     } else if (dice_.one_in(5)) {
@@ -89,7 +97,41 @@ void TrainingHistory::prepare_next_launch() {
         submit({dice_.one_of({Mode::kNever, Mode::kStep}), 999});
     } else {
         submit({dice_.one_of({Mode::kAuto, Mode::kLatest})});
+        if (dice_.one_in(6) && !program_.has_launch_per_call()) {
+            launch.key_as_name = oracle_.name_of_last_training();
+        }
     }
+}
+
+// Launches again with the flags that the refusal has offered for continuing the training.
+void TrainingHistory::follow_remedy() {
+    const std::size_t end = refusal_.find(" to continue it");
+    const std::size_t begin = refusal_.rfind("pass --", end);
+    const std::string flags = end != std::string::npos ? refusal_.substr(begin, end - begin) + " " : "";
+    submit({flags.contains("--resume=") || job_.launch.mode.kind == Mode::kLatest ? Mode::kLatest : Mode::kAuto});
+    const std::size_t name = flags.find("training-");
+    if (flags.empty() || program_.has_launch_per_call()) {
+        return;
+    }
+    if (name != std::string::npos) {
+        job_.launch.key_as_name = flags.substr(name, flags.find(' ', name) - name);
+    }
+    oracle_.on_remedy_followed();
+}
+
+bool TrainingHistory::run_job(Faults faults) {
+    const std::size_t launches = program_.has_launch_per_call() ? program_.calls.size() : 1;
+    const std::size_t faulty = dice_.below(launches);
+    const bool keeps_nodes = oracle_.must_chain_end();
+    for (std::size_t& part = job_.launch.part = 0; part < launches; ++part) {
+        if (keeps_nodes) {
+            cluster_.keep_last_nodes();
+        }
+        if (!run_launch(part >= faulty ? faults : Faults::kNone)) {
+            return false;
+        }
+    }
+    return true;
 }
 
 void TrainingHistory::begin_launch() {
@@ -102,10 +144,12 @@ void TrainingHistory::begin_launch() {
     if (program_.folder == Program::Folder::kTimeOfLaunch) {
         launch.arguments.push_back("--output_dir=out/" + launch.time);
     }
+    refusal_.clear();
     job_.warnings.clear();
     job_.generation = 0;
     job_.print(concat({"job ", to_string(launch.job), launch.requeues > 0 ? ", requeued" : "",
-                       ", --resume=", kModeNames.at(static_cast<std::size_t>(launch.mode.kind)), ", ",
+                       ", --resume=", kModeNames.at(static_cast<std::size_t>(launch.mode.kind)),
+                       launch.key_as_name.empty() ? "" : ", --name=", launch.key_as_name, ", ",
                        kEditNames.at(static_cast<std::size_t>(launch.edit))}));
     cluster_.begin_launch();
     oracle_.on_launch();
@@ -128,6 +172,7 @@ bool TrainingHistory::run_launch(Faults faults) {
             goes_on = on_stopped(stop);
         } catch (const Refused& refusal) {
             job_.print("    refused: " + refusal.error);
+            refusal_ = refusal.error;
             oracle_.on_refusal(refusal, cluster_.are_nodes_missing());
             goes_on = waits_for_nodes = refusal.waits_for_nodes && cluster_.are_nodes_missing();
         }
@@ -146,7 +191,7 @@ bool TrainingHistory::on_stopped(const Stopped& stop) {
 void TrainingHistory::begin_round(Faults faults) {
     time_of_round_ = time_text(++job_.clock);
     job_.points_until_kill = steps_until_stop_ = std::nullopt;
-    const std::size_t calls = 1 + dice_.below(program_.calls.size());
+    const std::size_t calls = program_.has_launch_per_call() ? 1 : 1 + dice_.below(program_.calls.size());
     if (faults == Faults::kFalseStart) {
         job_.points_until_kill = dice_.below(4);
     } else if (faults == Faults::kRandom && dice_.one_in(4)) {
@@ -160,7 +205,8 @@ void TrainingHistory::begin_round(Faults faults) {
 void TrainingHistory::run_program() {
     std::size_t earlier_calls = 0;
     for (std::size_t index = 0; index < program_.calls.size(); ++index) {
-        if (program_.skips_finished_calls && results_.contains(index)) {
+        const bool is_of_other_launch = program_.has_launch_per_call() && index != job_.launch.part;
+        if (is_of_other_launch || (program_.skips_finished_calls && results_.contains(index))) {
             continue;
         }
         const Task task{index, program_.shape == Program::Shape::kSearch ? dice_.word() : 0};
@@ -184,9 +230,15 @@ Weights TrainingHistory::fresh_weights(std::size_t index, std::size_t earlier_ca
 state::ChoiceRequest TrainingHistory::request_for(const Task& task, const Weights& weights) const {
     const Launch& launch = job_.launch;
     const std::string part = to_string(task.index);
-    state::Description description{
-        .arguments = launch.arguments, .job = to_string(launch.job), .requeues = launch.requeues};
-    if (program_.is_named) {
+    state::Description description{.declared_name = launch.key_as_name,
+                                   .arguments = launch.arguments,
+                                   .job = to_string(launch.job),
+                                   .job_step = program_.has_step_ids ? to_string(launch.part) : "",
+                                   .requeues = launch.requeues};
+    if (program_.has_declared_name && launch.key_as_name.empty()) {
+        description.declared_name = "experiment-" + to_string(launch.part);
+    }
+    if (program_.has_identity) {
         description.named_by = state::NamedBy::kIdentity;
         description.identity = concat({part, "-", to_string(task.draw)});
     } else {
@@ -194,18 +246,16 @@ state::ChoiceRequest TrainingHistory::request_for(const Task& task, const Weight
         const Edit source = launch.edit == Edit::kData ? Edit::kNone : launch.edit;
         description.files = {{.path = "train.py", .digest = kEditNames.at(static_cast<std::size_t>(source))}};
     }
-    if (program_.processes == Program::Processes::kCommands) {
+    if (program_.processes == Program::Processes::kCommands || program_.has_launch_per_call()) {
         description.arguments.push_back("--part=" + part);
     }
     const std::array<std::string, 4> folders{"all", "part" + part, launch.time, time_of_round_};
     const std::string directory = "/out/" + folders.at(static_cast<std::size_t>(program_.folder));
     state::ChoiceRequest request{.description = description, .directory = directory, .mode = launch.mode};
-    request.call = state::opening_call({.has_loaded_checkpoint = weights.step > 0,
-                                        .traits = program_.traits(task, weights, launch.edit, job_.hosts.size())},
-                                       request, static_cast<int>(job_.hosts.size()));
-    request.digest_of = [](const std::string&) {
-        return std::string();
-    };
+    request.profile = state::profile_of_call(
+        {.is_byte_interface = false, .opening = program_.opening_state(task, weights, launch.edit, job_.hosts.size())},
+        request, {.directory = directory, .world_size = static_cast<int>(job_.hosts.size())});
+    request.with_digests = std::identity();
     request.names_a_path = [](const std::string&) {
         return false;
     };

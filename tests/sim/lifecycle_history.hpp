@@ -25,8 +25,10 @@ private:
     void run_to_end(bool has_faults);
     void submit(state::ResumeMode mode);
     void prepare_next_launch();
+    void follow_remedy();
     void begin_launch();
-    bool run_launch(Faults faults);        // true: the job has succeeded
+    bool run_job(Faults faults);           // true: all launches of the batch script have succeeded
+    bool run_launch(Faults faults);        // true: the launch has succeeded
     bool on_stopped(const Stopped& stop);  // true: only one node is drained, and the launch goes on
     void begin_round(Faults faults);
     void run_program();
@@ -42,6 +44,7 @@ private:
     Cluster cluster_{job_};
     LifecycleOracle oracle_;
     bool is_second_run_ = false;
+    std::string refusal_;  // The error that has ended the last launch, if it was refused.
     std::string time_of_round_;
     std::optional<std::uint64_t> steps_until_stop_;
     // The program's own files.

@@ -23,7 +23,7 @@ void TrainingJob::print(const std::string& line) {
 void TrainingJob::tell(const std::vector<state::UserLine>& lines) {
     for (const state::UserLine& line : lines) {
         print("      > " + line.message.line());
-        if (line.level == LogLevel::kWarning) {
+        if (line.level == LogLevel::kWarning || line.message.what.contains("not using the snapshot")) {
             warnings.push_back(line.message.line());
         }
     }

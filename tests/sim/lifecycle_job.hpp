@@ -4,6 +4,7 @@
 // the coordinator may be one of them. An agent that has outlived an earlier launch is absent until it joins.
 #pragma once
 
+#include <map>
 #include <optional>
 #include <set>
 
@@ -21,6 +22,9 @@ struct Launch {
     Edit edit{};
     std::uint64_t job = 0;
     std::uint64_t requeues = 0;
+    // The call that this launch makes, if the batch script has a launch for each.
+    std::size_t part = 0;
+    std::string key_as_name{};  // The user has passed a name from a message or from `snapshots list` as --name.
     std::string time{};
     std::vector<std::string> arguments{};
 };
@@ -56,7 +60,7 @@ struct TrainingJob {
     std::map<std::size_t, NodeAgent> agents{};  // of the nodes on which one is running
 
     Launch launch{};
-    std::vector<std::string> warnings{};  // of this launch
+    std::vector<std::string> warnings{};  // of this launch, and its lines about snapshots that it passes over
     std::size_t warnings_before_call = 0;
     Hosts present{};  // the first one coordinates
 

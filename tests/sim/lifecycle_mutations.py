@@ -30,22 +30,23 @@ class Mutation:
     new: str
 
 
-def without_trait(name: str) -> Mutation:
-    return Mutation(f"a training is known by its {name.lower()}", RECOGNITION, "return differing;",
-                    f"return differing & ~trait_set(Trait::k{name});")
+def without_part(part: str, member: str) -> Mutation:
+    return Mutation(f"a training is known by its {part}", RECOGNITION, f"differ(first.{member}, second.{member})",
+                    "false")
 
 
 MUTATIONS = [
     Mutation("a training is known by its identity", TRACKER, ", request_.description.identity})", "})"),
-    *map(without_trait, ["Directory", "Arguments", "Settings", "Shapes", "Data", "Values", "Tensors"]),
+    without_part("shapes", "shapes"),
+    without_part("optimiser", "optimizer"),
+    without_part("data", "data"),
+    without_part("seed", "weights_seed"),
     Mutation("a changed launch is refused", CHOICE, "may_refuse && !has_own ?", "false ?"),
     Mutation("a passed snapshot is named", CHOICE, "            name_what_is_passed_over();", ""),
-    Mutation("a call in a loop may be another training", RECOGNITION, "call.site == CallSite::kOnce &&", ""),
-    Mutation("a call must be told from each sibling", RECOGNITION,
-             "return training.traits.empty() ||", "return true ||"),
-    Mutation("equal trainings get a warning", TRACKER, "are_lookalikes(distinction) && is_of_this_round", "false"),
+    Mutation("a call must be told from each sibling", RECOGNITION, "fitting.size() > 1 ||", ""),
+    Mutation("equal trainings get a warning", TRACKER, "is_of_this_round && !is_told_apart", "false"),
     Mutation("a round continues no training that it has opened", TRACKER,
-             "known.generation < note_.generation", "true"),
+             "is_earlier = known.generation < note_.generation", "is_earlier = true"),
     Mutation("a finished chain ends", CHOICE, "request_.has_program_begun || !request_.may_refuse", "true"),
     Mutation("a new training gets a new key", TRACKER, "{.key = choice.predecessor}", "{}"),
     Mutation("a launch waits for late nodes", PLAN, "= snapshot_out_of_reach()", "= {}"),
@@ -54,8 +55,10 @@ MUTATIONS = [
     Mutation("a job that has lost its state says so", PLAN, "tasks.front().warnings = warnings_;", ""),
     Mutation("no record is written before a snapshot", TRACKER, "has_resumed_ && has_progress_;", "has_resumed_;"),
     Mutation("no other record changes before a snapshot", TRACKER, "may_amend = has_progress_", "may_amend = true"),
-    Mutation("an argument may hold the time", ARGUMENTS, "is_digit_at(text, at) ? '?' : text[at]", "text[at]"),
-    Mutation("an argument may hold the job's id", ARGUMENTS, 'text.replace(at, job.size(), "?");', ""),
+    Mutation("a requeue may bring other arguments", CHOICE, "renamed_ = trainings_of_requeued_step(stored, request_);",
+             ""),
+    Mutation("a requeue stays with its step", CHOICE, "earlier.job_step == now.job_step ||", "true ||"),
+    Mutation("an argument may hold the job's id", ARGUMENTS, 'ignores_job ? launch.job : ""', '""'),
     Mutation("--resume allows newly named state", LIFECYCLE, "resume_->is_explicit", "false"),
     Mutation("a finished record wins over a stale copy", TRACKER, "one.is_finished != has_gone_on", "false"),
     Mutation("a finished record stays on separate disks", TRACKER, "= !copies.empty();", "= false;"),

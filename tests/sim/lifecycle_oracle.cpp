@@ -13,7 +13,27 @@ void require(bool is_kept, const char* otherwise) {
     }
 }
 
+bool has_same_settings(const state::OpeningState& one, const state::OpeningState& other) {
+    return one.shapes == other.shapes && one.optimizer == other.optimizer;
+}
+
+// A program that has written to its weights may have loaded its own checkpoint, so its seed does not repeat them.
+bool has_same_opening_state(const state::OpeningState& one, const state::OpeningState& other, bool is_resized) {
+    const bool are_weights_repeatable = one.weights_seed != 0 && one.writes == other.writes && !is_resized;
+    return has_same_settings(one, other) && one.data == other.data && one.weights_seed == other.weights_seed &&
+           (!are_weights_repeatable || one.weights == other.weights);
+}
+
 }  // namespace
+
+std::string LifecycleOracle::name_of_last_training() const {
+    return trainings_.contains(last_opened_) ? wire::training_name(last_opened_.second) : "";
+}
+
+void LifecycleOracle::on_remedy_followed() {
+    ++counts_.remedies;
+    launch_with_remedy_ = wire::LaunchId{job_.launch.id + 1};
+}
 
 bool LifecycleOracle::has_warned(std::string_view words) const {
     return std::ranges::any_of(job_.warnings, [words](const auto& line) { return line.find(words) != line.npos; });
@@ -76,23 +96,25 @@ void LifecycleOracle::on_launch() {
     });
     trainings_before_ = trainings_;
     records_before_ = all_records();
+    opened_in_launch_.clear();
     has_progress_ = has_trained_ = false;
     was_edited_ |= job_.launch.edit != Edit::kNone;
-    has_launch_changed_ |= was_edited_ || job_.launch.mode.kind == Mode::kNever ||
+    has_launch_changed_ |= was_edited_ || job_.launch.mode.kind == Mode::kNever || !job_.launch.key_as_name.empty() ||
                            program_.run_name != Program::RunName::kNone || program_.has_time_in_folder();
 }
 
 void LifecycleOracle::on_round() {
     ++counts_.rounds;
     opened_.clear();
-    follows_steps_ = false;
     has_missed_record_ |= is_any_record_absent();
     has_missed_training_ |= is_any_training_unseen();
 }
 
 void LifecycleOracle::on_launch_end() {
     const bool has_changed_records = all_records() != records_before_;
-    require(has_progress_ || !has_changed_records, "a launch without a snapshot has changed a record");
+    // A change that --resume=latest has accepted is recorded at once.
+    require(has_progress_ || !has_changed_records || job_.launch.mode.kind == Mode::kLatest,
+            "a launch without a snapshot has changed a record");
     if (!has_changed_records) {
         trainings_ = trainings_before_;
     }
@@ -124,7 +146,7 @@ void LifecycleOracle::on_second_run() {
     ++counts_.second_runs;
     must_chain_end_ = false;
     for (auto& [place, training] : trainings_) {
-        training.is_given_up = training.is_of_first_run = true;
+        training.is_given_up = true;
     }
     std::erase_if(trainings_, [this](const auto& training) { return finished_.contains(training.first); });
 }
@@ -139,9 +161,13 @@ void LifecycleOracle::on_refusal(const Refused& refusal, bool are_nodes_missing)
         const auto& [place, training] = entry;
         const bool is_edited = training.edits != std::set{launch.edit};
         const bool is_rescaled = program_.scales_settings && training.sizes != std::set{job_.hosts.size()};
-        const bool is_renamed = is_requeue_of(training) && program_.run_name == Program::RunName::kRandom;
+        const bool is_renamed = launch.mode.kind == Mode::kLatest &&
+                                (program_.run_name != Program::RunName::kNone || program_.has_launch_per_call() ||
+                                 program_.processes == Program::Processes::kCommands);
         return (is_about(place.first) || is_about("lacks named state")) &&
-               (is_edited || is_rescaled || is_renamed || program_.shape == Program::Shape::kSearch);
+               (is_edited || is_rescaled || is_renamed || program_.has_unsteady_weights() ||
+                (training.has_begun_to_finish && is_about("made its last step")) ||
+                program_.shape == Program::Shape::kSearch);
     };
     const bool may_differ = excuse_ || std::ranges::any_of(trainings_, differs) ||
                             !std::ranges::all_of(program_.calls, &Program::Call::finishes);
@@ -151,11 +177,30 @@ void LifecycleOracle::on_refusal(const Refused& refusal, bool are_nodes_missing)
     require(has_two_starts || lacks_parts || (are_nodes_missing && job_.has_disk_per_node) ||
                 launch.mode.kind == Mode::kStep || may_differ || has_missed_record_,
             "a launch is refused without need");
-    require(!has_trained_ || !is_about("has an unfinished training"), "a launch is refused after it has trained");
-    require(launch.mode.kind != Mode::kLatest || !is_about("to continue it"), "--resume=latest is told to pass itself");
+    // The last steps of a training that the program had left are repeated, and do not count.
+    require(!has_trained_ || !is_about("has an unfinished training") ||
+                !std::ranges::all_of(program_.calls, &Program::Call::finishes),
+            "a launch is refused after it has trained");
+    require(launch.mode.kind != Mode::kLatest || !is_about("pass --resume=latest to continue it"),
+            "--resume=latest is told to pass itself");
+    // A search draws other settings at each launch, and a script may derive them from the number of nodes.
+    require(launch.id != launch_with_remedy_ || !is_about("has an unfinished training") || has_missed_record_ ||
+                program_.shape == Program::Shape::kSearch || program_.scales_settings || excuse_,
+            "the remedy of a refusal is refused");
+}
+
+LifecycleOracle::Observation LifecycleOracle::observation_of(const Start& start) const {
+    return {start.request.directory, start.request.description, start.request.profile.opening, job_.hosts.size()};
 }
 
 void LifecycleOracle::on_choice(const Start& start) {
+    if (trainings_.contains(start.place) && job_.launch.mode.kind == Mode::kLatest) {
+        trainings_[start.place].edits.insert(job_.launch.edit);  // The record may get the edit before the first step.
+        trainings_[start.place].sizes.insert(job_.hosts.size());
+    }
+    if (trainings_.contains(start.place)) {
+        chosen_by_[start.place].push_back(observation_of(start));
+    }
     if (const auto finished = finished_.find(start.place); finished != finished_.end() && job_.has_disk_per_node) {
         const auto is_present = std::bind_front(&TrainingJob::is_present, &job_);
         finished->second.was_unseen |= std::ranges::none_of(finished->second.witnesses, is_present);
@@ -167,7 +212,7 @@ void LifecycleOracle::on_start(const Start& start) {
     require(!opened_.contains(start.place), "two calls of one round share a training");
     check_equal_calls(start);
     check_finished_is_not_loaded(start);
-    if (start.loaded != nullptr && !excuse_) {
+    if (start.loaded != nullptr && trainings_.contains(start.place)) {
         check_loaded(start);
     }
     if (has_call_warned_of(start.place.first)) {
@@ -177,29 +222,27 @@ void LifecycleOracle::on_start(const Start& start) {
         check_nothing_is_passed_over(start);
     }
     for (auto& [place, other] : trainings_) {
-        other.is_given_up |= job_.launch.mode.kind == Mode::kNever && other.launch.job != job_.launch.job;
+        other.is_given_up |= job_.launch.mode.kind == Mode::kNever && other.launch.job != job_.launch.job &&
+                             (!program_.has_launch_per_call() || other.task.index == start.task.index);
     }
     Training& training = trainings_[start.place];
     training.is_given_up |= training.launch.id != 0 && training.task != start.task;
     training.start_step = start.step;
     training.task = start.task;
     training.launch = job_.launch;
-    training.arguments = start.request.description.arguments;
-    training.profile = start.request.call.profile;
-    training.hosts = job_.hosts;
+    training.calls.push_back(observation_of(start));
     training.edits.insert(job_.launch.edit);
     training.sizes.insert(job_.hosts.size());
-    for (const Place& place : opened_) {
-        training.siblings.insert(trainings_[place].task);
-        trainings_[place].siblings.insert(start.task);
-    }
     opened_.insert(start.place);
-    follows_steps_ |= start.loaded == nullptr || !start.loaded->is_last || !training.has_finished;
+    opened_in_launch_.insert(start.place);
+    last_opened_ = start.place;
 }
 
 void LifecycleOracle::check_equal_calls(const Start& start) {
-    const bool has_equal = !program_.is_named && std::ranges::any_of(opened_, [this, &start](const Place& place) {
-        return trainings_.at(place).profile.traits == start.request.call.profile.traits;
+    const bool has_equal = !program_.has_identity && std::ranges::any_of(opened_, [this, &start](const Place& place) {
+        const Observation& other = trainings_.at(place).calls.back();
+        return other.opening == start.request.profile.opening && other.directory == start.request.directory &&
+               other.description.arguments == start.request.description.arguments;
     });
     require(!has_equal || has_warned("they look alike") || job_.launch.id > 1, "equal trainings get no warning");
     if (job_.launch.id == 1 && job_.generation == 1) {
@@ -218,58 +261,83 @@ void LifecycleOracle::check_finished_is_not_loaded(const Start& start) {
         return;
     }
     require(finished->second.was_unseen, "a call loads the parts of a finished training");
-    excuse_ = Excuse::kAbsentRecord;
-    ++counts_.unseen_ends;
+    counts_.unseen_ends += std::exchange(is_counted_, true) ? 0U : 1U;
 }
 
 void LifecycleOracle::check_loaded(const Start& start) {
     const Training& training = trainings_.at(start.place);
     const Edit edit = job_.launch.edit;
-    if (training.launch.edit != edit && start.loaded->edit != edit && !job_.launch.mode.is_explicit()) {
-        const bool has_other_inputs =
-            (state::differing_traits(training.profile, start.request.call.profile) & state::kInputTraits) != 0 &&
-            training.hosts.size() == job_.hosts.size();
-        const auto is_in_source = [](Edit one) {
-            return one != Edit::kNone && one != Edit::kData;
-        };
-        const bool is_edited =
-            (is_in_source(edit) || is_in_source(training.launch.edit)) && (!program_.is_named || has_other_inputs);
-        require(is_edited ? is_requeue_of(training) || (program_.is_named && has_missed_record_)
-                          : !has_other_inputs || has_missed_record_,
-                "a changed program continues unasked");
+    const bool is_unchanged = training.edits.contains(edit) || start.loaded->edit == edit;
+    const bool is_hidden_by_identity =
+        program_.has_identity && std::ranges::any_of(training.calls, [&](auto& call) {
+            return call.world_size != job_.hosts.size() ||
+                   has_same_opening_state(call.opening, start.request.profile.opening, false);
+        });
+    require(is_unchanged || is_hidden_by_identity || job_.launch.mode.is_explicit() || is_requeue_of(training),
+            "a changed program continues unasked");
+    if (start.loaded->task == start.task || training.task == start.task) {
+        return;
     }
-    if (start.loaded->task != start.task) {
-        require(!program_.is_named, "a named training gets another's state");
-        excuse_ = excuse_for(start, start.loaded->task);
-        require(excuse_.has_value(), "a call gets another training's state");
+    std::set<Excuse> excuses;
+    // The last call that has chosen the training is this one.
+    std::vector<Observation> calls = chosen_by_[start.place];
+    calls.pop_back();
+    calls.append_range(training.calls);
+    for (const Observation& earlier : calls) {
+        if (const std::optional<Excuse> excuse = excuse_for(start, earlier)) {
+            excuses.insert(*excuse);
+        }
     }
+    require(!excuses.empty() && !program_.has_identity, "a call gets another training's state");
+    excuse_ = excuse_.value_or(*excuses.begin());
 }
 
-std::optional<Excuse> LifecycleOracle::excuse_for(const Start& start, const Task& owner) const {
+// `earlier` is a call that has opened the same training.
+std::optional<Excuse> LifecycleOracle::excuse_for(const Start& start, const Observation& earlier) const {
     const Training& training = trainings_.at(start.place);
-    const state::TraitSet differing = state::differing_traits(training.profile, start.request.call.profile);
-    // The last call of that training may have shown its checkpoint in place of its initial weights.
-    const bool is_equal = program_.has_own_checkpoints ? state::are_lookalikes(differing) : differing == 0;
-    if (!program_.calls[owner.index].finishes() && owner.index != start.task.index) {
-        return Excuse::kLeftWithoutFinish;
+    const Launch& launch = job_.launch;
+    const state::OpeningState& opening = start.request.profile.opening;
+    const bool is_resized = earlier.world_size != job_.hosts.size();
+    const bool is_equal = has_same_opening_state(earlier.opening, opening, is_resized);
+    if (is_equal && earlier.directory == start.request.directory && has_name_of(start, training)) {
+        return earlier.opening == opening ? Excuse::kAllEqual : Excuse::kUnrepeatableWeights;
     }
-    const bool may_be_sole = training.siblings.empty();
-    if (may_be_sole && training.has_begun_to_finish && is_equal) {
-        return Excuse::kSoleAfterFinish;
+    if (opened_in_launch_.contains(start.place)) {
+        const bool is_only = opened_in_launch_.size() == 1 && !training.has_finished;
+        if (is_only && (is_resized || has_same_settings(earlier.opening, opening))) {
+            return Excuse::kOnlyTraining;
+        }
+        return is_equal ? std::optional(Excuse::kRestart) : std::nullopt;
     }
-    if (may_be_sole && !program_.shows_call_site() && !training.has_finished && owner.index == start.task.index) {
-        const bool is_of_this_job = training.launch.job == job_.launch.job;
-        if (job_.launch.mode.is_explicit() && start.loaded->launch != job_.launch.id) {
-            return Excuse::kResumeFlag;
-        }
-        if (is_of_this_job && start.loaded->edit != job_.launch.edit) {
-            return Excuse::kRequeueAfterEdit;
-        }
-        if (is_of_this_job && training.sizes != std::set{job_.hosts.size()}) {
-            return Excuse::kSoleAtOtherSize;
-        }
+    if (is_resized && opened_in_launch_.empty() && earlier.opening.data == opening.data &&
+        has_name_of(start, training)) {
+        return Excuse::kOnlyTraining;
     }
-    return has_missed_record_ ? std::optional(Excuse::kAbsentRecord) : std::nullopt;
+    // Without step ids, a launch looks like an earlier one of its batch script that no longer trains, or whose
+    // record is the only one in reach.
+    const bool is_other_launch = training.launch.part != launch.part &&
+                                 (program_.has_step_ids || (!program_.skips_finished_calls && !has_missed_training_ &&
+                                                            program_.calls[training.task.index].finishes()));
+    if (is_requeue_of(training) && !is_other_launch && (is_equal || has_name_of(start, training))) {
+        return Excuse::kRequeue;
+    }
+    const bool is_asked =
+        (launch.mode.is_explicit() && has_name_of(start, training)) || (is_equal && !launch.key_as_name.empty());
+    return is_asked ? std::optional(Excuse::kResumeFlag) : std::nullopt;
+}
+
+bool LifecycleOracle::has_name_of(const Start& start, const Training& training) const {
+    const state::Description& now = start.request.description;
+    const state::Description& earlier = training.calls.back().description;
+    const std::string& name = training.calls.front().description.declared_name;
+    const bool ignores_job = program_.run_name == Program::RunName::kJob && job_.launch.mode.is_explicit() &&
+                             (program_.has_one_command() || training.task.index == start.task.index);
+    const bool is_named_by_key = std::ranges::any_of(trainings_, [&](const auto& other) {
+        return wire::training_name(other.first.second) == now.declared_name &&
+               (&other.second == &training || other.second.calls.back().description.arguments == earlier.arguments);
+    });
+    return is_named_by_key || (name == now.declared_name && (!name.empty() || program_.has_identity || ignores_job ||
+                                                             earlier.arguments == now.arguments));
 }
 
 // Whatever follows from an excused state, such as later stages, is excused too.
@@ -340,9 +408,6 @@ bool LifecycleOracle::is_requeue_of(const Training& training) const {
 }
 
 bool LifecycleOracle::is_told_apart(const Task& task) const {
-    if (program_.shape == Program::Shape::kFolds && !program_.has_own_checkpoints && program_.has_index_in_state) {
-        return true;
-    }
     for (std::size_t index = 0; index < program_.calls.size(); ++index) {
         if (index != task.index && !program_.differ_steadily(task, {index})) {
             return false;
@@ -353,9 +418,13 @@ bool LifecycleOracle::is_told_apart(const Task& task) const {
 
 // A training that is over counts only if the call has its initial weights, since it may be the next one otherwise.
 bool LifecycleOracle::may_have_other_input(const Start& start, const Training& training) const {
-    const state::TraitSet differing = state::differing_traits(training.profile, start.request.call.profile);
+    const Observation& last = training.calls.back();
     const bool is_over = training.has_begun_to_finish || !program_.calls[training.task.index].finishes();
-    return is_over && differing != 0;
+    return is_over &&
+           (last.directory != start.request.directory ||
+            last.description.arguments != start.request.description.arguments || last.world_size != job_.hosts.size() ||
+            (!program_.has_identity &&
+             (last.opening != start.request.profile.opening || training.calls.front().opening != last.opening)));
 }
 
 // A requeue looks for the folder of an earlier time only while the job has used no second one.
@@ -388,53 +457,58 @@ bool LifecycleOracle::is_on_late_spare(const Place& place, const Training& train
 // Whether the manual promises that the call continues this training.
 bool LifecycleOracle::is_owed(const Start& start, const Place& place, const Training& training) const {
     const Launch& launch = job_.launch;
-    const bool is_sole_or_named = program_.calls.size() == 1 || program_.is_named;
-    if (training.task != start.task || training.is_given_up || !is_told_apart(start.task)) {
+    const Observation& last = training.calls.back();
+    const bool is_sole = program_.calls.size() == 1 || program_.has_identity || program_.has_launch_per_call();
+    if (training.task != start.task || training.is_given_up || !is_told_apart(start.task) ||
+        may_have_other_input(start, training) || (!is_sole && was_repeated(training))) {
         return false;
     }
-    const bool is_rescaled = program_.scales_settings && training.hosts.size() != job_.hosts.size();
-    if (!is_sole_or_named && (is_rescaled || training.launch.edit != launch.edit)) {
+    const bool is_rescaled = program_.scales_settings && training.sizes != std::set{job_.hosts.size()};
+    const bool is_edited = training.edits != std::set{launch.edit};
+    const bool may_be_over = training.has_begun_to_finish || !program_.calls[start.task.index].finishes();
+    if ((is_rescaled || is_edited) && (!is_sole || may_be_over)) {
         return false;
     }
-    if ((!program_.is_named && may_have_other_input(start, training)) ||
-        (!is_sole_or_named && was_repeated(training))) {
-        return false;
-    }
-    if (training.launch.edit != launch.edit &&
-        (training.has_begun_to_finish || !program_.calls[start.task.index].finishes())) {
+    if (program_.has_unsteady_weights() && last.opening.weights != start.request.profile.opening.weights) {
         return false;
     }
     if (training.launch.id == launch.id) {
         return true;
     }
-    if (!is_sole_or_named && program_.run_name == Program::RunName::kRandom) {
+    if (!is_sole && last.description.arguments != start.request.description.arguments &&
+        program_.folder != Program::Folder::kOwn && program_.processes == Program::Processes::kCommands) {
+        return false;  // The arguments no longer tell the commands apart.
+    }
+    // A key stands for its own training, and for the other trainings of the command that has last opened it.
+    const bool is_named_with_it = !is_sole && program_.has_one_command() && training.launch.key_as_name.empty() &&
+                                  launch.key_as_name != wire::training_name(start.place.second);
+    if (!launch.key_as_name.empty() && launch.key_as_name != wire::training_name(place.second) && !is_named_with_it) {
         return false;
     }
     if (has_missed_end_ || (has_missed_training_ && has_launch_changed_) ||
         (has_missed_record_ && !finished_.empty())) {
         return false;  // another command gives another key, and the record that links them has been absent
     }
-    if (is_requeue_of(training) && program_.run_name != Program::RunName::kRandom) {
-        return !is_folder_ambiguous(place);
+    if (place.first == start.request.directory && has_name_of(start, training)) {
+        return launch.mode.kind != Mode::kNever || is_requeue_of(training);
     }
-    if (place.first != start.request.directory || launch.mode.kind == Mode::kNever) {
-        return false;
-    }
-    const bool is_unchanged = training.launch.edit == launch.edit && training.launch.arguments == launch.arguments;
-    // A changed launch of a program's only training is refused, and so never gets here.
-    const bool is_same_name = training.launch.arguments == launch.arguments && program_.calls.size() == 1;
-    return program_.is_named || launch.mode.kind == Mode::kLatest || is_unchanged || is_same_name;
+    const bool is_step_known = program_.has_step_ids || !program_.has_launch_per_call() || program_.has_declared_name;
+    return is_requeue_of(training) && is_step_known && !is_folder_ambiguous(place) && !is_rescaled &&
+           has_same_opening_state(last.opening, start.request.profile.opening, false);
 }
 
 void LifecycleOracle::check_nothing_is_passed_over(const Start& start) {
     const bool is_own_start = trainings_.contains(start.place) && is_requeue_of(trainings_[start.place]);
     for (const auto& [place, training] : trainings_) {
         if (!is_owed(start, place, training)) {
-            const bool has_same_name = program_.is_named || training.arguments == start.request.description.arguments;
-            const bool is_passed_over = has_same_name && training.task == start.task && !training.is_given_up &&
-                                        start.step == 0 && place.first == start.place.first &&
-                                        !finished_.contains(place) && !has_missed_record_ && reach_of(place).whole > 0;
-            require(!is_passed_over || announced_starts_.contains(start.place), "a snapshot is passed over in silence");
+            const bool is_passed_over = training.task == start.task && !training.is_given_up && start.step == 0 &&
+                                        place.first == start.place.first && !finished_.contains(place) &&
+                                        !has_missed_record_ && reach_of(place).whole > 0;
+            // Only a launch's first call speaks of the trainings that have another name.
+            const bool was_told =
+                !has_name_of(start, training) && (!opened_in_launch_.empty() || has_warned("not using the snapshot"));
+            require(!is_passed_over || was_told || announced_starts_.contains(start.place),
+                    "a snapshot is passed over in silence");
             counts_.explained_starts += is_passed_over ? 1 : 0;
             continue;
         }
@@ -474,9 +548,14 @@ void LifecycleOracle::on_finish(const Place& place) {
 
 void LifecycleOracle::on_program_end(bool has_all_results) {
     require(has_all_results, "the program does not get all its results");
-    must_chain_end_ = !excuse_ && std::ranges::all_of(program_.calls, &Program::Call::finishes) &&
-                      !program_.has_time_in_folder() && program_.run_name != Program::RunName::kRandom &&
-                      !(program_.is_named && program_.shape == Program::Shape::kSearch);
+    const bool has_steady_name = program_.has_identity || program_.has_declared_name ||
+                                 program_.run_name == Program::RunName::kNone ||
+                                 program_.run_name == Program::RunName::kJob;
+    must_chain_end_ =
+        !excuse_ && std::ranges::all_of(program_.calls, &Program::Call::finishes) && !program_.has_time_in_folder() &&
+        has_steady_name && job_.launch.key_as_name.empty() &&
+        (program_.shape != Program::Shape::kSearch ||
+         (!program_.has_identity && program_.has_one_command() && program_.folder == Program::Folder::kShared));
     // No record knows the version of a last launch without snapshots, so an earlier start may fit it better.
     must_chain_end_ &= all_records() != records_before_ || !was_edited_;
     // A launch that was killed during its first snapshot looks like the start of a second run.

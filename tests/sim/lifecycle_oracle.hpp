@@ -1,7 +1,7 @@
 // Judges a history by what really happened in it. It knows which training each call is, and reads no record.
 //
 // Each training must have the result that it has without snapshots, and a warning excuses nothing. A call may get
-// another training's state only where ddlaunch cannot know better, or where the rule orders it (Excuse).
+// another training's state only if all that can be observed is equal, or where a rule orders it (Excuse).
 #pragma once
 
 #include <array>
@@ -15,18 +15,17 @@ struct BrokenPromise : std::runtime_error {
     using std::runtime_error::runtime_error;
 };
 
+// Why a call may get the state of another training. The first reason that applies counts.
 enum class Excuse : std::uint8_t {
-    // In the first two cases, ddlaunch cannot know better.
-    kLeftWithoutFinish,  // The program has gone on from a training without finish(), so that one looks interrupted.
-    kAbsentRecord,       // The record that would tell is only on the disks of absent nodes.
-    // In the others, the rule orders the call to continue. The program has shown a single training so far, and a
-    // program with one training could have made exactly the same calls.
-    kResumeFlag,        // The user has passed --resume, which accepts the other settings of a newly drawn trial.
-    kRequeueAfterEdit,  // A requeued job goes on after an edit, which may have changed the settings.
-    // A program with one training always continues within its job. It may adapt its settings to another world size, as
-    // a newly drawn trial seems to. It may also fail after finish(), and then equals a skipped training's successor.
-    kSoleAtOtherSize,
-    kSoleAfterFinish,
+    kAllEqual,  // The two calls have the same name, folder and opening state.
+    // They differ only in weights or numbers that are not known to be the same at each start of the program.
+    kUnrepeatableWeights,
+    // The launch has only this training, which is unfinished. After a restart it has equal shapes and optimiser, and
+    // at another world size even those may differ.
+    kOnlyTraining,
+    kRestart,     // After a restart, the opening states are equal, and only the folder or the arguments differ.
+    kRequeue,     // A requeued job accepts an edit, another seed, or other arguments with an equal opening state.
+    kResumeFlag,  // The user has accepted the change with --resume=latest, or has named the training by its key.
 };
 inline constexpr std::size_t kExcuses = 6;
 
@@ -38,6 +37,7 @@ struct LifecycleCounts {
     std::uint64_t owed_resumes = 0;
     std::uint64_t explained_starts = 0;  // a call has passed over its own snapshot, and the user was told
     std::uint64_t ended_chains = 0;
+    std::uint64_t remedies = 0;  // The user has passed the flags that a refusal has offered.
     std::uint64_t second_runs = 0;
     std::uint64_t planned_stops = 0;
     std::uint64_t unseen_ends = 0;     // a finished training was continued, since no present node knew of its end
@@ -60,6 +60,7 @@ public:
     }
 
     void on_launch();
+    void on_remedy_followed();  // by the next launch
     void on_round();
     void on_refusal(const Refused& refusal, bool are_nodes_missing);
     void on_choice(const Start& start);
@@ -76,23 +77,28 @@ public:
     [[nodiscard]] bool must_chain_end() const {
         return must_chain_end_;
     }
+    // Returns the name under which `snapshots list` shows the training that was opened last, or "".
+    [[nodiscard]] std::string name_of_last_training() const;
 
 private:
+    // What the library could observe of one call.
+    struct Observation {
+        std::string directory{};
+        state::Description description{};
+        state::OpeningState opening{};
+        std::size_t world_size = 0;
+    };
     struct Training {
         Task task{};
-        Launch launch{};  // the last one that has opened it
-        std::vector<std::string> arguments{};
-        state::Profile profile{};
-        Hosts hosts{};
+        Launch launch{};                   // the last one that has opened it
+        std::vector<Observation> calls{};  // All calls that have opened it, in their order.
         // The versions of the program and the world sizes of all launches that have opened it. Its record has one each.
         std::set<Edit> edits{};
         std::set<std::size_t> sizes{};
-        std::set<Task> siblings{};
         std::uint64_t start_step = 0;  // The step at which its last call has begun.
         bool has_begun_to_finish = false;
         bool has_finished = false;
-        bool is_of_first_run = false;  // the user has abandoned it, and then run the program again
-        bool is_given_up = false;      // by --resume=never, or another call was taken for it
+        bool is_given_up = false;  // by --resume=never, or another call was taken for it
     };
     // The job has succeeded after a training had finished.
     struct Success {
@@ -106,6 +112,7 @@ private:
             0;  // the furthest step of a larger world of which they have some, and absent disks the rest
     };
 
+    [[nodiscard]] Observation observation_of(const Start& start) const;
     [[nodiscard]] bool has_warned(std::string_view words) const;
     [[nodiscard]] bool has_call_warned_of(const std::string& directory) const;
     [[nodiscard]] std::string all_records() const;
@@ -124,7 +131,8 @@ private:
     [[nodiscard]] bool was_repeated(const Training& training) const;
     [[nodiscard]] bool is_on_late_spare(const Place& place, const Training& training) const;
     [[nodiscard]] bool is_owed(const Start& start, const Place& place, const Training& training) const;
-    [[nodiscard]] std::optional<Excuse> excuse_for(const Start& start, const Task& owner) const;
+    [[nodiscard]] std::optional<Excuse> excuse_for(const Start& start, const Observation& earlier) const;
+    [[nodiscard]] bool has_name_of(const Start& start, const Training& training) const;
     void check_finished_is_not_loaded(const Start& start);
     void check_disks();
     void check_loaded(const Start& start);
@@ -144,6 +152,10 @@ private:
     bool was_edited_ = false;
     bool must_chain_end_ = false;
     std::map<Place, Success> finished_;
+    // A call may write the record of the training that it has chosen, and be killed before it starts.
+    std::map<Place, std::vector<Observation>> chosen_by_;
+    Place last_opened_;
+    wire::LaunchId launch_with_remedy_{};
     std::set<Place> announced_starts_;  // The call that began such a training has warned about its directory.
     std::map<Place, std::uint64_t> steps_on_disk_;  // of the furthest whole snapshot after the last launch
     // Of this launch.
@@ -151,9 +163,9 @@ private:
     std::string records_before_;
     bool has_progress_ = false;
     bool has_trained_ = false;
+    std::set<Place> opened_in_launch_;
     // Of this round.
     std::set<Place> opened_;
-    bool follows_steps_ = false;
 };
 
 }  // namespace ddl::sim

@@ -5,7 +5,6 @@
 
 #include <cstdint>
 #include <initializer_list>
-#include <map>
 #include <random>
 #include <string>
 #include <vector>
@@ -59,7 +58,9 @@ struct Weights {
 
 struct Program {
     enum class Shape : std::uint8_t { kOneTraining, kStages, kFolds, kSearch };
-    enum class Processes : std::uint8_t { kOne, kChildren, kCommands };  // a wrapper's commands have `--part=N`
+    // With kCommands, a wrapper runs one command for each call. With kLaunches, the batch script has one launch for
+    // each call. Both pass `--part=N`.
+    enum class Processes : std::uint8_t { kOne, kChildren, kCommands, kLaunches };
     enum class Folder : std::uint8_t { kShared, kOwn, kTimeOfLaunch, kTimeOfRound };
     enum class Seeding : std::uint8_t { kEqual, kByCall, kOnce, kNone };
     enum class RunName : std::uint8_t { kNone, kTime, kJob, kRandom };  // an argument that the batch script adds
@@ -85,8 +86,10 @@ struct Program {
     Folder folder{};
     Seeding seeding{};
     RunName run_name{};
-    bool is_python = false;  // so that its stack shows where each call comes from
-    bool is_named = false;
+    bool is_python = false;  // Only a Python program shows its seed, and that it has loaded a checkpoint.
+    bool has_identity = false;
+    bool has_declared_name = false;  // The batch script passes --name.
+    bool has_step_ids = false;       // The batch script starts each launch with srun.
     bool is_data_visible = false;
     bool has_index_in_state = false;
     bool skips_finished_calls = false;
@@ -96,12 +99,19 @@ struct Program {
 
     [[nodiscard]] static Program draw(Dice& dice);
     [[nodiscard]] std::string text() const;
-    [[nodiscard]] std::map<state::Trait, std::string> traits(const Task& task, const Weights& fresh, Edit edit,
-                                                             std::size_t world_size) const;
-    // Whether something other than the freshly built tensors and values tells the two apart.
+    [[nodiscard]] state::OpeningState opening_state(const Task& task, const Weights& weights, Edit edit,
+                                                    std::size_t world_size) const;
+    // Whether two calls differ in something that is the same at each start.
     [[nodiscard]] bool differ_steadily(const Task& one, const Task& other) const;
-    [[nodiscard]] bool shows_call_site() const {
-        return is_python && processes == Processes::kOne;
+    [[nodiscard]] bool has_launch_per_call() const {
+        return processes == Processes::kLaunches;
+    }
+    [[nodiscard]] bool has_one_command() const {
+        return processes == Processes::kOne || processes == Processes::kChildren;
+    }
+    // Whether the program shows a seed, although a call's weights depend on how many calls it has skipped.
+    [[nodiscard]] bool has_unsteady_weights() const {
+        return is_python && seeding == Seeding::kOnce && skips_finished_calls && processes == Processes::kOne;
     }
     [[nodiscard]] bool has_time_in_folder() const {
         return folder == Folder::kTimeOfLaunch || folder == Folder::kTimeOfRound;

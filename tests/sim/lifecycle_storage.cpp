@@ -1,7 +1,6 @@
 #include "sim/lifecycle_storage.hpp"
 
 #include "base/concat.hpp"
-#include "state/training/arguments.hpp"
 #include "wire/word_codec.hpp"
 
 namespace ddl::sim {
@@ -57,15 +56,14 @@ Result<state::TrainingsByKey> SimulatedStorage::list(const std::string& director
     return trainings;
 }
 
-std::vector<std::string> SimulatedStorage::directories_at_other_times(const std::string& directory) {
+std::set<std::string> SimulatedStorage::directories_beside(const std::string& directory) {
     std::set<std::string> found;
     for (const auto& [place, files] : job_.disk_of(host_)) {
-        if (place.first != directory &&
-            state::without_timestamps(place.first) == state::without_timestamps(directory)) {
+        if (place.first != directory) {
             found.insert(place.first);
         }
     }
-    return {found.begin(), found.end()};
+    return found;
 }
 
 Result<state::TrainingRecord> SimulatedStorage::read_record(const std::string& path) {

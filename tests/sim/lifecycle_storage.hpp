@@ -28,7 +28,7 @@ public:
     void tell(const state::UserLine& line) override;
 
     Result<state::TrainingsByKey> list(const std::string& directory) override;
-    std::vector<std::string> directories_at_other_times(const std::string& directory) override;
+    std::set<std::string> directories_beside(const std::string& directory) override;
     Result<state::TrainingRecord> read_record(const std::string& path) override;
     bool write_record(const std::string& directory, const state::TrainingRecord& record) override;
     void remove_finished_record(const std::string& directory, wire::TrainingKey key) override;

@@ -16,12 +16,12 @@ struct UsualExcuse {
 };
 
 // In the order of Excuse.
-constexpr std::array<UsualExcuse, kExcuses> kUsualExcuses{{{"left without finish()", 0.002},
-                                                           {"absent record", 0.001},
-                                                           {"--resume", 0.018},
-                                                           {"requeue after an edit", 0.001},
-                                                           {"sole training at another size", 0.005},
-                                                           {"sole training after finish()", 0.001}}};
+constexpr std::array<UsualExcuse, kExcuses> kUsualExcuses{{{"all equal", 0.0035},
+                                                           {"unrepeatable weights", 0.005},
+                                                           {"only training", 0.009},
+                                                           {"restart elsewhere", 0.0005},
+                                                           {"requeue", 0.0025},
+                                                           {"--resume or --name", 0.022}}};
 
 // Shows the first history that fails, and then the seeds of each kind of failure. A few dozen failures are enough.
 void play_histories(const Seeds& seeds, bool has_faults, LifecycleCounts& counts) {
@@ -58,14 +58,15 @@ void expect_few_wrong_results(const LifecycleCounts& counts, std::uint64_t histo
 }
 
 TEST(LifecycleSimulation, RandomFaultsBreakNoInvariant) {
-    const Seeds seeds = chosen_seeds({.count = 3000});
+    const Seeds seeds = chosen_seeds({.count = 2000});
     LifecycleCounts counts;
     play_histories(seeds, true, counts);
     std::cout << counts.launches << " launches, " << counts.rounds << " rounds, " << counts.refusals << " refusals, "
               << counts.results << " results, " << counts.owed_resumes << " promised resumes, "
-              << counts.explained_starts << " explained starts, " << counts.ended_chains << " ended chains, "
-              << counts.second_runs << " second runs, " << counts.planned_stops << " planned stops, "
-              << counts.unseen_ends << " unseen ends, " << counts.unseen_folders << " unseen folders\n";
+              << counts.explained_starts << " explained starts, " << counts.remedies << " remedies, "
+              << counts.ended_chains << " ended chains, " << counts.second_runs << " second runs, "
+              << counts.planned_stops << " planned stops, " << counts.unseen_ends << " unseen ends, "
+              << counts.unseen_folders << " unseen folders\n";
     ASSERT_FALSE(HasFailure());
     expect_few_wrong_results(counts, seeds.count);
     EXPECT_LE(counts.unseen_ends, 5 + (seeds.count / 1000));

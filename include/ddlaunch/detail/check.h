@@ -58,7 +58,8 @@ DDL_API void ddl_check_suggest_cause(ddl_snapshots* snapshots, const char* claus
  * ends. */
 DDL_API ddl_status ddl_check_conclude(ddl_snapshots* snapshots);
 
-/* Rank 0 calls this before the resume, for each file or package whose change could explain steps that differ. */
+/* Rank 0 calls this for each package or folder of data whose change could explain steps that differ. The content of a
+ * folder is the names of its entries, each followed by a slash. */
 DDL_API void ddl_check_describe(ddl_snapshots* snapshots, int is_library, const char* name, const char* content);
 /* Reports, before the resume, the step of a checkpoint that the program has loaded itself. */
 DDL_API void ddl_check_own_checkpoint(ddl_snapshots* snapshots, uint64_t step);
@@ -66,10 +67,13 @@ DDL_API void ddl_check_own_checkpoint(ddl_snapshots* snapshots, uint64_t step);
  */
 DDL_API int ddl_check_step(ddl_snapshots* snapshots, uint64_t step);
 /* Reports how a loop knows its position. `has_own_position` says that it has begun without asking for it.
- * `may_count_from_zero` says that it has never asked, and that no named loader limits its steps. */
+ * `may_count_from_zero` asks for a test of the loop at its end. */
 DDL_API void ddl_check_loop(ddl_snapshots* snapshots, int has_own_position, int may_count_from_zero);
-/* All ranks call this when a loop has ended at `step`, before its last snapshot. It may restart or end the job. */
-DDL_API ddl_status ddl_check_loop_end(ddl_snapshots* snapshots, uint64_t step);
+/* All ranks call this when a loop has ended at `step`, before its last snapshot. It may restart or end the job.
+ * `steps_into_epoch` is how far the loaded snapshot lay in its epoch, or 0 if the loop has begun no further epoch.
+ * `has_restarted_counter` says that a variable of the loop has gone back at the resume, and has only risen since. */
+DDL_API ddl_status ddl_check_loop_end(ddl_snapshots* snapshots, uint64_t step, uint64_t steps_into_epoch,
+                                      int has_restarted_counter);
 /* Reports a step of a loop. If its training had finished before the resume, the call ends the job and fails. */
 DDL_API ddl_status ddl_check_step_after_finish(ddl_snapshots* snapshots);
 /* Reports that the resumed loop is at a wrong position. If the training has a snapshot, the call ends the job and

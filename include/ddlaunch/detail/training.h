@@ -30,18 +30,19 @@ typedef enum ddl_training_fact {
     DDL_FACT_LEGACY_IDENTITY = 6,
     /* Any text to store in the training's record. Report it after ddl_snapshots_choose(). */
     DDL_FACT_REMARKS = 7,
-    /* NAME=TEXT of a property that may distinguish this training from other trainings of the same launch. NAME is
-     * "shapes", "settings", "data", "directory", "seed" or "site", or for the initial state "values" or "tensors". */
+    /* NAME=TEXT of a part of the opening state (src/state/format/record.hpp), or of the folder. NAME is "shapes",
+     * "optimizer", "groups", "data", "length", "seed", "weights", "numbers", "writes" or "directory". "groups" may
+     * also be reported after ddl_snapshots_choose(). */
     DDL_FACT_TRAIT = 8,
     /* The name of an environment variable that the program has read. It may also be reported after the resume. */
     DDL_FACT_VARIABLE = 9,
-    /* A text that describes the freshly initialised state, which a resume would overwrite. */
-    DDL_FACT_FRESH_STATE = 10,
     /* The caller can load the snapshots that resumable() of releases 0.4.0 to 0.6.0 has stored, although their records
      * name another model. The value is ignored. */
-    DDL_FACT_CONTINUES_RESUMABLE = 11,
+    DDL_FACT_CONTINUES_RESUMABLE = 10,
     /* The seed that ddlaunch has given to this process, as the text that _seed.on_training() returns. */
-    DDL_FACT_SEED = 12
+    DDL_FACT_SEED = 11,
+    /* The path of a file that was saved after the process began, but before the program first read it. */
+    DDL_FACT_READ_AFTER_SAVE = 12
 } ddl_training_fact;
 
 /* The result of ddl_snapshots_choose(), which decides which stored training this call continues. `is_finished` is set

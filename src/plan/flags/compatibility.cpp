@@ -14,7 +14,7 @@ namespace ddl::plan {
 
 namespace {
 
-constexpr std::array<VariableNote, 36> kGiven = {{
+constexpr std::array<VariableNote, 38> kGiven = {{
     {"RANK, WORLD_SIZE", "the worker's rank and the number of workers in the job"},
     {"LOCAL_RANK, LOCAL_WORLD_SIZE",
      "the worker's rank within its node (0 with --virtual-local-rank), and that node's number of workers"},
@@ -47,10 +47,12 @@ constexpr std::array<VariableNote, 36> kGiven = {{
      true},
     {"DDLAUNCH_STATE_SOURCE", "with run_elastic, the lowest rank among the processes that have survived longest", true},
     {"DDLAUNCH_HOOK", "with --snapshots, the folder of the import hook", true},
+    {"DDLAUNCH_LAUNCHED_TEXT", "set in a restart after an edit, so that Python runs the launched text", true},
     {"DDLAUNCH_LONE_WORKER", "with --snapshots, 1 for the only process of Accelerate's line, which gets no RANK", true},
-    {"PYTHONHASHSEED", "set to 0 with --snapshots or if the script names Training, unless you have set it"},
+    {"PYTHONHASHSEED", "set to 0, unless you have set it"},
     {"PYTHONPATH, LD_PRELOAD", "extended by --snapshots, so that each Python loads the import hook", true},
     {"DDLAUNCH_RESUME", "the value of --resume, for the library, unless it is auto", true},
+    {"DDLAUNCH_NAME", "the value of --name, for the library", true},
     {"DDLAUNCH_ALLOW_INEXACT", "1 with --allow-inexact, for the library", true},
     {"DDLAUNCH_STRICT", "1 with --strict, for the library", true},
     {"DDLAUNCH_LOCAL_ADDR", "the value of --local-addr, so that the library copies states over that network", true},

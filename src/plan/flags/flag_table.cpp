@@ -130,6 +130,8 @@ constexpr FlagInfo kRows[] = {
      "Take snapshots of an unchanged Hugging Face Trainer, Lightning or Megatron-LM"},
     {Flag::kResume, "resume", '\0', "auto|never|latest|STEP", kEnd, kUsed, kOurs,
      "Snapshot to start from; auto takes the newest if nothing has changed [auto]"},
+    {Flag::kName, "name", '\0', "NAME", kEnd, kUsed, kOurs,
+     "Name of the training, in place of the program's arguments"},
     {Flag::kAllowInexact, "allow-inexact", '\0', "", kEnd, kUsed, kOurs,
      "Warn, and do not fail, if a training cannot resume or has resumed wrongly"},
     {Flag::kCrashStacks, "crash-stacks", '\0', "auto|trace|off", kEnd, kUsed, kOurs,
@@ -284,16 +286,36 @@ constexpr std::array kOtherNames = {
 };
 
 // A shortened name that means another flag has meant it before these came.
-constexpr auto kInFullOnly =
-    std::to_array<std::string_view>({"test-first",          "test-fail-on",     "metrics-port",
-                                     "status-page",         "no-live-line",     "verbose",
-                                     "log-level",           "debug-log",        "keep-logs",
-                                     "gather-events",       "preload",          "mpi",
-                                     "allow-users",         "store-tls",        "node-failure-limit",
-                                     "shrink-on-sick-node", "same-error-limit", "node-check",
-                                     "on-node-excluded",    "on-job-end",       "hook-timeout",
-                                     "crash-stacks",        "teardown-timeout", "resume",
-                                     "snapshots",           "gpus-per-worker",  "allow-inexact"});
+constexpr auto kInFullOnly = std::to_array<std::string_view>({
+    "test-first",
+    "test-fail-on",
+    "metrics-port",
+    "status-page",
+    "no-live-line",
+    "verbose",
+    "log-level",
+    "debug-log",
+    "keep-logs",
+    "gather-events",
+    "preload",
+    "mpi",
+    "allow-users",
+    "store-tls",
+    "node-failure-limit",
+    "shrink-on-sick-node",
+    "same-error-limit",
+    "node-check",
+    "on-node-excluded",
+    "on-job-end",
+    "hook-timeout",
+    "crash-stacks",
+    "teardown-timeout",
+    "resume",
+    "snapshots",
+    "gpus-per-worker",
+    "allow-inexact",
+    "name",
+});
 
 constexpr auto kTable = [] {
     auto table = std::to_array(kRows);

@@ -68,6 +68,7 @@ enum class Flag : std::uint8_t {
     kSignalRanksOnly,
     kKeepChildren,
     kResume,
+    kName,
     kAllowInexact,
     kCrashStacks,
     kExitCode,

@@ -142,7 +142,7 @@ _SIGNATURES = {
     "ddl_check_own_checkpoint": (None, [c_void_p, c_uint64]),
     "ddl_check_step": (c_int, [c_void_p, c_uint64]),
     "ddl_check_loop": (None, [c_void_p, c_int, c_int]),
-    "ddl_check_loop_end": (c_int, [c_void_p, c_uint64]),
+    "ddl_check_loop_end": (c_int, [c_void_p, c_uint64, c_uint64, c_int]),
     "ddl_check_step_after_finish": (c_int, [c_void_p]),
     "ddl_weights_read": (c_int, [c_void_p, c_int, c_void_p, c_size_t, c_int]),
     "ddl_weights_holds": (c_int, [c_void_p, c_int]),

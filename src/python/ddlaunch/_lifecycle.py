@@ -6,13 +6,12 @@ from __future__ import annotations
 
 import hashlib
 import os
-import sys
 from collections.abc import Callable, Mapping
 from typing import Any
 
 from . import _seed
 from ._library import RawLifecycleOrder, library
-from ._program_facts import Fact, call_site, describe_variables
+from ._program_facts import Fact, describe_variables
 from ._snapshots import Snapshots, _check
 
 
@@ -54,36 +53,23 @@ def digest(*values: Any) -> str:
 
 
 def open_training(directory: str | os.PathLike, identity: str | None, model: str,
-                  traits: Callable[[], Mapping[str, str | None]] = dict, fresh_state: Callable[[], str] = str,
-                  **options: Any) -> Snapshots:
+                  traits: Callable[[], Mapping[str, str | None]] = dict, **options: Any) -> Snapshots:
     """Opens the snapshots in `directory`, and tells the library the facts by which it recognizes this training.
 
     `model` describes the names and shapes of the state. Without an `identity`, the command line identifies the
-    training. `traits` returns named texts that distinguish this training from others in the same launch, with None for
-    a trait that is unknown. `fresh_state` describes the initial state. Only rank 0 calls these two functions.
+    training. `traits` returns the named texts that describe the opening state, with None for a trait that is unknown.
+    Only rank 0 calls that function.
     """
     snapshots = Snapshots(directory, identity=identity or "", **options)
     snapshots._describe(Fact.MODEL, digest(model))
     seed = _seed.on_training()
     if os.environ.get("RANK", "0") == "0":
         snapshots._describe(Fact.SEED, seed)
-        _describe_fresh_state(snapshots, fresh_state)
-        for name, text in {"site": call_site(), "seed": _chosen_seed(), **traits()}.items():
-            if text is not None:
-                snapshots._describe(Fact.TRAIT, f"{name}={text}")
+        describe_traits(snapshots, {"seed": _seed.seed_of_weights(), **traits()})
     return snapshots
 
 
-def _chosen_seed() -> str | None:
-    """Returns the seed that the program has given to PyTorch. A larger number is a time, or was drawn at random."""
-    seed = sys.modules["torch"].initial_seed() if "torch" in sys.modules else None
-    return str(seed) if seed is not None and seed < 10**8 else None
-
-
-def _describe_fresh_state(snapshots: Snapshots, describe: Callable[[], str]) -> None:
-    try:
-        text = describe() if snapshots.enabled else ""
-    # The program's objects may raise anything. A random text keeps the unknown state from matching any other state.
-    except Exception:
-        text = os.urandom(8).hex()
-    snapshots._describe(Fact.FRESH_STATE, digest(text))
+def describe_traits(snapshots: Snapshots, traits: Mapping[str, str | None]) -> None:
+    for name, text in traits.items():
+        if text is not None:
+            snapshots._describe(Fact.TRAIT, f"{name}={text}")

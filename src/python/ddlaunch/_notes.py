@@ -15,6 +15,10 @@ _AGENT_TIMEOUT_SECONDS = 60
 
 def ask_agent(action: int, key: str = "", text: str = "") -> str:
     """Sends a NoteRequest. Returns the text of the first note in the answer, or "" if there is none or no agent."""
+    return ask_agent_for_bytes(action, key, text).decode(errors="replace")
+
+
+def ask_agent_for_bytes(action: int, key: str = "", text: str = "") -> bytes:
     generation = os.environ.get("DDLAUNCH_GENERATION", "")
     request = b"DDLNOTE1" + _word(action)
     for field in (key, text):
@@ -31,9 +35,9 @@ def _word(number: int) -> bytes:
     return number.to_bytes(_WORD_BYTES, "little")
 
 
-def _take_text(encoded: bytes) -> tuple[str, bytes]:
+def _take_text(encoded: bytes) -> tuple[bytes, bytes]:
     end = _WORD_BYTES + int.from_bytes(encoded[:_WORD_BYTES], "little")
-    return encoded[_WORD_BYTES:end].decode(errors="replace"), encoded[end:]
+    return encoded[_WORD_BYTES:end], encoded[end:]
 
 
 def _exchange(request: bytes) -> bytes:
@@ -44,7 +48,10 @@ def _exchange(request: bytes) -> bytes:
             agent.settimeout(_AGENT_TIMEOUT_SECONDS)
             agent.connect(address)
             agent.sendall(request, _socket.MSG_NOSIGNAL)
-            return agent.recv(4096)
+            answer = b""
+            while piece := agent.recv(1 << 16):
+                answer += piece
+            return answer
         except OSError:
             continue
         finally:

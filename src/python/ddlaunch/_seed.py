@@ -4,33 +4,34 @@ So a script that shuffles or splits its data without a seed gets the same data w
 process a new random number, until on_training() has asked it to repeat this round's numbers (core/live/seeds.hpp). A
 program without a training therefore draws other values after each restart, as it does without this module.
 
-_hook/sitecustomize.py loads this module without the rest of the package. Otherwise it loads with the package, when the
-script may have seeded or used a generator already. Such a generator is left alone.
+_hook/sitecustomize.py loads this module without the rest of the package, before the program's first line. Otherwise it
+loads with the package, when the script may have seeded or used a generator already. PyTorch's and NumPy's generators
+show that, and are then left alone. Python's generator does not show it, and so gets a seed only from the hook.
 """
 from __future__ import annotations
 
 import _thread
 import gc
 import os
-import re
 import sys
 from collections.abc import Callable
 from typing import Any
 
 from ._after_import import after_import
 from ._notes import LIST, PUT, WARN, ask_agent
-from ._program_files import own_modules, source_of
+from ._program_files import is_library
 
 _BASE_NOTE, _REQUEST_PREFIX = "seed-base", "seed-of/"  # These keys must equal those in wire/seed_notes.hpp.
 _SECOND_RESUME_PREFIX = "free-restart/second-resume/"  # ResumeGuard::respond() leaves such a note.
-_SETS_NOTE = "warned-of-sets"
-_MASK_32, _MASK_64 = (1 << 32) - 1, (1 << 64) - 1
+_ADVICE_NOTE = "advised-a-seed"
+_IS_LOADED_BY_HOOK = __package__ not in sys.modules
+_MASK_64 = (1 << 64) - 1
 _TWISTER_WORDS = 624  # All three generators are Mersenne Twisters.
 _TWISTER_FIRST_WORD = 1 << 31  # A twister that was seeded from an array begins with this word.
 _TORCH_POSITION = slice(16, 24)  # These bytes of the state of PyTorch's generator are 0 until its first draw.
-_MAX_WORDS_OF_IMPORTS = 16
-# A source that matches this may seed Python's generator.
-SEEDS_PYTHON = re.compile(r"random\.seed(?<![\w.]random\.seed)|from random import|import random as")
+# A seed is advised if the script has drawn between these numbers of words from Python's generator. Imports, and the
+# choice of a port or a name, draw fewer. Searching through more words would slow down each launch.
+_MIN_ADVISED_WORDS, _MAX_ADVISED_WORDS = 16, 1 << 20
 
 
 class _ProcessSeed:
@@ -46,6 +47,8 @@ class _ProcessSeed:
         # returns False once the script has seeded that generator itself.
         self.draw_tests: dict[str, Callable[[], bool]] = {}
         self.entropy_requests = 0
+        self.is_given_to_torch = False
+        self.first_python_state: Any = None  # The state in which Python's generator was found, if it was left alone.
 
     def of_rank(self) -> int:
         """PyTorch uses only the low 32 bits of a seed. The factors are odd, so these bits differ between all ranks."""
@@ -90,12 +93,23 @@ def on_training() -> str:
     note_draws()
     if os.environ.get("RANK", "0") == "0":
         ask_agent(PUT, _BASE_NOTE, str(_seed.base))
-        if not _seed.has_training:
-            _warn_of_sets()
+        if not _seed.has_training and _seed.first_python_state:
+            _advise_python_seed(_seed.first_python_state)
     _seed.has_training = True
     if _seed.entropy_requests and ask_agent(LIST, _SECOND_RESUME_PREFIX):
         _give_back_entropy(_seed)
     return f"{_seed.value} {_seed.offset} {int(_seed.has_drawn)}"
+
+
+def seed_of_weights() -> str | None:
+    """Returns PyTorch's seed, or "given" if that is ddlaunch's. Returns None if the weights may not be repeatable."""
+    torch = sys.modules.get("torch")
+    if not torch:
+        return None
+    if _seed and _seed.is_given_to_torch:
+        return "given" if torch.initial_seed() == _seed.of_rank() else str(torch.initial_seed())
+    # A seed that nothing has drawn from may have come after the weights, as that of Hugging Face's Trainer does.
+    return str(torch.initial_seed()) if _has_torch_seed(torch) and _has_torch_drawn(torch) else None
 
 
 def _give_back_entropy(seed: _ProcessSeed) -> None:
@@ -111,80 +125,37 @@ def _give_back_entropy(seed: _ProcessSeed) -> None:
             one.state = type(one)().state
 
 
-def _warn_of_sets() -> None:
-    """The launcher fixes the order of sets only if it can see that the program has a training (trainer_hook.cpp)."""
-    if os.environ.get("PYTHONHASHSEED", "random") != "random" or ask_agent(LIST, _SETS_NOTE):
+def _advise_python_seed(first_state: Any) -> None:
+    """Warns once in a job if the script has drawn from Python's generator without a seed since `first_state`."""
+    def output(state: Any, words: int) -> bytes:
+        copy = random.Random(0)
+        copy.setstate(state)
+        return bytes(copy.getrandbits(32 * words).to_bytes(4 * words, "little"))
+
+    random = sys.modules["random"]
+    if random.getstate() == first_state:
         return
-    for path in own_modules().values():
-        if re.search(r"\b(list|tuple|enumerate|in)[ (]set\(", source_of(path)):
-            ask_agent(PUT, _SETS_NOTE, "warned")
-            ask_agent(WARN, text=f"snapshots: {os.path.basename(path)} goes through a set, and a set of strings has "
-                                 "another order after a resume; sort it, or pass --env=PYTHONHASHSEED=0")
-            return
+    drawn_words = output(first_state, _MAX_ADVISED_WORDS).find(output(random.getstate(), 4)) // 4
+    if drawn_words >= _MIN_ADVISED_WORDS and not ask_agent(LIST, _ADVICE_NOTE):
+        ask_agent(PUT, _ADVICE_NOTE, "advised")
+        ask_agent(WARN, text="snapshots: the script has drawn from Python's `random` without a seed, so a resume may "
+                             "get other data; call random.seed() with a fixed number after the imports")
 
 
 def _start_random(random: Any, seed: _ProcessSeed) -> Callable[[], bool] | None:
-    if not _is_seeded_by_system(_before_draws_of_imports(random.getstate()[1])):
+    if not _IS_LOADED_BY_HOOK:
+        seed.first_python_state = random.getstate()
         return None
     random.seed(seed.of_rank())
     # gauss() keeps a second value for its next call. That value serves as a mark, since seed() removes it.
     random.gauss(0, 1)
-    _, (*first_words, first_position), mark = random.getstate()
-    first_position -= _words_drawn_by_rich()
+    _, first_words, mark = random.getstate()
 
     def has_drawn() -> bool:
         _, words, own_mark = random.getstate()
-        return bool(own_mark == mark and words != (*first_words, first_position + _words_drawn_by_rich()))
+        return bool(own_mark == mark and words != first_words)
 
     return has_drawn
-
-
-def _words_drawn_by_rich() -> int:
-    """Rich, which Lightning and many other packages import, draws one word as it loads. No data depends on that."""
-    return int(hasattr(sys.modules.get("rich.style"), "_id_generator"))
-
-
-def _before_draws_of_imports(state: tuple[int, ...]) -> tuple[int, ...]:
-    """Undoes the few draws that imports may have made before this module was loaded.
-
-    The first draw has twisted all words. A seeded generator that has been twisted twice would then pass for one that
-    the system has seeded, so nothing is undone if the program shows any sign of having seeded it.
-    """
-    *words, position = state
-    seed_of_torch = getattr(sys.modules.get("torch"), "initial_seed", None)
-    if position > _MAX_WORDS_OF_IMPORTS or (seed_of_torch and not seed_of_torch() >> 32):
-        return state
-    if any(SEEDS_PYTHON.search(source_of(path)) for path in own_modules().values()):
-        return state
-
-    def joined(index: int) -> int:
-        """Returns the old word's upper bit, with the lower bits of the old word after it."""
-        mixed = words[index] ^ words[(index + 397) % _TWISTER_WORDS]
-        return ((mixed ^ 0x9908B0DF) << 1 | 1 if mixed >> 31 else mixed << 1) & _MASK_32
-
-    for index in reversed(range(_TWISTER_WORDS)):
-        words[index] = joined(index) & _TWISTER_FIRST_WORD | (joined(index - 1) & _MASK_32 >> 1 if index else 0)
-    return *words, _TWISTER_WORDS
-
-
-def _is_seeded_by_system(state: tuple[int, ...]) -> bool:
-    """Returns whether Python's generator is unused, and has been seeded with random bytes from the system.
-
-    Python keeps no note of that, but the twister's seeding can be undone. It mixes an array into the state, and repeats
-    the array until it has 624 words. Only the system's array is so long that its words do not recur.
-    """
-    def mixed(word: int, factor: int) -> int:
-        return (word ^ (word >> 30)) * factor & _MASK_32
-
-    if state[0] != _TWISTER_FIRST_WORD or state[-1] != _TWISTER_WORDS:
-        return False
-    unseeded, before, array = 19650218, 0, set()
-    for index in range(1, _TWISTER_WORDS):
-        unseeded = (mixed(unseeded, 1812433253) + index) & _MASK_32
-        after_first_pass = ((state[index] + index) & _MASK_32) ^ mixed(state[index - 1], 1566083941)
-        array.add((after_first_pass - (unseeded ^ mixed(before, 1664525))) & _MASK_32)
-        before = after_first_pass
-    return len(array) > _TWISTER_WORDS - 10
 
 
 def _start_numpy(random: Any, seed: _ProcessSeed) -> Callable[[], bool] | None:
@@ -229,23 +200,28 @@ def _is_importing_package() -> bool:
     frame: Any = sys._getframe()
     while frame and frame.f_code.co_name != "<module>":
         frame = frame.f_back
-    return bool(frame) and "-packages/" in frame.f_code.co_filename and frame.f_globals.get("__name__") != "__main__"
+    return bool(frame) and frame.f_globals.get("__name__") != "__main__" and is_library(frame.f_code.co_filename)
+
+
+def _has_torch_seed(torch: Any) -> bool:
+    """Whether the program has called torch.manual_seed(), which also passes its seed to CUDA, even without a GPU."""
+    if torch.cuda.is_initialized():
+        return bool(torch.cuda.initial_seed() == torch.initial_seed())
+    return any(torch.cuda._lazy_seed_tracker.get_calls()) if hasattr(torch.cuda, "_lazy_seed_tracker") else False
+
+
+def _has_torch_drawn(torch: Any) -> bool:
+    """Whether PyTorch's generator for the CPU has been used since it was last seeded."""
+    return any(torch.default_generator.get_state()[_TORCH_POSITION].tolist())
 
 
 def _start_torch(torch: Any, seed: _ProcessSeed) -> Callable[[], bool] | None:
-    own = torch.default_generator
-
-    def state() -> list[int]:
-        return list(own.get_state()[:64].tolist())  # These bytes have the seed, the position and some words.
-
-    # PyTorch's own seeds have 64 bits. torch.manual_seed() also leaves its seed for CUDA, even if there is no GPU.
-    tracker = getattr(torch.cuda, "_lazy_seed_tracker", None)
-    is_seeded = not own.initial_seed() >> 32 or torch.cuda.is_initialized() or (tracker and any(tracker.get_calls()))
-    if is_seeded or any(state()[_TORCH_POSITION]):
+    is_seed_visible = hasattr(torch.cuda, "_lazy_seed_tracker") and not torch.cuda.is_initialized()
+    if not is_seed_visible or _has_torch_seed(torch) or _has_torch_drawn(torch):
         return None
     torch.manual_seed(seed.of_rank())
-    first = state()
-    return lambda: own.initial_seed() == seed.of_rank() and state() != first
+    seed.is_given_to_torch = True
+    return lambda: torch.initial_seed() == seed.of_rank() and _has_torch_drawn(torch)
 
 
 _STARTERS = {"random": _start_random, "numpy.random": _start_numpy, "torch": _start_torch}

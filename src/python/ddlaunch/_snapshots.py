@@ -17,7 +17,7 @@ import weakref
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
-from . import _sudden_exit, _uploads
+from . import _listed_folders, _sudden_exit, _uploads
 from ._buffers import MemoryFile, Sink, borrowed, raw_buffers
 from ._elastic import Round
 from ._library import (
@@ -204,14 +204,15 @@ class Snapshots:
         if not self._handle:
             raise Error(_reason())
         _uploads.exclude_snapshots()
+        _listed_folders.on_write(os.path.abspath(directory))  # The agent writes there on the program's behalf.
         self.enabled: bool = library.ddl_snapshots_enabled(self._handle) != 0
         self._borrowed = contextlib.ExitStack()  # Keeps Python buffers alive during a background copy.
         self._close = weakref.finalize(self, library.ddl_snapshots_close, self._handle)
         for argument in _arguments():
             self._describe(Fact.ARGUMENT, argument)
+        self._describe_pending_files: Callable[[], None] = lambda: None
         if self.enabled and os.environ.get("RANK", "0") == "0":
-            if not identity:
-                describe_files(functools.partial(_describe_if_open, weakref.ref(self)))
+            self._describe_pending_files = describe_files(functools.partial(_describe_if_open, weakref.ref(self)))
             describe_variables(self._describe)
 
     def resume(self, at_least: int = 0, timeout: float | None = None) -> Snapshot | None:
@@ -236,6 +237,7 @@ class Snapshots:
 
     def due(self, step: int) -> bool:
         """Whether all ranks are to take a snapshot now, after `step` steps."""
+        self._describe_pending_files()
         return bool(library.ddl_snapshots_due(self._handle, unsigned("the step", step)))
 
     def take(self, step: int, *values: Any) -> None:
@@ -294,6 +296,7 @@ class Snapshots:
         An exception in the block makes the snapshot fail on all ranks. The exception is raised again, unless it is an
         OSError for lack of space or quota.
         """
+        self._describe_pending_files()
         _check(library.ddl_snapshots_begin(self._handle, unsigned("the step", step)))
         self._borrowed.close()
         try:
@@ -320,6 +323,7 @@ class Snapshots:
 
     def close(self) -> None:
         """Waits for the last snapshot, and stops the library's threads. This also happens when the program exits."""
+        self._describe_pending_files()
         self._handle = None
         self._close()
         self._borrowed.close()
@@ -330,6 +334,7 @@ class Snapshots:
         _check(library.ddl_snapshots_describe(self._handle, fact, os.fsencode(value)))
 
     def _choose(self, timeout: float | None = None) -> RawTrainingChoice:
+        self._describe_pending_files()
         choice = RawTrainingChoice()
         _check(library.ddl_snapshots_choose(self._handle, choice, milliseconds(timeout)))
         if choice.is_finished:

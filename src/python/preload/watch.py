@@ -117,6 +117,7 @@ class Watch:
         self.library = library
         self.thread = get_ident()
         self.active = False
+        self.began = time.time()
         self.patched: list[tuple[Any, str, Any, Any]] = []
         # The answers that imports were given when they asked whether a standard stream is a terminal.
         self.terminals: dict[Input, bool] = {}
@@ -220,6 +221,8 @@ class Watch:
         Returns the names of the hooks that a module has replaced with a wrapper of its own. These hooks cannot be
         removed, and from now on only forward their calls.
         """
+        # A file that appears during the imports is no part of the program (ddlaunch/_program_files.py).
+        vars(os.environ)["_ddlaunch_preloaded_during"] = self.began, time.time()
         wrapped, originals, hooks = set(), {}, self.patched[::-1]
         self.patched, Arguments.notice = [], bool
         for owner, name, original, replacement in hooks:
@@ -273,6 +276,10 @@ class Watch:
     def on_get(self, _environment: object, name: Any) -> None:
         if isinstance(name, (str, bytes)):  # noqa: UP038
             key, module = os.fsencode(name), self.asking_module()
+            # A list can name the program's own modules, whose variables are settings (ddlaunch/_program_variables.py).
+            if self.library.settings.listed:
+                reads = vars(os.environ).setdefault("_ddlaunch_preloaded_reads", {})
+                reads.setdefault(module, set()).add(os.fsdecode(key))
             if ignores_variable(module, key):
                 return
             is_unsteady = key in self.library.varying or key in self.library.unsteady

@@ -11,6 +11,7 @@
 #include "core/notice.hpp"
 #include "os/clock.hpp"
 #include "os/wall_clock.hpp"
+#include "wire/launched_files.hpp"
 
 namespace ddl::run {
 namespace {
@@ -268,6 +269,7 @@ void LiveJob::steer(core::Envelope reply, const control::Request& request, core:
     tell_other_nodes(decision, view.peers);
     deliver(std::move(decision.orders));
     if (std::holds_alternative<control::RestartJob>(request.command)) {
+        parts_.snapshots.notes().put({std::string(wire::kEditsTakenKey), "", view.status.generation});
         parts_.happened(core::RestartRequested{decision.what.text});
     }
 }

@@ -399,7 +399,7 @@ void Preloader::on_ready(const std::string& summary) {
     ask_for_forks();
 }
 
-bool Preloader::begin_round(const wire::Assignment& round, bool keeps_workers) {
+bool Preloader::begin_round(const wire::Assignment& round, bool keeps_workers, bool may_fork) {
     if (!folder_) {
         return false;
     }
@@ -415,7 +415,7 @@ bool Preloader::begin_round(const wire::Assignment& round, bool keeps_workers) {
     if (is_distrusted_) {
         stop();
     }
-    if (is_distrusted_ || !folder_->make()) {
+    if (is_distrusted_ || !may_fork || !folder_->make()) {
         return false;
     }
     // Workers that are kept from the last round do not record their imports again, so the existing record must serve.

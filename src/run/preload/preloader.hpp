@@ -56,8 +56,9 @@ public:
     Preloader& operator=(const Preloader&) = delete;
 
     // Begins a round, and returns whether its workers may be started with fork(). `keeps_workers` says that some of
-    // this node's workers are still running from the last round.
-    [[nodiscard]] bool begin_round(const wire::Assignment& round, bool keeps_workers);
+    // this node's workers are still running from the last round. `may_fork` is false if the workers need a hook that
+    // the preloader has not loaded.
+    [[nodiscard]] bool begin_round(const wire::Assignment& round, bool keeps_workers, bool may_fork);
     // Asks the preloader to fork the workers; its imports need not have finished. The event loop calls `forked` once,
     // unless cancel() comes first. The descriptors in the requests must stay open until then.
     void fork(std::vector<Request> requests, Forked forked);

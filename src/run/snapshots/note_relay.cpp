@@ -88,8 +88,8 @@ std::vector<wire::JobNote> NoteRelay::list(std::string_view prefix) {
     if (prefix.starts_with(wire::kSeedRequestPrefix)) {
         return {{std::string(prefix), seeds_.deal(prefix, memory_)}};
     }
-    if (prefix == wire::kFaultHistoryKey) {
-        return {fault_history_};
+    if (const auto own = own_notes_.find(prefix); own != own_notes_.end()) {
+        return {{own->first, own->second}};
     }
     if (prefix == wire::kAgentFactsKey) {
         return {note_of_agent_facts()};
@@ -150,7 +150,7 @@ void NoteRelay::on_round(const wire::Assignment& round) {
         round.record ? round.record->account : wire::JobAccount{.failures = round.restart_count};
     const wire::FaultHistory history{static_cast<std::uint64_t>(account.total / std::chrono::seconds(1)),
                                      static_cast<std::uint64_t>(account.failures)};
-    fault_history_ = {std::string(wire::kFaultHistoryKey), wire::encode_fields(history)};
+    set_own_note(wire::kFaultHistoryKey, wire::encode_fields(history));
 }
 
 void NoteRelay::on_welcome() {

@@ -7,6 +7,7 @@
 #pragma once
 
 #include <functional>
+#include <map>
 #include <set>
 #include <string>
 #include <string_view>
@@ -42,6 +43,10 @@ public:
     [[nodiscard]] std::string on_request(std::string_view request);
     void on_notes(core::Party from, std::string_view encoded);
     void put(const wire::JobNote& note);
+    // Keeps a note for this node's workers only. Its text may be of any length.
+    void set_own_note(std::string_view key, std::string text) {
+        own_notes_[std::string(key)] = std::move(text);
+    }
     // Adds the warning to the job's history on all nodes.
     void record(wire::EventKind kind, const std::string& warning);
     // Takes a finding to all agents, including this one.
@@ -109,7 +114,7 @@ private:
     core::SnapshotNeeds needs_;
     std::optional<std::uint64_t> holding_round_;
     bool has_warned_ = false;
-    wire::JobNote fault_history_;
+    std::map<std::string, std::string, std::less<>> own_notes_;
     std::string worker_key_;
     std::uint16_t store_port_ = 0;
     std::set<std::string> own_differences_;  // The warnings about differing resumes that this node has printed.

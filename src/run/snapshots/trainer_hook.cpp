@@ -2,11 +2,11 @@
 
 #include <algorithm>
 #include <filesystem>
+#include <iterator>
 #include <string>
 #include <vector>
 
 #include "os/own_program.hpp"
-#include "os/procfs.hpp"
 #include "plan/launchers/ft_launcher_line.hpp"
 #include "plan/worker_environment.hpp"
 #include "run/workers/crash_catcher.hpp"
@@ -38,29 +38,9 @@ bool is_ft_launcher_job(const plan::LaunchPlan& plan, const plan::HostFacts& hos
            (host.by_starter && plan::lookup(host.environment, plan::kFtTimeoutsVariable).found);
 }
 
-// Whether the text of the Python script or module names the class Training. The launcher cannot know more before the
-// interpreter starts, so python/ddlaunch/_seed.py warns of the trainings that this search misses.
-bool names_training(const plan::Program& program) {
-    constexpr std::uintmax_t kMaxScriptBytes = 1U << 20U;
-    std::string module = program.target;
-    std::ranges::replace(module, '.', '/');
-    const auto names_it = [](const std::string& path) {
-        std::error_code error;
-        const bool is_script = std::filesystem::file_size(path, error) <= kMaxScriptBytes && !error;
-        const std::string text = is_script ? os::read_whole(path).value_or("") : "";
-        return text.find("ddlaunch") != std::string::npos && text.find("Training") != std::string::npos;
-    };
-    return !program.python_source.empty() && (names_it(program.target) || names_it(module + ".py"));
-}
-
-// Python orders a set of strings differently in each process, unless PYTHONHASHSEED is set. A script that numbers its
-// labels or files through a set would then have other data after a resume.
-void fix_order_of_sets(plan::LaunchPlan& plan, const plan::HostFacts& host) {
-    constexpr char kName[] = "PYTHONHASHSEED";
-    if ((plan.job.snapshots || names_training(plan.program)) &&
-        std::ranges::count(plan::worker_environment(plan, {}, host.environment), kName, &plan::Variable::name) == 0) {
-        plan.fixed_environment.push_back({kName, "0", plan.job.snapshots ? "--snapshots" : "Training"});
-    }
+std::string value_in(const std::vector<plan::Variable>& variables, const char* name) {
+    const auto found = std::ranges::find(variables, name, &plan::Variable::name);
+    return found == variables.end() ? "" : found->value;
 }
 
 }  // namespace
@@ -81,8 +61,25 @@ Result<std::string> find_hook_folder() {
     return fail("the Python package is not installed with " + launcher.string() + "; install all of ddlaunch");
 }
 
+std::vector<plan::Variable> variables_for_hook(const plan::LaunchPlan& plan, const std::vector<std::string>& inherited,
+                                               const std::string& folder, const std::string& cause) {
+    const std::vector<plan::Variable> given = plan::worker_environment(plan, {}, inherited);
+    std::vector<plan::Variable> variables{{"DDLAUNCH_HOOK", folder, cause}};
+    const std::string library = preloadable_path("ddlaunch-hook.so");
+    if (const std::string others = value_in(given, "LD_PRELOAD"); !library.empty()) {
+        variables.push_back({"LD_PRELOAD", others.empty() ? library : others + ":" + library, cause});
+    }
+    // A wrapper script may behave differently if PYTHONPATH is set. So if the variable is unset and the program is not
+    // Python, ddlaunch-hook.so sets it later, only for the Python that the wrapper starts.
+    if (const std::string others = value_in(given, "PYTHONPATH"); !others.empty()) {
+        variables.push_back({"PYTHONPATH", folder + ":" + others, cause});
+    } else if (library.empty() || !plan.program.python_source.empty()) {
+        variables.push_back({"PYTHONPATH", folder, cause});
+    }
+    return variables;
+}
+
 Result<plan::LaunchPlan> with_trainer_hook(plan::LaunchPlan plan, const plan::HostFacts& host) {
-    fix_order_of_sets(plan, host);
     if (!(plan.job.snapshots || is_ft_launcher_job(plan, host)) || plan.test.when == plan::NodeTest::kOnly) {
         return plan;
     }
@@ -92,36 +89,21 @@ Result<plan::LaunchPlan> with_trainer_hook(plan::LaunchPlan plan, const plan::Ho
         return fail(cause + ": " + folder.error().message + ", or drop " + cause);
     }
     const std::vector<plan::Variable> given = plan::worker_environment(plan, {}, host.environment);
-    const auto value_of = [&given](const char* name) {
-        const auto found = std::ranges::find(given, name, &plan::Variable::name);
-        return found == given.end() ? "" : found->value;
-    };
     const auto set = [&plan, &cause](const char* name, const std::string& value) {
         plan.fixed_environment.push_back({name, value, cause});
     };
-    set("DDLAUNCH_HOOK", *folder);
+    std::ranges::copy(variables_for_hook(plan, host.environment, *folder, cause),
+                      std::back_inserter(plan.fixed_environment));
     if (!plan.job.snapshots) {
         // The hook then only provides ft_launcher's RankMonitorClient, and does not add snapshots to trainers.
         set("DDLAUNCH_FT_CLIENT", "only");
-    } else if (!value_of("DDLAUNCH_FT_CLIENT").empty()) {
+    } else if (!value_in(given, "DDLAUNCH_FT_CLIENT").empty()) {
         set("DDLAUNCH_FT_CLIENT", "");  // Clear the value that was inherited from an enclosing job.
     }
     if (plan.worker_variables == plan::WorkerVariables::kUnlessAlone && plan.workers == 1) {
         // Tell ddlaunch's library that this worker is the job's only process. The worker gets no RANK or related
         // variables, because with them the program would form a process group.
         set("DDLAUNCH_LONE_WORKER", "1");
-    }
-
-    const std::string library = preloadable_path("ddlaunch-hook.so");
-    if (const std::string others = value_of("LD_PRELOAD"); !library.empty()) {
-        set("LD_PRELOAD", others.empty() ? library : others + ":" + library);
-    }
-    // A wrapper script may behave differently if PYTHONPATH is set. So if the variable is unset and the program is not
-    // Python, ddlaunch-hook.so sets it later, only for the Python that the wrapper starts.
-    if (const std::string others = value_of("PYTHONPATH"); !others.empty()) {
-        set("PYTHONPATH", *folder + ":" + others);
-    } else if (library.empty() || !plan.program.python_source.empty()) {
-        set("PYTHONPATH", *folder);
     }
     return plan;
 }

@@ -221,7 +221,8 @@ void Workers::end_mpi() {
     mpi_watch_.reset();
 }
 
-void Workers::start(const wire::Assignment& assignment, const std::string& job_id, const std::vector<int>& kept) {
+void Workers::start(const wire::Assignment& assignment, const std::string& job_id, const std::vector<int>& kept,
+                    const Result<std::vector<plan::Variable>>& launched) {
     std::erase_if(workers_, [&](const Worker& worker) { return worker.reaped || !contains(kept, worker.local_rank); });
     call_off_starts();
     told_.clear();
@@ -242,13 +243,20 @@ void Workers::start(const wire::Assignment& assignment, const std::string& job_i
             fresh.push_back(place_of(assignment, job_id, local_rank));
         }
     }
+    if (!fresh.empty() && !launched) {
+        sink_(core::WorkerJudged{-1, {wire::VerdictKind::kDoNotRetry, launched.error().message}});
+        sink_(core::StartFailed{fresh.front().local_rank, launched.error().message, ESTALE});
+        return;
+    }
+    launched_variables_ = launched.value_or(std::vector<plan::Variable>());
     if (!fresh.empty() && !begin_input(fresh.front().local_rank, !kept.empty())) {
         return;
     }
     pump_.use_terminal_for_stdout(!testing_ && needs_terminal(plan_, inherited_, shim_));
     pump_.prepare(fresh);
     begin_mpi(assignment);
-    const bool forks = preloader_ && !testing_ && !fresh.empty() && preloader_->begin_round(assignment, !kept.empty());
+    const bool forks = preloader_ && !testing_ && !fresh.empty() &&
+                       preloader_->begin_round(assignment, !kept.empty(), launched_variables_.empty());
     for (int local_rank = 0; local_rank < plan_.workers; ++local_rank) {
         plan::RankPlace place = place_of(assignment, job_id, local_rank);
         place.agent_socket = channel_.path();
@@ -547,6 +555,11 @@ std::optional<Workers::Start> Workers::prepare_one(plan::RankPlace place) {
         testing_ ? plan::test_arguments(plan_, place, inherited_) : plan::worker_arguments(plan_, place.local_rank);
     for (const plan::Variable& variable : plan::worker_environment(plan_, place, inherited_)) {
         request.environment.push_back(variable.name + "=" + variable.value);
+    }
+    for (const plan::Variable& variable : launched_variables_) {
+        const std::string start = variable.name + "=";
+        std::erase_if(request.environment, [&start](const std::string& entry) { return entry.starts_with(start); });
+        request.environment.push_back(start + variable.value);
     }
     const std::vector<plan::Variable> values = plan::place_variables(plan_, place);
     request.arguments = plan::fill_placeholders(std::move(request.arguments), values);

@@ -69,7 +69,9 @@ public:
     // Removes those files; the workers must have ended.
     void end_mpi();
     // Tells the `kept` local ranks their place and starts the others; stops at the first that cannot be started.
-    void start(const wire::Assignment& assignment, const std::string& job_id, const std::vector<int>& kept = {});
+    // `launched` is the result of LaunchedProgram::begin_round(). If it is an error, the job ends.
+    void start(const wire::Assignment& assignment, const std::string& job_id, const std::vector<int>& kept = {},
+               const Result<std::vector<plan::Variable>>& launched = std::vector<plan::Variable>());
     // What they do from now on is what they were asked for, as after a signal.
     void break_round(const std::vector<int>& local_ranks, const std::string& why);
     // A worker that has ended by itself but was not reaped yet is left alone, so that its death stays its own.
@@ -195,12 +197,13 @@ private:
     net::Timer count_kills_;
     net::Timer exit_look_;
     std::vector<std::string> inherited_;
-    std::optional<std::size_t> descriptor_limit_;    // what the workers should get
-    std::vector<Worker> workers_;                    // of the current or last round
-    std::map<std::string, std::string> interfaces_;  // likewise: towards which address
-    ShimLookup shim_;                                // likewise
-    std::vector<os::Told> told_;                     // likewise: who has been asked to end
-    std::vector<pid_t> left_alone_;                  // of other users: said once
+    std::optional<std::size_t> descriptor_limit_;     // what the workers should get
+    std::vector<Worker> workers_;                     // of the current or last round
+    std::map<std::string, std::string> interfaces_;   // likewise: towards which address
+    ShimLookup shim_;                                 // likewise
+    std::vector<os::Told> told_;                      // likewise: who has been asked to end
+    std::vector<pid_t> left_alone_;                   // of other users: said once
+    std::vector<plan::Variable> launched_variables_;  // likewise: they make Python run the launched text
     Generation generation_;
     bool testing_ = false;  // this round's workers check the nodes
     bool has_explained_loader_ = false;

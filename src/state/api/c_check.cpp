@@ -1,5 +1,7 @@
 // Implements ddlaunch/detail/check.h. Each C function forwards to the training's ResumeCheck, which compares the steps
 // after a resume with the original run, and converts exceptions into status codes.
+#include <algorithm>
+
 #include "ddlaunch/detail/check.h"
 #include "state/api/c_handles.hpp"
 
@@ -60,8 +62,10 @@ ddl_status ddl_check_conclude(ddl_snapshots* snapshots) {
 }
 
 void ddl_check_describe(ddl_snapshots* snapshots, int is_library, const char* name, const char* content) {
-    const SetupPart part = is_library != 0 ? SetupPart::kLibraries : SetupPart::kProgram;
-    c::status_of(snapshots, [&] { snapshots->training->check().notes().describe(setup_item(part, name, content)); });
+    const auto entries = static_cast<std::uint64_t>(std::ranges::count(std::string_view(content), '/'));
+    const auto item = is_library != 0 ? setup_item(SetupPart::kLibraries, name, content)  //
+                                      : ddl::state::data_item(name, entries, content);
+    c::status_of(snapshots, [&] { snapshots->training->check().notes().describe(item); });
 }
 
 void ddl_check_own_checkpoint(ddl_snapshots* snapshots, uint64_t step) {
@@ -70,7 +74,10 @@ void ddl_check_own_checkpoint(ddl_snapshots* snapshots, uint64_t step) {
 
 int ddl_check_step(ddl_snapshots* snapshots, uint64_t step) {
     bool wants_look = false;
-    c::status_of(snapshots, [&] { wants_look = snapshots->training->on_step_done(step); });
+    c::status_of(snapshots, [&] {
+        snapshots->training->guard().on_step_done(step);
+        wants_look = snapshots->training->on_step_done(step);
+    });
     return wants_look ? 1 : 0;
 }
 
@@ -81,8 +88,11 @@ void ddl_check_loop(ddl_snapshots* snapshots, int has_own_position, int may_coun
     });
 }
 
-ddl_status ddl_check_loop_end(ddl_snapshots* snapshots, uint64_t step) {
-    return c::status_of(snapshots, [&] { snapshots->training->guard().on_loop_end(step); });
+ddl_status ddl_check_loop_end(ddl_snapshots* snapshots, uint64_t step, uint64_t steps_into_epoch,
+                              int has_restarted_counter) {
+    return c::status_of(snapshots, [&] {
+        snapshots->training->guard().on_loop_end(step, steps_into_epoch, has_restarted_counter != 0);
+    });
 }
 
 ddl_status ddl_check_step_after_finish(ddl_snapshots* snapshots) {

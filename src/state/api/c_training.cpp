@@ -1,7 +1,13 @@
 // Implements ddlaunch/detail/training.h. Each C function forwards to OpenTraining, and converts exceptions into status
 // codes.
+#include <algorithm>
+#include <array>
+#include <stdexcept>
+
+#include "base/text.hpp"
 #include "ddlaunch/detail/training.h"
 #include "state/api/c_handles.hpp"
+#include "state/format/checksum.hpp"
 #include "worker/agent_notes.hpp"
 
 namespace {
@@ -12,6 +18,36 @@ using ddl::state::ProgramFacts;
 using ddl::state::TrainingLead;
 using ddl::state::TrainingStart;
 using ddl::state::TrainingTracker;
+
+// Adds a part of the opening state, which is given as NAME=TEXT.
+void add_trait(ddl::state::OpenTraining& training, const std::string& value) {
+    using ddl::state::OpeningState;
+    constexpr std::array<std::pair<std::string_view, std::uint64_t OpeningState::*>, 8> kDigests{
+        {{"shapes", &OpeningState::shapes},
+         {"optimizer", &OpeningState::optimizer},
+         {"groups", &OpeningState::groups},
+         {"data", &OpeningState::data},
+         {"seed", &OpeningState::weights_seed},
+         {"weights", &OpeningState::weights},
+         {"numbers", &OpeningState::numbers},
+         {"writes", &OpeningState::writes}}};
+    ProgramFacts& program = training.program();
+    const std::string name = value.substr(0, value.find('='));
+    const std::string text = value.substr(std::min(name.size() + 1, value.size()));
+    const auto* const digest = std::ranges::find(kDigests, name, [](const auto& one) { return one.first; });
+    if (name == "directory") {
+        program.folder_name = text;
+    } else if (name == "length") {
+        program.opening.length = static_cast<std::uint64_t>(ddl::parse_integer(text).value_or(0));
+    } else if (digest != kDigests.end()) {
+        program.opening.*digest->second = ddl::state::checksum_of(value);
+    } else {
+        throw std::invalid_argument("snapshots: unknown trait " + name);
+    }
+    if (name == "groups" && training.chosen() != nullptr) {
+        training.chosen()->on_groups(program.opening.groups);
+    }
+}
 
 void add_fact(ddl::state::OpenTraining& training, ddl_training_fact fact, const std::string& value) {
     ProgramFacts& program = training.program();
@@ -25,13 +61,17 @@ void add_fact(ddl::state::OpenTraining& training, ddl_training_fact fact, const 
             program.is_byte_interface = false;
             break;
         case DDL_FACT_TRAIT:
-            program.traits[ddl::state::trait_named(value.substr(0, value.find('=')))] = value;
+            add_trait(training, value);
             break;
         case DDL_FACT_MODULE:
             program.files.push_back({value.substr(value.find('=') + 1), value.substr(0, value.find('='))});
             if (lead != nullptr) {
+                training.chosen()->launched().on_module(program.files.back().path);
                 lead->on_module(program.files.back());
             }
+            break;
+        case DDL_FACT_READ_AFTER_SAVE:
+            program.read_after_save.insert(ddl::state::path_in_record(value));
             break;
         case DDL_FACT_SETTINGS:
             program.files.push_back({value});
@@ -39,6 +79,7 @@ void add_fact(ddl::state::OpenTraining& training, ddl_training_fact fact, const 
         case DDL_FACT_OUTPUT:
             program.outputs.insert(value);
             if (lead != nullptr) {
+                training.chosen()->launched().on_outputs({value});
                 lead->tracker().on_output(ddl::state::path_in_record(value));
             }
             break;
@@ -57,9 +98,6 @@ void add_fact(ddl::state::OpenTraining& training, ddl_training_fact fact, const 
             if (lead != nullptr) {
                 lead->tracker().on_variable(value);
             }
-            break;
-        case DDL_FACT_FRESH_STATE:
-            program.fresh_state = value;
             break;
         case DDL_FACT_SEED:
             program.seed = ddl::state::parse_process_seed(value);

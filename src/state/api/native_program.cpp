@@ -1,94 +1,64 @@
 #include "state/api/native_program.hpp"
 
-#include <array>
 #include <bit>
-#include <cstdio>
-#include <cstdlib>
-#include <cstring>
-#include <map>
 
 #include "base/concat.hpp"
-#include "base/text.hpp"
 #include "state/api/state_sample.hpp"
+#include "state/format/checksum.hpp"
 #include "wire/words.hpp"
 
 namespace ddl::state {
 namespace {
 
-// Returns whether the piece is a single integer from 0 to 65535, such as a fold's number. Such a value can identify a
-// training, whereas a larger number may be a time, an id or a random seed that changes with each launch.
-bool is_small_integer(const ListedPiece& piece) {
-    constexpr std::size_t kSmallBytes = 2;
-    if (piece.bytes.size() != piece.stored.element_bytes || piece.stored.type.find_first_of("IU") != 0) {
-        return false;
-    }
-    // The sample ends with the integer's bytes in little-endian order. All but the lowest two must be zero.
-    const std::string sample = sample_of_pieces({&piece, 1});
-    return sample.find_first_not_of('\0', sample.size() - piece.bytes.size() + kSmallBytes) == std::string::npos;
-}
-
-// Returns the piece's value if it is a single number with at most four digits, such as a learning rate, and otherwise
-// "". Somebody has chosen such a number, whereas a weight that is drawn at random has many digits.
-template <class Number>
-std::string round_number_in(const ListedPiece& piece) {
-    if (piece.bytes.size() != sizeof(Number) || piece.stored.type != "F" + std::to_string(8 * sizeof(Number))) {
-        return "";
-    }
-    const std::string sample = sample_of_pieces({&piece, 1});
-    Number value = 0;
-    std::memcpy(&value, &sample[sample.size() - sizeof(Number)], sizeof(Number));
-    std::array<char, 16> text{};
-    std::snprintf(text.data(), text.size(), "%.4g ", static_cast<double>(value));
-    return static_cast<Number>(std::strtod(text.data(), nullptr)) == value ? text.data() : "";
-}
-
-// Summarises the initial state as traits, which distinguish the trainings of one program. Small integers, such as a
-// fold's number, get a separate trait, because an unseeded program fills its other tensors differently at each start.
-std::map<Trait, std::string> traits_of_state(const StateListing& state) {
-    std::map<Trait, std::string> traits;
-    std::vector<ListedPiece> integers;
-    std::vector<ListedPiece> tensors;
-    for (const ListedPiece& piece : state.pieces) {
-        const Piece& stored = piece.stored;
-        if (piece.memory.is_made_on_load) {
-            // Skip this piece, because whether it exists yet depends on whether the program has loaded a checkpoint.
-            continue;
-        }
-        traits[Trait::kSite] += round_number_in<float>(piece) + round_number_in<double>(piece);
-        (is_small_integer(piece) ? integers : tensors).push_back(piece);
-        traits[Trait::kShapes] += concat({stored.name, " ", stored.type, "\n"});
-        traits[piece.memory.is_resizable ? Trait::kTensors : Trait::kShapes] += extents_text(stored.global_shape);
-    }
-    for (const ListedSetting& setting : state.settings) {
-        traits[Trait::kSettings] += setting.name + wire::encode_words({std::bit_cast<std::uint64_t>(setting.value)});
-    }
-    traits[Trait::kValues] = sample_of_pieces(integers);
-    traits[Trait::kTensors] += sample_of_pieces(tensors);
-    return traits;
-}
-
-// Returns a digest of the first 4 KiB of every piece. traits_of_state() samples the state only as a whole, and so may
-// miss a change in a small piece, such as a seeded random generator.
-std::string start_of_each_piece(const StateListing& state) {
+// Returns digests of the first 4 KiB of every piece, and of a sample of them all. The sample alone could miss a change
+// in a small piece, such as a seeded random generator.
+std::string sample_of_each(const std::vector<ListedPiece>& pieces) {
     constexpr std::size_t kStartBytes = 4096;
-    std::string digests;
-    for (ListedPiece piece : state.pieces) {
+    std::string digests = std::to_string(checksum_of(sample_of_pieces(pieces)));
+    for (ListedPiece piece : pieces) {
         piece.bytes = piece.bytes.substr(0, kStartBytes);
-        digests += piece.memory.is_made_on_load ? "" : digest(sample_of_pieces({&piece, 1}));
+        digests += " " + std::to_string(checksum_of(sample_of_pieces({&piece, 1})));
     }
     return digests;
 }
 
+// Nothing shows whether a native program has seeded its weights, so the state has no `weights_seed`.
+OpeningState opening_state_of(const StateListing& state) {
+    std::string shapes = "shapes";
+    std::vector<ListedPiece> numbers;
+    std::vector<ListedPiece> weights;
+    for (const ListedPiece& piece : state.pieces) {
+        // Whether such a piece exists yet depends on whether the program has loaded a checkpoint.
+        if (piece.memory.is_made_on_load) {
+            continue;
+        }
+        const Piece& stored = piece.stored;
+        // A struct, such as a random generator, may be a single element too.
+        const bool is_number = piece.bytes.size() == stored.element_bytes && stored.element_bytes <= sizeof(double);
+        (is_number ? numbers : weights).push_back(piece);
+        shapes += concat(
+            {stored.name, " ", stored.type, piece.memory.is_resizable ? "" : extents_text(stored.global_shape), "\n"});
+    }
+    // The adapter for libtorch lists each optimiser's default rate as a setting. The other settings are a Sampler's.
+    std::string optimizer = "optimizer";
+    std::string data = "data";
+    for (const ListedSetting& setting : state.settings) {
+        (setting.name.ends_with(".defaults.lr") ? optimizer : data) +=
+            setting.name + wire::encode_words({std::bit_cast<std::uint64_t>(setting.value)});
+    }
+    return {.shapes = checksum_of(shapes),
+            .optimizer = checksum_of(optimizer),
+            .data = checksum_of(data),
+            .weights = checksum_of(sample_of_each(weights)),
+            .numbers = checksum_of(sample_of_each(numbers))};
+}
+
 }  // namespace
 
-// `model` is a constant here, and deliberately does not include the tensors' shapes. If a program with a single
-// training changes a shape, it therefore still finds its snapshot and fails to load it, and does not silently start
-// over.
+// `model` is a constant here, and deliberately does not include the tensors' shapes. With --resume=latest, a program
+// may therefore add state to its training, and a changed shape fails the load with the name of its tensor.
 ProgramFacts describe_native_program(const StateListing& state) {
-    return {.is_byte_interface = false,
-            .model = "named state",
-            .traits = traits_of_state(state),
-            .fresh_state = start_of_each_piece(state)};
+    return {.is_byte_interface = false, .model = "named state", .opening = opening_state_of(state)};
 }
 
 }  // namespace ddl::state

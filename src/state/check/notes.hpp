@@ -19,6 +19,8 @@ inline constexpr std::string_view kSamplesMagic = "DDLCHEK1";
 inline constexpr std::string_view kResumeSamplesMagic = "DDLAGIN1";
 inline constexpr std::string_view kSetupMagic = "DDLSETU1";
 inline constexpr std::string_view kStepsMagic = "DDLSTEP1";
+// This note has no body. It says that the snapshot was taken before a planned stop.
+inline constexpr std::string_view kStopMagic = "DDLSTOP1";
 
 [[nodiscard]] std::string frame_note(std::string_view magic, std::string_view body);
 // Returns the bodies of all whole notes of one kind in `bytes`.

@@ -28,6 +28,10 @@ struct ResumeFacts {
     bool is_change_accepted = false;
     // Whether the accepting flag is --resume=STEP. A chain of jobs passes --resume=latest without anyone looking.
     bool is_step_named = false;
+    // Whether the snapshot was taken before a planned stop, and whether the data's sample has changed since. Both count
+    // only for an accepted change.
+    bool was_stopped_as_planned = false;
+    bool has_other_data = false;
     // Whether a restart would load the same snapshot.
     bool can_resume_again = true;
     bool is_inexact_allowed = false;
@@ -50,11 +54,13 @@ struct Response {
 struct LoopRun {
     std::uint64_t first_step = 0;
     std::uint64_t steps = 0;
+    // How many steps of its epoch lay before `first_step`. A named loader does not repeat them.
+    std::uint64_t steps_into_epoch = 0;
 };
-DDL_FIELDS(LoopRun, first_step, steps)
+DDL_FIELDS(LoopRun, first_step, steps, steps_into_epoch)
 
-// The facts about a resumed loop that has reached finish() without ever reading its step. It may have run until
-// convergence, or it may have counted from 0 again.
+// The facts about a resumed loop that has reached finish() without ever reading its step, or with a restarted counter.
+// It may have run until convergence, or it may have counted from 0 again.
 struct LoopFacts {
     LoopRun run{};
     // How many steps the process that took the loaded snapshot had made by then.
@@ -62,9 +68,12 @@ struct LoopFacts {
     std::uint64_t newest_snapshot = 0;
     // The run that has ended first, if the job has been restarted to test the loop.
     std::optional<LoopRun> earlier_run{};
+    // Whether a variable of the loop has gone back at the resume, and has only risen since.
+    bool has_restarted_counter = false;
 };
 
-// A loop that counts from 0 makes as many steps from any snapshot, so a second resume from a later one exposes it.
+// A loop that counts from 0 makes as many steps or epochs from any snapshot, so a second resume from a later one
+// exposes it.
 [[nodiscard]] Reaction respond_to_loop_end(const LoopFacts& facts);
 
 }  // namespace ddl::state

@@ -31,15 +31,16 @@ public:
     void on_snapshot_begun(std::uint64_t step) {
         newest_snapshot_ = step;
     }
-    // Says whether the loop has so far never asked for its step.
+    // Says whether the loop may count from 0, because it has never asked for its step or has restarted a counter.
     void set_step_unread(bool is_unread) {
         is_step_unread_ = is_unread;
     }
 
     // Ends the check of the resume, passes its verdict to `report`, and acts on it. All ranks call it.
     void conclude(const std::function<void(const Verdict&)>& report);
-    // All ranks call this before the training's last snapshot.
-    void on_loop_end(std::uint64_t step);
+    void on_step_done(std::uint64_t step);
+    // All ranks call this before the training's last snapshot. LoopRun and LoopFacts explain the arguments.
+    void on_loop_end(std::uint64_t step, std::uint64_t steps_into_epoch = 0, bool has_restarted_counter = false);
     void on_step_after_finish();
     // Ends the job. It only warns under --allow-inexact, or if there is no snapshot to show that the training had
     // begun.

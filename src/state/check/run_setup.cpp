@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <array>
 #include <map>
+#include <ranges>
 #include <set>
 #include <span>
 #include <string>
@@ -15,6 +16,9 @@
 
 namespace ddl::state {
 namespace {
+
+// The value of a data_item() has a checksum of the content in this many low bits, and the number of entries above them.
+constexpr unsigned kContentBits = 20;
 
 // Identifies a loaded object by the sizes of its segments and by its ELF notes, which include the build id. It reads
 // only memory, because the file may have been replaced since it was loaded.
@@ -57,6 +61,11 @@ SetupItem setup_item(SetupPart part, std::string_view name, std::string_view val
     return {part, checksum_of(name), checksum_of(value)};
 }
 
+SetupItem data_item(std::string_view name, std::uint64_t entries, std::string_view content) {
+    return {SetupPart::kGrownData, checksum_of(name),
+            entries << kContentBits | checksum_of(content) >> (64 - kContentBits)};
+}
+
 RunSetup setup_of_process() {
     RunSetup setup{setup_item(SetupPart::kGpu, "model", model_of_gpu())};
     ::dl_iterate_phdr(add_loaded_object, &setup);
@@ -65,23 +74,31 @@ RunSetup setup_of_process() {
 
 // Several items may have one name, as when two packages each have a library `_C.so`. Such a name has changed only if
 // each setup has a value that the other lacks.
-SetupPart changed_part(const RunSetup& earlier, const RunSetup& present) {
+bool has_changed(SetupPart part, const RunSetup& earlier, const RunSetup& present) {
     using Values = std::set<std::uint64_t>;
-    std::map<std::pair<SetupPart, std::uint64_t>, std::pair<Values, Values>> by_name;
-    for (const SetupItem& item : earlier) {
-        by_name[{item.part, item.name}].first.insert(item.value);
+    std::map<std::uint64_t, std::pair<Values, Values>> by_name;
+    const auto is_of_part = std::views::filter([part](const SetupItem& item) { return item.part == part; });
+    for (const SetupItem& item : earlier | is_of_part) {
+        by_name[item.name].first.insert(item.value);
     }
-    for (const SetupItem& item : present) {
-        by_name[{item.part, item.name}].second.insert(item.value);
+    for (const SetupItem& item : present | is_of_part) {
+        by_name[item.name].second.insert(item.value);
     }
-    SetupPart changed = earlier.empty() ? SetupPart::kUnknown : SetupPart::kNone;
-    for (const auto& [name, values] : by_name) {
+    return std::ranges::any_of(by_name | std::views::values, [part](const auto& values) {
         const auto& [before, now] = values;
-        if (!std::ranges::includes(before, now) && !std::ranges::includes(now, before)) {
-            changed = std::max(changed, name.first);
+        return !std::ranges::includes(before, now) && !std::ranges::includes(now, before) &&
+               (part != SetupPart::kGrownData || *now.rbegin() >> kContentBits >= *before.rbegin() >> kContentBits);
+    });
+}
+
+SetupPart changed_part(const RunSetup& earlier, const RunSetup& present) {
+    using enum SetupPart;
+    for (const SetupPart part : {kGrownData, kProgram, kLibraries, kGpu}) {
+        if (has_changed(part, earlier, present)) {
+            return part;
         }
     }
-    return changed;
+    return earlier.empty() ? kUnknown : kNone;
 }
 
 }  // namespace ddl::state

@@ -53,7 +53,8 @@ std::string SnapshotNotes::on_snapshot(std::uint64_t step) {
     steps_.steps_made = step - std::min(first_step_.value_or(step), step);
     snapshot_step_ = step;
     may_lack_found_ = false;
-    return note_of(kSetupMagic, setup()) + note_of(kStepsMagic, steps_);
+    return note_of(kSetupMagic, setup()) + note_of(kStepsMagic, steps_) +
+           (worker::is_stop_near() ? frame_note(kStopMagic, "") : "");
 }
 
 void SnapshotNotes::on_step(std::uint64_t step) {

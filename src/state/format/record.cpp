@@ -11,10 +11,10 @@
 namespace ddl::state {
 
 DDL_FIELDS(Variable, name, value_digest)
-DDL_FIELDS(Origin, variables, fresh_state, seed, has_drawn)
-DDL_FIELDS(SourceFile, path, module, digest)
-DDL_FIELDS(Description, named_by, identity, model, call, checkpoint, arguments, files, outputs, job, requeues,
-           array_task, host)
+DDL_FIELDS(Origin, variables, seed, has_drawn)
+DDL_FIELDS(SourceFile, path, module, digest, tokens)
+DDL_FIELDS(Description, named_by, identity, declared_name, model, checkpoint, arguments, files, outputs, job, job_step,
+           requeues, array_task, host, quoted_hosts)
 
 namespace {
 
@@ -122,6 +122,22 @@ void visit_record(Archive& archive, TrainingRecord& record) {
     archive("", record.origin);
 }
 
+// Releases up to 0.7.0 described a training by a list of traits, and its siblings by a list of distinctions or, in
+// 0.4.0, by the number of its call. Only the sizes of those lists still tell something.
+void read_older_lines(RecordLineReader& reader, TrainingRecord& record) {
+    constexpr std::uint64_t kTraitsOfRelease07 = 9;
+    const auto number_of = [&reader](std::string_view name) {
+        std::uint64_t number = 0;
+        reader(name, number);
+        return number;
+    };
+    record.profile.keeps_seed |= number_of("traits") == kTraitsOfRelease07;
+    record.profile.has_siblings |= number_of("distinctions") > 0 || number_of("call") > 0;
+    if (const std::string& host = record.description.host; is_before_0_8(record.profile) && !host.empty()) {
+        record.description.quoted_hosts = {host, host.substr(0, host.find('.'))};
+    }
+}
+
 }  // namespace
 
 std::string encode_training_record(TrainingRecord record) {
@@ -144,6 +160,7 @@ Result<TrainingRecord> decode_training_record(std::string_view text) {
     TrainingRecord record;
     RecordLineReader reader(body);
     visit_record(reader, record);
+    read_older_lines(reader, record);
     if (format != kRecordFormat || !has_checksum) {
         return fail("is damaged");
     }
@@ -160,6 +177,16 @@ std::string output_pattern(std::string_view path) {
         }
     }
     return pattern;
+}
+
+void add_output(Description& description, const std::string& path) {
+    constexpr std::size_t kMaxOutputs = 200;
+    std::erase_if(description.files,
+                  [&path](const SourceFile& file) { return file.path == path && file.module.empty(); });
+    const std::string pattern = output_pattern(path);
+    if (description.outputs.size() < kMaxOutputs && !std::ranges::contains(description.outputs, pattern)) {
+        description.outputs.push_back(pattern);
+    }
 }
 
 bool is_output_of(const Description& earlier, const SourceFile& file) {

@@ -18,7 +18,7 @@ namespace ddl::state {
 
 // Says what identifies a training, and must therefore be unchanged for a new launch to continue it.
 enum class NamedBy : std::uint8_t {
-    // The command's arguments, and the contents of the program and settings files.
+    // The declared name or the command's arguments, and the contents of the program and settings files.
     kCommand,
     // The identity text that the program passes.
     kIdentity,
@@ -34,19 +34,23 @@ struct SourceFile {
     std::string module{};
     // A digest of the file's contents. If it is empty, the contents are unknown, and match no other digest.
     std::string digest{};
+    // For Python source, a digest of its tokens without comments. Releases up to 0.7.0 did not store it.
+    std::string tokens{};
 
     friend bool operator==(const SourceFile&, const SourceFile&) = default;
 };
+
+[[nodiscard]] inline bool has_same_content(const SourceFile& one, const SourceFile& other) {
+    return (!one.digest.empty() && one.digest == other.digest) || (!one.tokens.empty() && one.tokens == other.tokens);
+}
 
 // Describes how one launch has started a training. A later launch compares its own description with this one.
 struct Description {
     NamedBy named_by = NamedBy::kDirectory;
     std::string identity{};
+    std::string declared_name{};  // the value of --name
     // A digest of the state's names and shapes. A snapshot with a different digest cannot be loaded.
     std::string model{};
-    // How many trainings the process had opened in this directory before this one. It only serves to match records that
-    // release 0.4.0 has written.
-    std::uint64_t call = 0;
     // The path of the checkpoint that the user told the program to start from.
     std::string checkpoint{};
     std::vector<std::string> arguments{};  // the program and its arguments, without flags such as --local-rank
@@ -55,11 +59,15 @@ struct Description {
     std::vector<std::string> outputs{};
     // The batch scheduler's job id, which stays the same when the job is requeued.
     std::string job{};
+    // The id of the Slurm step. A requeued job numbers its steps from 0 again.
+    std::string job_step{};
     // How often the scheduler has requeued that job so far.
     std::uint64_t requeues = 0;
     // The job's index in a job array, or empty if the job is not part of an array.
     std::string array_task{};
-    std::string host{};  // The name of rank 0's host, which an argument may quote.
+    std::string host{};  // the name of rank 0's host
+    // The names of the job's hosts that the arguments quote, with the longer ones first.
+    std::vector<std::string> quoted_hosts{};
 
     friend bool operator==(const Description&, const Description&) = default;
 };
@@ -103,36 +111,53 @@ struct TrainingHistory {
 DDL_FIELDS(TrainingHistory, key, launch, used_at, minutes, has_ended, has_successor, abandoned_run, went_back_run,
            went_back_to, resumed_step, resumes, given_up_before)
 
-// The properties that can be observed when a program opens a training, and that may distinguish it from the program's
-// other trainings. Records store the enum's numbers, so they must not change. kTensors and kValues describe the freshly
-// initialised state, which differs at each start if the program sets no seed. kSite describes the call itself: its
-// place in a Python program or the round numbers that a native one passes, and the variables that the program has read.
-enum class Trait : std::uint8_t { kTensors, kValues, kArguments, kDirectory, kData, kSettings, kShapes, kSeed, kSite };
-inline constexpr std::size_t kTraitCount = 9;
-using TraitSet = std::uint64_t;  // a bit set in which bit n stands for the Trait with the value n
+// What can be observed of a training's state when the program opens it. Each member but `length` is a digest, and is 0
+// if it is unknown.
+struct OpeningState {
+    std::uint64_t shapes = 0;  // the tensors' names, shapes and types
+    // The optimiser's class and defaults, which no scheduler or checkpoint changes, and the values of its groups.
+    std::uint64_t optimizer = 0;
+    std::uint64_t groups = 0;
+    std::uint64_t data = 0;    // the data's length and a sample of it
+    std::uint64_t length = 0;  // the data's length itself
+    // The seed from which the weights were drawn. It is known only if that seed makes them repeatable.
+    std::uint64_t weights_seed = 0;
+    std::uint64_t weights = 0;
+    // The single numbers among the named state, such as a fold's number. They only tell like trainings apart.
+    std::uint64_t numbers = 0;
+    // How often the program has written to its weights. That changes if it has loaded a checkpoint into them.
+    std::uint64_t writes = 0;
 
-// Holds what distinguishes a training from its siblings. Siblings are the other trainings of the same launch that have
-// the same identity or none, such as the folds of a cross-validation.
+    friend bool operator==(const OpeningState&, const OpeningState&) = default;
+};
+DDL_FIELDS(OpeningState, shapes, optimizer, groups, data, length, weights_seed, weights, numbers, writes)
+
+// Holds what tells a training from the other trainings of its program, such as the folds of a cross-validation.
 struct Profile {
-    // One digest for each Trait. Records of release 0.4.0 have none, and those up to 0.6.0 lack the last two.
-    std::vector<std::uint64_t> traits{};
-    // The world size at which the traits were observed.
+    OpeningState opening{};
+    // Digests of the folder that the call has named, and of its process's arguments and variables.
+    std::uint64_t folder_digest = 0;
+    std::uint64_t command_digest = 0;
+    std::uint64_t variables_digest = 0;
+    // The world size at which the opening state was observed.
     std::uint64_t world_size = 0;
-    // For each sibling, the set of traits in which it differs from this training. Equal sets are listed once. The
-    // vector is empty if the training has no siblings.
-    std::vector<TraitSet> distinctions{};
+    // Whether the program has other trainings with the same identity, or without one, in the same directory.
+    bool has_siblings = false;
     // Whether the program has left the training unfinished, without an error.
     bool was_left = false;
     // Whether the program has closed the training after finish(), and so may have gone on to another.
     bool was_closed = false;
+    // Whether the record's release keeps a script's seed, as all releases since 0.7.0 do.
+    bool keeps_seed = false;
 
     friend bool operator==(const Profile&, const Profile&) = default;
 };
-DDL_FIELDS(Profile, traits, world_size, distinctions, was_left, was_closed)
+DDL_FIELDS(Profile, opening, folder_digest, command_digest, variables_digest, world_size, has_siblings, was_left,
+           was_closed, keeps_seed)
 
-// Whether a release before 0.7.0 has written the record with this profile.
-[[nodiscard]] inline bool is_before_0_7(const Profile& profile) {
-    return profile.traits.size() < kTraitCount;
+// Whether a release before 0.8.0 has written the record with this profile. Such a record has no opening state.
+[[nodiscard]] inline bool is_before_0_8(const Profile& profile) {
+    return profile.command_digest == 0;
 }
 
 struct Variable {
@@ -146,8 +171,6 @@ struct Variable {
 struct Origin {
     // The environment variables that the program's own code has read, with their values in the last launch.
     std::vector<Variable> variables{};
-    // A digest of the state, the settings and the data with which the training begins.
-    std::uint64_t fresh_state = 0;
     // The seed that ddlaunch has given to a Python script's generators (training/seed.hpp), or 0 if there is none.
     std::uint64_t seed = 0;
     bool has_drawn = false;  // Whether the script has used that seed, and so is unseeded.
@@ -173,6 +196,8 @@ struct TrainingRecord {
 // checkpoints.
 [[nodiscard]] std::string output_pattern(std::string_view path);
 
+// Notes that the training writes this file, which therefore is none of its settings files.
+void add_output(Description& description, const std::string& path);
 // Whether `file`, which this launch reads, was written by the earlier training, and so is none of its settings files.
 [[nodiscard]] bool is_output_of(const Description& earlier, const SourceFile& file);
 

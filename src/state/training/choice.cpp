@@ -1,6 +1,7 @@
 #include "state/training/choice.hpp"
 
 #include <algorithm>
+#include <functional>
 #include <tuple>
 #include <utility>
 
@@ -13,219 +14,102 @@ namespace {
 
 using Kind = TrainingChoice::Kind;
 using Mode = ResumeMode::Kind;
+using Trainings = std::vector<const StoredTraining*>;
 
-bool is_later_attempt(const Description& earlier, const Description& now) {
-    return !now.job.empty() && earlier.job == now.job && earlier.array_task == now.array_task &&
-           now.requeues > earlier.requeues;
+template <class Test>
+const StoredTraining* first_that(const Trainings& trainings, const Test& test) {
+    const auto found = std::ranges::find_if(trainings, [&test](const StoredTraining* one) { return test(*one); });
+    return found != trainings.end() ? *found : nullptr;
 }
 
-// Whether the training has saved work that a launch could pass over. The snapshots may be on the disks of absent nodes.
-bool has_state(const StoredTraining& one) {
-    return !one.is_finished && (!one.steps.empty() || one.record.history.must_have_snapshots());
+bool is_interrupted(const StoredTraining& one) {
+    return one.has_state() && !one.is_over();
 }
 
-// Whether the record shows no other training of the program, and no end of this one.
-bool is_sole_and_interrupted(const StoredTraining& one) {
-    return has_state(one) && !one.record.history.has_ended && one.record.profile.distinctions.empty();
+// Returns the one of `trainings` that has the call's opening state, or null. With `is_own_place`, the trainings are
+// known to have the call's folder and name, although the folder may have been moved.
+const StoredTraining* with_equal_state(const Trainings& trainings, const ChoiceRequest& request, bool is_own_place) {
+    const LaunchComparison compare(request);
+    const auto has_same_arguments = std::bind_front(&LaunchComparison::has_same_arguments, &compare);
+    std::vector<EarlierTraining> earlier;
+    bool is_repeated = false;
+    for (const StoredTraining* one : trainings) {
+        const TrainingHistory& history = one->record.history;
+        Profile profile = compare.profile_of(*one);
+        if (is_own_place) {
+            profile.folder_digest = request.profile.folder_digest;
+            profile.variables_digest = 0;
+            // A wrapper's commands may share one --name, and then only their arguments tell them apart.
+            const bool is_own_command =
+                has_same_arguments(*one) || first_that(trainings, has_same_arguments) == nullptr;
+            profile.command_digest = is_own_command ? request.profile.command_digest : profile.command_digest;
+        }
+        earlier.push_back({profile, one->is_over(), history.launch, history.used_at});
+        // The training that has followed this one may be in another folder.
+        const bool is_earlier_stage = is_own_place && history.has_successor && trainings.size() == 1;
+        is_repeated = is_repeated || is_interrupted(*one) || is_earlier_stage || compare.is_named_by_key(*one);
+    }
+    const OpeningCall call{request.profile, !request.description.identity.empty(),
+                           is_repeated && !request.has_begun_anew};
+    const std::optional<std::size_t> found = find_reopened(earlier, call);
+    return found ? trainings[*found] : nullptr;
 }
 
-// Compares the stored trainings with one call. Each function that returns a text returns "" if nothing differs.
-class Comparison {
-public:
-    explicit Comparison(const ChoiceRequest& request)
-        : request_(request), now_(recorded_description(request.description)) {
-    }
-
-    [[nodiscard]] bool is_requeued(const StoredTraining& one) const {
-        return is_requeue_of(one.record.description, now_);
-    }
-    [[nodiscard]] bool is_own_task(const StoredTraining& one) const {
-        return one.record.description.array_task == now_.array_task;
-    }
-    [[nodiscard]] bool has_equal_arguments(const StoredTraining& one) const {
+// Returns the unfinished trainings that this step of the job has left before its requeue. Returns none if the step had
+// several launches, as a batch script without srun may have, since nothing shows which of them this launch is.
+Trainings trainings_of_requeued_step(const std::vector<StoredTraining>& stored, const ChoiceRequest& request) {
+    const LaunchComparison compare(request);
+    const Description& now = request.description;
+    Trainings found;
+    std::uint64_t last_attempt = 0;
+    for (const StoredTraining& one : stored) {
         const Description& earlier = one.record.description;
-        return are_same_arguments(earlier, now_) || is_child_command_of(earlier.arguments, now_.arguments) ||
-               (!one.is_finished && are_same_arguments(earlier.arguments, without_resume_switch(now_.arguments)));
-    }
-    // After a requeue, or with an explicit --resume as in a chain of jobs, timestamps and job ids are ignored, because
-    // the same batch script passes new ones each time.
-    [[nodiscard]] bool has_same_arguments(const StoredTraining& one) const {
-        const bool is_chain = request_.mode.is_explicit() && !one.is_running;
-        return has_equal_arguments(one) || is_requeued(one) ||
-               (is_chain && differ_only_in_time_or_job(one.record.description, now_));
-    }
-    // Only resumable() and the trainers have stored a digest of their model's shapes, and the trainers' records have
-    // remarks.
-    [[nodiscard]] bool has_same_model(const StoredTraining& one) const {
-        constexpr std::size_t kDigestLength = 16;
-        const std::string& model = one.record.description.model;
-        return model == now_.model ||
-               (request_.continues_resumable && model.size() == kDigestLength && one.record.remarks.empty());
-    }
-
-    // Under --resume=latest, the tasks of an array form a chain, unless the index may choose what a task trains.
-    [[nodiscard]] std::string difference_of_names(const StoredTraining& one, bool compares_arguments = true) const {
-        const Description& earlier = one.record.description;
-        const bool is_chain = request_.mode.kind == Mode::kLatest && !request_.reads_array_index && !one.is_running;
-        if (!is_own_task(one) && !(is_chain && has_same_arguments(one) && changed_variables_of(one).empty())) {
-            return earlier.array_task.empty() ? "it belongs to no array" : "it is of array task " + earlier.array_task;
+        const bool is_same_step = earlier.job_step == now.job_step || is_before_0_8(one.record.profile);
+        if (compare.is_of_earlier_attempt(one) && is_same_step && earlier.declared_name == now.declared_name) {
+            found.push_back(&one);
+            last_attempt = std::max(last_attempt, earlier.requeues);
         }
-        if (earlier.identity != now_.identity) {
-            return earlier.identity.empty() ? "it had no identity"
-                                            : concat({"its identity was \"", earlier.identity.substr(0, 200), "\""});
-        }
-        if (one.record.profile.traits.empty() && earlier.call != request_.calls_in_same_place) {
-            return "it is another of this program's trainings";
-        }
-        if (compares_arguments && now_.identity.empty() && !has_same_arguments(one)) {
-            return argument_difference(earlier.arguments, now_.arguments);
-        }
-        const std::string checkpoint = is_requeued(one) ? "" : newly_named_checkpoint(earlier);
-        return checkpoint.empty() ? "" : "this launch names the checkpoint " + checkpoint;
     }
-
-    // Modules are matched by name, since the program may now import them from another path. A newly imported module
-    // does not count as a change, since a program may import some modules only when it resumes.
-    [[nodiscard]] std::string difference_of_files(const StoredTraining& one) const {
-        const Description& earlier = one.record.description;
-        for (const SourceFile& file : earlier.files) {
-            const auto same = std::ranges::find_if(now_.files, [&file](const SourceFile& other) {
-                return file.module.empty() ? other.path == file.path : other.module == file.module;
-            });
-            if (file.digest.empty() ||
-                file.digest != (same != now_.files.end() ? same->digest : request_.digest_of(file.path))) {
-                return file.path + " has changed";
-            }
-        }
-        const auto added = std::ranges::find_if(now_.files, [&earlier](const SourceFile& file) {
-            return file.module.empty() && std::ranges::count(earlier.files, file.path, &SourceFile::path) == 0 &&
-                   !is_output_of(earlier, file);
-        });
-        return added != now_.files.end() && earlier.named_by == NamedBy::kCommand ? "it did not read " + added->path
-                                                                                  : "";
+    std::erase_if(found, [last_attempt](auto* one) { return one->record.description.requeues < last_attempt; });
+    const auto is_of_other_launch = [&found](const StoredTraining& one) {
+        const TrainingRecord& first = found.front()->record;
+        return one.record.history.launch != first.history.launch &&
+               one.record.description.arguments != first.description.arguments;
+    };
+    if (first_that(found, is_of_other_launch) != nullptr) {
+        return {};
     }
-
-    [[nodiscard]] std::string difference_of_launches(const StoredTraining& one) const {
-        if (one.record.history.launch == request_.launch && has_same_model(one)) {
-            return "";
-        }
-        std::string text = difference_of_files(one);
-        text = text.empty() ? change_text(changed_variables_of(one)) : text;
-        return text.empty() && !has_same_model(one) ? "its model had other parameters" : text;
-    }
-
-    // The record of a finished training means that the whole program has finished, so its traits count only if the
-    // program has no other training, and builds the same one at each start. Releases up to 0.6.0 did not keep a
-    // script's seed, so their trainings cannot be asked for equal data.
-    [[nodiscard]] std::string doubt(const StoredTraining& one, bool accepts_change = false) const {
-        const Profile profile = profile_of(one);
-        const bool is_old = is_before_0_7(profile);
-        if (one.is_finished) {
-            const bool is_steady = !is_old && profile.distinctions.empty() && !request_.origin.has_drawn &&
-                                   profile.world_size == request_.call.profile.world_size;
-            return is_steady ? difference_text(differing_inputs(one) & ~trait_set(Trait::kSeed)) : "";
-        }
-        const Occasion unchanged = is_requeued(one) ? Occasion::kRequeue : Occasion::kNewLaunch;
-        return doubt_about(profile, one.record.history.has_ended, request_.call,
-                           accepts_change || is_old ? Occasion::kAcceptedChange : unchanged);
-    }
-
-    [[nodiscard]] std::string difference(const StoredTraining& one) const {
-        std::string text = difference_of_names(one);
-        text = text.empty() ? difference_of_launches(one) : text;
-        return text.empty() ? doubt(one) : text;
-    }
-
-    [[nodiscard]] TraitSet differing_inputs(const StoredTraining& one) const {
-        return differing_traits(one.record.profile, request_.call.profile) & kInputTraits;
-    }
-
-    [[nodiscard]] bool has_other_settings(const StoredTraining& one) const {
-        return (differing_inputs(one) & ~trait_set(Trait::kData)) != 0;
-    }
-    // Other settings in a loop may be those of the next trial, whatever else could explain them.
-    [[nodiscard]] bool may_be_other_trial(const StoredTraining& one) const {
-        return request_.call.site == CallSite::kInLoop && !request_.call.has_identity && has_other_settings(one);
-    }
-
-    // With an identity no files are recorded, so only other settings or another model can show an edit.
-    [[nodiscard]] bool is_edited(const StoredTraining& one) const {
-        return !difference_of_files(one).empty() ||
-               (request_.call.has_identity && (has_other_settings(one) || !has_same_model(one)));
-    }
-
-    // Whether a changed variable has visibly changed how a seeded training begins. Only a Python script shows whether
-    // it is seeded. Other weights in any other program count only if the variable's name speaks of a seed.
-    [[nodiscard]] bool is_other_run_of_sweep(const StoredTraining& one) const {
-        const Origin& earlier = one.record.origin;
-        const std::vector<std::string> changed = changed_variables_of(one);
-        if (changed.empty() || earlier.has_drawn || request_.origin.has_drawn) {
-            return false;
-        }
-        const bool has_other_start =
-            earlier.fresh_state != request_.origin.fresh_state && !request_.call.has_loaded_checkpoint;
-        const bool has_no_other_cause =
-            one.record.profile.world_size == request_.call.profile.world_size && difference_of_files(one).empty();
-        return (has_other_start && std::ranges::any_of(changed, speaks_of_seed)) ||
-               (has_no_other_cause && (differing_inputs(one) != 0 || (has_other_start && earlier.seed != 0)));
-    }
-
-    // Returns the stored training's profile, adjusted for a comparison with this call. The training was found in this
-    // call's directory, even if that has been moved, and its arguments have been compared in full.
-    [[nodiscard]] Profile profile_of(const StoredTraining& one) const {
-        Profile profile = one.record.profile;
-        const auto take_from_call = [this, &profile](Trait trait, bool is_excused) {
-            if (const auto index = static_cast<std::size_t>(trait); is_excused && index < profile.traits.size()) {
-                profile.traits[index] = request_.call.profile.traits[index];
-            }
-        };
-        take_from_call(Trait::kDirectory, true);
-        take_from_call(Trait::kArguments, has_same_arguments(one));
-        // A training that the program has left unfinished is over only if the program went on to another training.
-        profile.was_left = profile.was_left && one.record.history.has_successor;
-        return profile;
-    }
-
-    [[nodiscard]] std::vector<std::string> changed_variables_of(const StoredTraining& one) const {
-        return changed_variables(one.record, request_.digest_of_variable);
-    }
-
-private:
-    // Returns the checkpoint that this launch is told to start from and the earlier launch was not. A program that has
-    // loaded its checkpoint itself does not report the path, so a new argument that looks like one is taken for it.
-    [[nodiscard]] std::string newly_named_checkpoint(const Description& earlier) const {
-        if (!now_.checkpoint.empty()) {
-            return now_.checkpoint == earlier.checkpoint ? "" : now_.checkpoint;
-        }
-        for (std::size_t at = 1; at < now_.arguments.size() && request_.call.has_loaded_checkpoint; ++at) {
-            const std::string& argument = now_.arguments[at];
-            if (std::ranges::count(earlier.arguments, argument) == 0 &&
-                speaks_of_checkpoint(now_.arguments[at - 1] + argument) && request_.names_a_path(argument)) {
-                return argument;
-            }
-        }
-        return "";
-    }
-
-    const ChoiceRequest& request_;
-    const Description now_;
-};
+    std::erase_if(found, [&compare](const StoredTraining* one) {
+        return one->is_finished || one->is_running || !compare.has_same_identity(*one) || !compare.has_same_model(*one);
+    });
+    return found;
+}
 
 class TrainingChooser {
 public:
-    TrainingChooser(const std::vector<StoredTraining>& stored, const ChoiceRequest& request) : request_(request) {
+    TrainingChooser(const std::vector<StoredTraining>& stored, ChoiceRequest request)
+        : request_(with_named_command(std::move(request), stored)) {
         for (const StoredTraining& one : stored) {
             trainings_.push_back(&one);
         }
         std::ranges::stable_sort(trainings_, std::greater(), [this](const StoredTraining* one) {
-            return std::tuple(one->is_running, compare_.is_requeued(*one), compare_.is_own_task(*one),
-                              compare_.has_equal_arguments(*one), one->record.history.used_at);
+            return std::tuple(has_key_of_name(*one), one->is_running, compare_.is_of_earlier_attempt(*one),
+                              compare_.is_own_task(*one), one->record.history.used_at);
         });
+        std::ranges::copy_if(trainings_, std::back_inserter(named_),
+                             [this](auto* one) { return compare_.difference_of_names(*one).empty(); });
+        if (!named_.empty() && has_key_of_name(*named_.front()) && !named_.front()->record.profile.has_siblings) {
+            named_.resize(1);
+        }
+        if (first_that(named_, [this](auto& one) { return one.has_state() || is_requeued(one); }) == nullptr) {
+            renamed_ = trainings_of_requeued_step(stored, request_);
+        }
         // Releases up to 0.6.0 refused no launch, so each of their trainings has replaced the earlier ones.
-        for (const StoredTraining& one : stored) {
-            const TrainingHistory& history = one.record.history;
-            const std::uint64_t use = is_before_0_7(one.record.profile) ? history.used_at : history.given_up_before;
-            given_up_before_ = use > given_up_before_ && has_same_name(one) ? use : given_up_before_;
+        for (const StoredTraining* one : named_) {
+            const TrainingRecord& record = one->record;
+            const bool replaces_earlier = !record.profile.keeps_seed && !record.profile.has_siblings;
+            given_up_before_ =
+                std::max(given_up_before_, replaces_earlier ? record.history.used_at : record.history.given_up_before);
         }
     }
 
@@ -234,9 +118,9 @@ public:
         const StoredTraining* const best = best_training();
         // --resume=never and --resume=STEP act only once, so a requeued job does not start anew or go back again.
         const bool is_of_this_job =
-            best != nullptr && (best->record.history.launch == request_.launch || compare_.is_requeued(*best));
-        const bool may_refuse = request_.may_refuse && !request_.mode.is_explicit();
-        const bool has_own = best != nullptr && (has_state(*best) || best->is_running);
+            best != nullptr && (best->record.history.launch == request_.launch || is_requeued(*best));
+        const bool may_refuse = request_.may_refuse && request_.mode.kind != Mode::kStep;
+        const bool has_own = best != nullptr && (best->has_state() || best->is_running);
 
         if (request_.mode.kind == Mode::kStep && is_step_meant_for(best)) {
             choose_step();
@@ -246,7 +130,7 @@ public:
             }
         } else if (const StoredTraining* const seeded = training_with_needed_seed(best)) {
             choice_ = {.kind = Kind::kNeedsSeed, .subject = seeded};
-        } else if (const StoredTraining* const passed = may_refuse && !has_own ? first_objector() : nullptr) {
+        } else if (const StoredTraining* const passed = may_refuse && !has_own ? first_objector(best) : nullptr) {
             refuse(*passed, objection_of(*passed));
         } else if (best != nullptr && best->is_finished) {
             follow_finished(*best);
@@ -267,96 +151,168 @@ public:
     }
 
 private:
-    template <class Test>
-    [[nodiscard]] const StoredTraining* first_that(const Test& test) const {
-        const auto found = std::ranges::find_if(trainings_, [&test](const StoredTraining* one) { return test(*one); });
-        return found != trainings_.end() ? *found : nullptr;
-    }
-    [[nodiscard]] bool has_same_name(const StoredTraining& one) const {
-        return compare_.difference_of_names(one).empty();
+    static ChoiceRequest with_named_command(ChoiceRequest request, const std::vector<StoredTraining>& stored) {
+        for (const StoredTraining& one : stored) {
+            if (wire::training_name(one.record.history.key) == request.description.declared_name) {
+                request.named_command = digest_of_command(one.record.description);
+            }
+        }
+        return request;
     }
 
-    [[nodiscard]] static bool is_stopped_by_program(const StoredTraining& one) {
-        return one.record.profile.was_left && !one.record.history.has_successor && !one.is_running;
+    [[nodiscard]] bool has_key_of_name(const StoredTraining& one) const {
+        return wire::training_name(one.record.history.key) == request_.description.declared_name;
+    }
+    [[nodiscard]] bool is_named(const StoredTraining& one) const {
+        return std::ranges::contains(named_, &one);
+    }
+    [[nodiscard]] bool is_requeued(const StoredTraining& one) const {
+        return compare_.is_of_earlier_attempt(one) && (is_named(one) || std::ranges::contains(renamed_, &one));
+    }
+    [[nodiscard]] bool is_stopped_by_program(const StoredTraining& one) const {
+        return one.record.profile.was_left && !one.record.history.has_successor && !one.is_running &&
+               !request_.mode.is_explicit();
     }
     // The user gives a training up with --resume=never, or by an edit after it was aborted in its first minutes.
     [[nodiscard]] bool is_given_up(const StoredTraining& one) const {
-        return one.record.history.used_at < given_up_before_ ||
-               (one.was_aborted && one.record.history.minutes < kFirstMinutes && compare_.is_edited(one));
+        const bool is_early_attempt = one.was_aborted && one.record.history.minutes < kFirstMinutes;
+        return !has_key_of_name(one) && (one.record.history.used_at < given_up_before_ ||
+                                         (is_early_attempt && !request_.mode.is_explicit() && compare_.is_edited(one)));
+    }
+    // Whether the training is interrupted, and no other training of the program can be meant. With an identity and
+    // --resume, it may also be over.
+    [[nodiscard]] bool is_alone(const StoredTraining& one) const {
+        const auto is_rival = [this, &one](const StoredTraining& other) {
+            return &other != &one && !other.is_finished && !is_given_up(other);
+        };
+        const bool has_reopened_others = request_.latest_use > 0 && !request_.has_begun_anew;
+        const bool is_asked_for = request_.mode.is_explicit() && !request_.description.identity.empty();
+        return !one.is_finished && (!one.is_over() || is_asked_for) &&
+               (!one.record.profile.has_siblings || (has_reopened_others && first_that(named_, is_rival) == nullptr));
     }
 
-    // Whether --resume or a requeue lets this call continue a training although something differs. If the launch is
-    // unchanged, a requeue accepts no other inputs.
-    [[nodiscard]] bool is_accepted(const StoredTraining& one) const {
-        const bool is_asked = request_.mode.is_explicit() && compare_.difference_of_names(one, false).empty();
-        if ((!is_asked && !(compare_.is_requeued(one) && has_same_name(one))) || !compare_.has_same_model(one) ||
-            compare_.is_other_run_of_sweep(one)) {
-            return false;
-        }
+    [[nodiscard]] bool fits_any_named() const {
+        return first_that(named_, [this](auto& one) { return compare_.differing_state(one) == 0; }) != nullptr;
+    }
+
+    // Returns the first thing in which the call differs from the training, or "". A finished record means that the
+    // whole program has finished, so its opening state counts only if the program builds the same one at each start.
+    [[nodiscard]] std::string difference(const StoredTraining& one) const {
+        std::string text = compare_.difference_of_names(one);
+        text = text.empty() ? compare_.difference_of_launches(one) : text;
+        StateParts parts = compare_.differing_state(one);
         if (one.is_finished) {
-            return is_asked && has_same_name(one);
+            const bool is_sole = !one.record.profile.has_siblings && !one.record.history.has_successor;
+            const bool is_steady = is_sole && !request_.origin.has_drawn && !compare_.is_resized(one);
+            parts &= is_steady ? kShapes | kOptimizer | kData : 0U;
         }
-        // A later run may have shown that this is only the first of the program's trainings.
-        const auto shows_siblings = [&one](const StoredTraining& later) {
-            return later.record.history.used_at > one.record.history.used_at && !later.is_finished &&
-                   later.record.description.identity == one.record.description.identity &&
-                   !later.record.profile.distinctions.empty();
-        };
-        if (one.record.profile.distinctions.empty() && first_that(shows_siblings) != nullptr) {
-            return false;
+        return text.empty() ? difference_text(parts & ~parts_adapted_to_size(one)) : text;
+    }
+
+    // A script may adapt its optimiser and its shards to the world size. But if the program has several trainings
+    // without identities, other settings may as well be those of another trial.
+    [[nodiscard]] StateParts parts_adapted_to_size(const StoredTraining& one) const {
+        const bool is_sole = request_.is_first_of_launch && !one.record.history.has_successor;
+        const bool may_adapt = is_sole || !request_.description.identity.empty();
+        return may_adapt && compare_.is_resized(one) ? kShapes | kOptimizer : 0U;
+    }
+
+    // Whether --resume or a requeue lets this call continue a training although its files or variables differ.
+    [[nodiscard]] bool accepts_change(const StoredTraining& one) const {
+        return (request_.mode.is_explicit() || (is_requeued(one) && !one.is_finished)) && !one.is_running &&
+               compare_.has_same_model(one) && !compare_.is_other_run_of_sweep(one) &&
+               !compare_.may_be_other_run_of_sweep(one);
+    }
+
+    // Returns the parts of the opening state that may differ from those of a training that is_alone().
+    [[nodiscard]] StateParts accepted_parts(const StoredTraining& one) const {
+        if (!accepts_change(one)) {
+            return parts_adapted_to_size(one);
         }
-        const bool has_changed =
-            !compare_.has_same_arguments(one) || compare_.is_edited(one) || !compare_.changed_variables_of(one).empty();
-        const bool accepts =
-            (has_changed || (is_asked && compare_.is_own_task(one))) && !compare_.may_be_other_trial(one);
-        return !one.is_running && (has_state(one) || has_same_name(one)) && compare_.doubt(one, accepts).empty();
+        if (compare_.has_visible_cause(one) || (has_key_of_name(one) && request_.mode.is_explicit())) {
+            return kAllParts;
+        }
+        const bool has_grown = request_.profile.opening.length > one.record.profile.opening.length;
+        return kSeed | kWeights | (has_grown ? kData : 0U) | (request_.mode.is_explicit() ? kData | kShapes : 0U);
+    }
+
+    // Returns the training that this call stands for among those of its name that pass the test, or null. A finished
+    // training hides the ones that were used before it.
+    template <class Test>
+    [[nodiscard]] const StoredTraining* find_among_named(const Test& test) const {
+        Trainings open;
+        const StoredTraining* finished = nullptr;
+        for (const StoredTraining* one : named_) {
+            if (finished == nullptr && test(*one)) {
+                one->is_finished ? static_cast<void>(finished = one) : open.push_back(one);
+            }
+        }
+        if (first_that(open, [this](auto& one) { return !is_given_up(one); }) != nullptr) {
+            std::erase_if(open, [this](auto* one) { return is_given_up(*one); });
+        }
+        if (open.empty()) {
+            return finished;
+        }
+        const StoredTraining& first = *open.front();
+        if (is_alone(first) && (compare_.differing_state(first) & ~accepted_parts(first)) == 0) {
+            return &first;
+        }
+        // If the latest training has no siblings, the others are its earlier starts, and no rivals.
+        if (!first.record.profile.has_siblings && !is_before_0_8(first.record.profile) &&
+            compare_.differing_state(first) == 0) {
+            open.resize(1);
+        }
+        if (const StoredTraining* const equal = with_equal_state(open, request_, true)) {
+            return equal;
+        }
+        if (has_key_of_name(first) && compare_.differing_state(first) == 0) {
+            return &first;
+        }
+        // Releases up to 0.7.0 have stored no opening state. The user has named the first of such a program's
+        // trainings, and the others follow in their order.
+        if (is_before_0_8(first.record.profile) && request_.named_command != 0 && request_.latest_use > 0) {
+            std::ranges::reverse(open);
+            return first_that(open, [this](auto& one) { return one.record.history.used_at >= request_.latest_use; });
+        }
+        return finished;
     }
 
     // Returns the training that this call stands for, which may have finished, or null if there is none.
     [[nodiscard]] const StoredTraining* best_training() const {
-        const StoredTraining* const equal = first_that([this](auto& one) { return compare_.difference(one).empty(); });
-        const StoredTraining* accepted =
-            first_that([this](auto& one) { return has_same_name(one) && is_accepted(one); });
-        if (accepted == nullptr || (!has_state(*accepted) && !accepted->is_finished)) {
-            const auto* const other = first_that([this](auto& one) { return has_state(one) && is_accepted(one); });
-            accepted = other != nullptr ? other : accepted;
+        if (const StoredTraining* const renamed = with_equal_state(renamed_, request_, false)) {
+            return renamed;
         }
+        const StoredTraining* const equal = find_among_named([this](const StoredTraining& one) {
+            return (one.is_finished ? difference(one) : compare_.difference_of_launches(one)).empty();
+        });
+        const StoredTraining* const accepted = find_among_named([this](const StoredTraining& one) {
+            return accepts_change(one) && (one.has_state() || one.is_finished || one.record.profile.has_siblings);
+        });
         if (equal == nullptr) {
             return accepted;
         }
-        // An equal training yields if it was a false start, if this job has run another before its requeue, or if it
-        // was a mere test, run in one go beside an older one. Other variables may be those of another run of a sweep.
-        const bool is_false_start = !has_state(*equal) && !equal->is_finished && !equal->is_running;
-        const bool may_be_test =
-            equal->is_finished && equal->record.history.resumed_step == 0 && equal->record.profile.distinctions.empty();
-        const StoredTraining* const better = first_that([&](const StoredTraining& one) {
-            const bool is_own_job = &one == accepted && compare_.is_requeued(one) && !compare_.is_requeued(*equal);
-            const bool was_beside = may_be_test && is_sole_and_interrupted(one) && !is_given_up(one) &&
-                                    one.record.history.used_at < equal->record.history.used_at && has_same_name(one) &&
-                                    (request_.call.has_identity || compare_.has_equal_arguments(one)) &&
-                                    is_accepted(one);
-            return has_state(one) && ((is_false_start && &one == accepted) ||
-                                      ((is_own_job || was_beside) && compare_.changed_variables_of(one).empty()));
-        });
-        return better != nullptr ? better : equal;
+        // An equal training yields if it was a false start, or if this job has run another before its requeue.
+        const bool is_false_start = !equal->has_state() && !equal->is_finished && !equal->is_running;
+        const bool yields = accepted != nullptr && accepted->has_state() &&
+                            (is_false_start || (is_requeued(*accepted) && !is_requeued(*equal) &&
+                                                compare_.changed_variables_of(*accepted).empty()));
+        return yields ? accepted : equal;
     }
 
     // An unseeded script builds its data from random numbers, so it can be compared only once it has the same seed.
     // Returns the training whose seed the script needs, or null.
     [[nodiscard]] const StoredTraining* training_with_needed_seed(const StoredTraining* best) const {
-        const StoredTraining* const one =
-            best != nullptr && !best->is_finished ? best : first_that([this](auto& other) {
-                return has_same_name(other) && (compare_.difference_of_launches(other).empty() || is_accepted(other));
-            });
-        const Origin& own = request_.origin;
+        const auto may_continue = [this](const StoredTraining& one) {
+            return is_requeued(one) || compare_.difference_of_launches(one).empty() || accepts_change(one);
+        };
+        const StoredTraining* const one = best != nullptr && !best->is_finished
+                                              ? best
+                                              : first_that(renamed_.empty() ? named_ : renamed_, may_continue);
         if (one == nullptr || !request_.may_restart_for_seed || one->is_finished || one->record.origin.seed == 0 ||
-            one->record.origin.seed == own.seed) {
+            one->record.origin.seed == request_.origin.seed) {
             return nullptr;
         }
-        const bool has_other_start =
-            one->record.origin.fresh_state != own.fresh_state && one->record.profile.distinctions.empty() &&
-            one->record.profile.world_size == request_.call.profile.world_size && !request_.call.has_loaded_checkpoint;
-        return own.has_drawn || has_other_start || compare_.differing_inputs(*one) != 0 ? one : nullptr;
+        return request_.origin.has_drawn || differing_parts(one->record.profile, request_.profile) != 0 ? one : nullptr;
     }
 
     void follow_finished(const StoredTraining& one) {
@@ -367,9 +323,9 @@ private:
                                      .remedy = "to end the job at once in this case, pass --resume=latest"});
         } else if (request_.has_program_begun || !request_.may_refuse) {
             return;
-        } else if (const std::string difference = compare_.difference(one); !difference.empty()) {
+        } else if (const std::string why = difference(one); !why.empty()) {
             choice_ = {.kind = Kind::kRefused, .subject = &one};
-            say(LogLevel::kError, {.what = "--resume=latest: " + finished + ", but " + difference,
+            say(LogLevel::kError, {.what = "--resume=latest: " + finished + ", but " + why,
                                    .remedy = "pass --resume=never to start a new training"});
         } else {
             choice_ = {.kind = Kind::kFinished, .subject = &one};
@@ -379,47 +335,49 @@ private:
 
     // Returns a training that the launch may not pass over unasked, or null. Among the trainings of a program that has
     // several, only the latest can object.
-    [[nodiscard]] const StoredTraining* first_objector() const {
-        const auto is_candidate = [this](const StoredTraining& one) {
-            return has_same_name(one) && !one.is_running && !compare_.is_other_run_of_sweep(one);
+    [[nodiscard]] const StoredTraining* first_objector(const StoredTraining* best) const {
+        const auto may_object = [this](const StoredTraining& one) {
+            return one.has_state() && !one.is_running && !is_given_up(one) &&
+                   one.record.history.used_at >= request_.latest_use && !objection_of(one).empty();
         };
-        const StoredTraining* const latest = first_that(is_candidate);
-        return first_that([&](const StoredTraining& one) {
-            const bool counts = latest == nullptr
-                                    ? is_renamed_requeue(one)
-                                    : &one == latest || (is_sole_and_interrupted(one) && is_candidate(one));
-            return counts && has_state(one) && !is_given_up(one) && one.record.history.used_at >= request_.latest_use &&
-                   !objection_of(one).empty();
+        const auto is_candidate = [this](const StoredTraining& one) {
+            return !one.is_running && !compare_.is_other_run_of_sweep(one);
+        };
+        const StoredTraining* const latest = first_that(named_, is_candidate);
+        if (request_.mode.kind == Mode::kLatest && latest == nullptr && request_.description.declared_name.empty()) {
+            return first_that(trainings_, [&](const StoredTraining& one) {
+                return compare_.has_same_identity(one) && compare_.is_own_task(one) && compare_.has_same_model(one) &&
+                       compare_.differing_state(one) == 0 && may_object(one);
+            });
+        }
+        if (request_.mode.kind == Mode::kLatest && best != nullptr) {
+            return nullptr;
+        }
+        return first_that(named_, [&](const StoredTraining& one) {
+            return (&one == latest || (is_alone(one) && is_candidate(one))) && may_object(one);
         });
     }
 
     // Returns the difference for which a launch is refused, or "" if the call may be another of the program's
     // trainings.
     [[nodiscard]] std::string objection_of(const StoredTraining& one) const {
-        if (!has_same_name(one)) {
-            return "this job was requeued, but " + compare_.difference_of_names(one);
+        if (!is_named(one) || (!accepts_change(one) && !compare_.difference_of_launches(one).empty())) {
+            return difference(one);
         }
-        if (const std::string difference = compare_.difference_of_launches(one); !difference.empty()) {
-            return compare_.is_requeued(one) && compare_.has_same_model(one) ? "" : difference;
+        const Profile& profile = one.record.profile;
+        const std::string other_state = difference_text(compare_.differing_state(one));
+        if (is_before_0_8(profile)) {
+            return "an earlier release has stored it, and this call may be another of the program's trainings";
         }
-        const bool is_over = one.record.history.has_ended || compare_.profile_of(one).was_left;
-        const bool is_named = request_.call.has_identity && one.record.profile.distinctions.empty();
-        const bool has_several = request_.call.site == CallSite::kInLoop || !one.record.profile.distinctions.empty();
-        const bool may_be_other = !is_named && (is_over || (compare_.is_requeued(one) && has_several));
-        const auto has_same_inputs = [this](const StoredTraining& other) {
-            return has_same_name(other) && compare_.differing_inputs(other) == 0 &&
-                   !other.record.profile.distinctions.empty();
-        };
-        return may_be_other || first_that(has_same_inputs) != nullptr ? "" : compare_.doubt(one);
-    }
-
-    // A batch script may make up a name for each run. Its job would otherwise start anew after every requeue.
-    [[nodiscard]] bool is_renamed_requeue(const StoredTraining& one) const {
-        const Description now = recorded_description(request_.description);
-        const Description& earlier = one.record.description;
-        return is_later_attempt(earlier, now) && compare_.difference_of_names(one, false).empty() &&
-               differ_only_in_labels(earlier, now) && !has_same_name(one) && !one.is_running &&
-               !one.record.history.has_ended && !request_.call.has_loaded_checkpoint;
+        if (profile.has_siblings) {
+            return one.is_over() || accepts_change(one) || fits_any_named() ? "" : other_state;
+        }
+        if (!one.is_over() || !request_.description.identity.empty()) {
+            return other_state;
+        }
+        // A launch has only one --name, so a second refusal would leave the user without a remedy.
+        const bool is_in_doubt = other_state.empty() && !compare_.is_named_by_key(one);
+        return is_in_doubt ? "it has made its last step, and this call may be the program's next training" : "";
     }
 
     // If a program runs several trainings, --resume=STEP is meant only for the training that was interrupted.
@@ -429,8 +387,17 @@ private:
         }
         const TrainingHistory& history = best->record.history;
         const bool has_gone_back = history.abandoned_run > 0 && history.went_back_to == request_.mode.step;
-        return history.launch != request_.launch && !history.has_successor &&
-               !(has_gone_back && compare_.is_requeued(*best));
+        return history.launch != request_.launch && !history.has_successor && !(has_gone_back && is_requeued(*best));
+    }
+
+    // Whether the call is certainly none of the program's other trainings.
+    [[nodiscard]] bool is_told_from_siblings(const StoredTraining& one) const {
+        Trainings siblings;
+        std::ranges::copy_if(trainings_, std::back_inserter(siblings), [this](const StoredTraining* other) {
+            return other->record.profile.has_siblings && !other->is_finished && compare_.has_same_identity(*other);
+        });
+        return !one.record.profile.has_siblings || has_key_of_name(one) || is_alone(one) ||
+               with_equal_state(siblings, request_, true) == &one;
     }
 
     void choose_step() {
@@ -439,18 +406,19 @@ private:
             return one.steps.contains(request_.mode.step);
         };
         const auto fits = [this, &has_step](const StoredTraining& one) {
-            const bool is_earlier_stage = one.record.history.has_successor && !has_same_name(one);
+            const bool is_earlier_stage = one.record.history.has_successor && !is_named(one);
             return has_step(one) && compare_.has_same_model(one) && !is_earlier_stage &&
-                   (compare_.is_own_task(one) || request_.description.array_task.empty()) &&
-                   is_told_from_siblings(compare_.profile_of(one), request_.call);
+                   (compare_.is_own_task(one) || request_.description.array_task.empty()) && is_told_from_siblings(one);
         };
-        const auto* const equal = first_that([&](auto& one) { return fits(one) && compare_.difference(one).empty(); });
-        const StoredTraining* const found = equal != nullptr ? equal : first_that(fits);
+        const auto* const equal =
+            first_that(trainings_, [&](auto& one) { return fits(one) && difference(one).empty(); });
+        const auto* const named = equal != nullptr ? equal : first_that(named_, fits);
+        const StoredTraining* const found = named != nullptr ? named : first_that(trainings_, fits);
         if (found == nullptr) {
             choice_.kind = Kind::kRefused;
             say(LogLevel::kError,
                 {concat({"--resume=", step, ": ", request_.directory,
-                         first_that(has_step) != nullptr
+                         first_that(trainings_, has_step) != nullptr
                              ? " has that step only of another model, training or array task"
                              : " has no snapshot of that step",
                          request_.is_first_of_launch ? "" : " (the step must be one of the interrupted training)",
@@ -458,10 +426,13 @@ private:
         } else if (const StoredTraining* const seeded = training_with_needed_seed(found)) {
             choice_ = {.kind = Kind::kNeedsSeed, .subject = seeded};
         } else {
-            if (equal == nullptr && first_that([&](auto& one) { return fits(one) && &one != found; }) != nullptr) {
-                say(LogLevel::kWarning, {concat({"several trainings have step ", step, "; this launch takes ",
-                                                 wire::training_name(found->record.history.key),
-                                                 ", and would take the next one if that were discarded"})});
+            const auto fits_too = [&](const StoredTraining& one) {
+                return fits(one) && &one != found;
+            };
+            if (equal == nullptr && !has_key_of_name(*found) && first_that(trainings_, fits_too) != nullptr) {
+                say(LogLevel::kWarning,
+                    {concat({"several trainings have step ", step, "; this launch takes ",
+                             wire::training_name(found->record.history.key), ", and --name chooses another"})});
             }
             choice_.goes_back = true;
             continue_with(*found);
@@ -475,33 +446,37 @@ private:
         }
         choice_.kind = Kind::kContinue;
         choice_.subject = &one;
-        choice_.profile = compare_.profile_of(one);
-        const Description& earlier = one.record.description;
+        const std::string why = difference(one);
+        // With an identity, an edit shows only later, as in an optimiser that the framework has yet to build.
+        choice_.accepts_change = choice_.goes_back || (accepts_change(one) && accepted_parts(one) == kAllParts) ||
+                                 (accepts_change(one) && (!why.empty() || !request_.description.identity.empty()));
         if (one.steps.empty()) {
             return;
         }
-        if (const std::string difference = compare_.difference(one); !difference.empty()) {
-            say(LogLevel::kWarning, {concat({"continuing the training ",
-                                             request_.mode.is_explicit() ? "as --resume asks" : "of this requeued job",
-                                             ", although ", difference})});
+        if (!why.empty()) {
+            const bool is_asked = request_.mode.is_explicit() && renamed_.empty();
+            say(renamed_.empty() ? LogLevel::kWarning : LogLevel::kInfo,
+                {concat({"continuing the training ", is_asked ? "as --resume asks" : "of this requeued job",
+                         ", although ", why})});
         } else if (!compare_.is_own_task(one)) {
-            say(LogLevel::kInfo, {"continuing the training of another array task (--resume=latest)"});
+            say(LogLevel::kInfo, {"continuing the training of another array task"});
         } else if (!compare_.has_same_arguments(one)) {
             say(LogLevel::kInfo,
-                {.what = "continuing the training with this identity, although " +
-                         argument_difference(earlier.arguments, recorded_description(request_.description).arguments),
+                {.what = concat({"continuing the training with this ",
+                                 request_.description.declared_name.empty() ? "identity" : "name", ", although ",
+                                 argument_difference(one.record.description.arguments,
+                                                     recorded_description(request_.description).arguments)}),
                  .remedy = "to start a new training instead, pass --resume=never"});
         }
     }
 
-    // Lets a new training replace the finished ones of the same launch command, and note how it differs from the
-    // unfinished ones. A new trial of a search has earlier trials as siblings, even as the first training of a launch.
+    // Lets a new training replace the finished ones of the same launch command. A new trial of a search has the earlier
+    // trials as siblings, even as the first training of a launch.
     void relate_to_stored() {
-        for (const StoredTraining* one : trainings_) {
-            if (!has_same_name(*one) || !compare_.is_own_task(*one) || !compare_.difference_of_launches(*one).empty()) {
+        for (const StoredTraining* one : named_) {
+            if (!compare_.is_own_task(*one) || !compare_.difference_of_launches(*one).empty()) {
                 continue;
             }
-            const Profile profile = compare_.profile_of(*one);
             const TrainingHistory& history = one->record.history;
             if (one->is_finished) {
                 choice_.predecessor = choice_.predecessor != 0 ? choice_.predecessor : history.key;
@@ -510,11 +485,8 @@ private:
             if (one->is_finished && one->steps.empty()) {
                 choice_.superseded.push_back(history.key);
             }
-            const bool may_be_sibling =
-                !profile.distinctions.empty() || (history.has_ended && request_.mode.kind != Mode::kNever);
-            if (!one->is_finished && may_be_sibling && is_sibling_of_earlier(profile, request_.call.profile)) {
-                add_distinction(choice_.profile, differing_traits(profile, request_.call.profile));
-            }
+            choice_.has_siblings |= !one->is_finished && (one->record.profile.has_siblings ||
+                                                          (history.has_ended && request_.mode.kind != Mode::kNever));
         }
     }
 
@@ -525,62 +497,103 @@ private:
         const StoredTraining* const own = has_steps ? choice_.subject : nullptr;
         const auto is_passed = [this, own](const StoredTraining& one) {
             const TrainingHistory& history = one.record.history;
-            const bool has_same_identity =
-                one.record.description.identity == recorded_identity(request_.description.identity);
-            const bool is_related =
-                own == nullptr ? has_same_identity || !history.has_successor : compare_.difference(one).empty();
+            const bool is_related = own == nullptr ? compare_.has_same_identity(one) || !history.has_successor
+                                                   : difference(one).empty() && !one.record.profile.has_siblings;
             return is_related && &one != choice_.subject && !one.is_finished && history.launch != request_.launch &&
                    one.furthest_step() > (own != nullptr ? own->furthest_step() : 0);
         };
-        const StoredTraining* one = first_that([&](auto& other) { return is_passed(other) && has_same_name(other); });
-        const bool is_quiet =
-            choice_.kind == Kind::kFinished || (request_.call.follows_steps && request_.latest_use > 0);
-        one = one != nullptr || is_quiet ? one : first_that(is_passed);
+        const StoredTraining* one = first_that(named_, is_passed);
+        const bool is_quiet = choice_.kind == Kind::kFinished || (!request_.may_refuse && request_.latest_use > 0);
+        one = one != nullptr || is_quiet ? one : first_that(trainings_, is_passed);
         if (one == nullptr) {
             return;
         }
-        std::string why = compare_.difference(*one);
+        std::string why = difference(*one);
         if (why.empty()) {
-            why = one->is_running ? "another job is running that training" : "the training has been started anew";
+            why = one->is_running                    ? "another job is running that training"
+                  : one->record.profile.has_siblings ? "ddlaunch cannot tell it from the program's other trainings"
+                                                     : "the training has been started anew";
         }
-        const std::string step = std::to_string(one->furthest_step());
-        const bool can_load = compare_.has_same_model(*one) && compare_.is_own_task(*one) && !one->is_running &&
-                              is_told_from_siblings(compare_.profile_of(*one), request_.call);
-        say(compare_.is_own_task(*one) ? LogLevel::kWarning : LogLevel::kInfo,
+        const bool can_load = can_continue(*one) && (!is_named(*one) || is_told_from_siblings(*one));
+        // A training with another name and another opening state is most likely another experiment.
+        const bool is_similar = is_named(*one) ? !compare_.is_other_run_of_sweep(*one)
+                                               : compare_.is_own_task(*one) && compare_.differing_state(*one) == 0;
+        say(is_similar ? LogLevel::kWarning : LogLevel::kInfo,
             {.what = concat({choice_.kind == Kind::kNew ? "starting a new training, and " : "",
-                             "not using the snapshot of step ", step, " in ", request_.directory, ": ", why}),
-             .remedy = concat({can_load ? concat({"to continue from it, pass --resume=", step, "; "}) : "",
+                             "not using the snapshot of step ", std::to_string(one->furthest_step()), " in ",
+                             request_.directory, ": ", why}),
+             .remedy = concat({can_load ? concat({"to continue from it, pass ", flags_to_name(*one), "; "}) : "",
                                "to delete it, run `ddlaunch snapshots discard ", command_text({request_.directory}),
                                " ", wire::training_name(one->record.history.key), "`"})});
     }
 
-    [[nodiscard]] std::string remedy_for(const StoredTraining& one) const {
-        if (one.is_running) {
-            return "pass --resume=never to start a second training beside it, or stop that job and pass "
-                   "--resume=latest";
-        }
-        if (!compare_.has_same_model(one)) {
-            return "pass --resume=never to start a new training";
-        }
-        const bool needs_step = compare_.may_be_other_trial(one) && !one.steps.empty();
-        return concat({"pass --resume=", needs_step ? std::to_string(one.furthest_step()) : "latest",
-                       " to continue it, or --resume=never to start a new training"});
+    // Whether any flags would let this launch continue the training. Among several trainings, or after a training's
+    // last step, a call with another opening state may be another training, whatever the user has passed.
+    [[nodiscard]] bool can_continue(const StoredTraining& one) const {
+        const bool may_differ = one.record.profile.has_siblings
+                                    ? !is_named(one) || is_alone(one) || fits_any_named()
+                                    : !one.is_over() || !request_.description.identity.empty();
+        return compare_.has_same_model(one) && compare_.has_same_identity(one) && !one.is_running &&
+               (may_differ || compare_.differing_state(one) == 0);
     }
+
+    // Returns the --name, and if need be the --resume, with which this launch would continue the training.
+    [[nodiscard]] std::string flags_to_name(const StoredTraining& one) const {
+        const std::string& declared = one.record.description.declared_name;
+        const auto has_that_name = [&one, &declared](const StoredTraining& other) {
+            return &other != &one && other.record.description.declared_name == declared;
+        };
+        const bool is_unique = !declared.empty() && !wire::training_in_name(declared) && !is_named(one) &&
+                               compare_.is_own_task(one) && first_that(trainings_, has_that_name) == nullptr;
+        const bool needs_resume =
+            !compare_.difference_of_launches(one).empty() || is_stopped_by_program(one) ||
+            (compare_.differing_state(one) != 0 && (!one.record.profile.has_siblings || is_alone(one)));
+        return concat({command_text({"--name=" + (is_unique ? declared : wire::training_name(one.record.history.key))}),
+                       needs_resume && request_.mode.kind != Mode::kLatest ? " --resume=latest" : ""});
+    }
+
+    // Returns the remedy of a refusal, which needs no --name if --resume=latest can only mean this training.
+    [[nodiscard]] std::string flags_to_continue(const StoredTraining& one) const {
+        if (is_before_0_8(one.record.profile) && is_named(one) && !is_alone(one)) {
+            const auto earliest = std::ranges::min_element(named_, {}, [this](const StoredTraining* other) {
+                return std::pair(!other->has_state() || is_given_up(*other), other->record.history.used_at);
+            });
+            return flags_to_name(**earliest) + " (or the name of the first training that the program does not skip)";
+        }
+        const StateParts parts = compare_.differing_state(one);
+        const bool is_accepted = compare_.has_visible_cause(one) || (parts & (kShapes | kOptimizer)) == 0;
+        const bool is_only_choice = one.record.profile.has_siblings || named_.size() == 1;
+        const bool is_enough = request_.mode.kind != Mode::kLatest && is_accepted && is_only_choice &&
+                               !compare_.may_be_other_run_of_sweep(one) &&
+                               (!one.is_over() || one.record.profile.has_siblings);
+        return is_enough ? "--resume=latest" : flags_to_name(one);
+    }
+
     void refuse(const StoredTraining& one, const std::string& why) {
         const std::string step = one.steps.empty() ? "" : " at step " + std::to_string(one.furthest_step());
+        std::string remedy = "pass --resume=never to start a new training";
+        if (one.is_running) {
+            remedy = "pass another --name to start a second training beside it, or stop that job and launch again";
+        } else if (can_continue(one)) {
+            remedy = concat({"pass ", flags_to_continue(one), " to continue it, a new --name to start a second ",
+                             "training beside it, or --resume=never to start anew"});
+        }
         choice_ = {.kind = Kind::kRefused, .subject = &one};
         say(LogLevel::kError, {.what = concat({request_.directory, " has an unfinished training", step, ", but ", why}),
-                               .remedy = remedy_for(one)});
+                               .remedy = remedy});
     }
     void say(LogLevel level, UserMessage message) {
         choice_.lines.push_back({level, std::move(message)});
     }
 
-    const ChoiceRequest& request_;
-    const Comparison compare_{request_};
-    // The stored trainings. Those that run, and those of this job and this command come first, and among them the
-    // latest.
-    std::vector<const StoredTraining*> trainings_;
+    const ChoiceRequest request_;
+    const LaunchComparison compare_{request_};
+    // The stored trainings. The one whose key is the --name comes first, then those that run, and those of this job.
+    // Among equals, the latest comes first.
+    Trainings trainings_;
+    Trainings named_;  // Those of `trainings_` that have the call's name.
+    // If a requeued job finds none of its name, these are the trainings that its step had under other arguments.
+    Trainings renamed_;
     std::uint64_t given_up_before_ = 0;
     TrainingChoice choice_;
 };
@@ -591,10 +604,8 @@ TrainingChoice choose_training(const std::vector<StoredTraining>& stored, const 
     return TrainingChooser(stored, request).choose();
 }
 
-bool is_requeue_of(const Description& earlier, const Description& now) {
-    return is_later_attempt(earlier, now) &&
-           (differ_only_in_time_or_job(earlier, now) ||
-            are_same_arguments(earlier.arguments, without_resume_switch(now.arguments)));
+const StoredTraining* training_before_requeue(const std::vector<StoredTraining>& stored, const ChoiceRequest& request) {
+    return with_equal_state(trainings_of_requeued_step(stored, request), request, false);
 }
 
 }  // namespace ddl::state

@@ -1,6 +1,8 @@
 #include "state/training/directory.hpp"
 
 #include <dirent.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
@@ -42,6 +44,22 @@ void add_training_file(TrainingsByKey& trainings, const std::string& name) {
             }
         }
     }
+}
+
+std::vector<std::filesystem::path> folders_in(const std::filesystem::path& parent) {
+    std::vector<std::filesystem::path> folders;
+    std::error_code error;
+    for (std::filesystem::directory_iterator entry(parent, error), end; entry != end; entry.increment(error)) {
+        if (std::error_code ignored; entry->is_directory(ignored)) {
+            folders.push_back(entry->path());
+        }
+    }
+    return folders;
+}
+
+bool is_own(const std::filesystem::path& path) {
+    struct stat facts {};
+    return ::stat(path.c_str(), &facts) == 0 && facts.st_uid == ::geteuid();
 }
 
 }  // namespace
@@ -117,6 +135,39 @@ bool write_training_record(const std::string& directory, const TrainingRecord& r
         return false;
     }
     return true;
+}
+
+std::set<std::string> directories_beside(const std::string& directory) {
+    constexpr int kSearchedParts = 4;
+    // A trainer reaches one folder by two paths, so the results are keyed by their real paths.
+    std::map<std::filesystem::path, std::string> found;
+    const auto add = [&found](const std::filesystem::path& folder, const std::filesystem::path& rest) {
+        const std::filesystem::path path = rest.empty() ? folder : folder / rest;
+        std::error_code error;
+        if (const std::filesystem::path real = std::filesystem::canonical(path, error); !error && is_own(real)) {
+            found.try_emplace(real, path);
+        }
+    };
+    std::filesystem::path part = directory;
+    std::filesystem::path rest;
+    for (int depth = 0; depth < kSearchedParts && part.has_relative_path(); ++depth) {
+        const std::filesystem::path parent = part.parent_path();
+        const std::filesystem::path grandparent = parent.parent_path();
+        const bool searches_two = depth + 1 < kSearchedParts && grandparent.has_relative_path() && is_own(grandparent);
+        for (const std::filesystem::path& above : searches_two ? folders_in(grandparent) : std::vector{parent}) {
+            for (const std::filesystem::path& folder : folders_in(above)) {
+                add(folder, rest);
+            }
+        }
+        rest = rest.empty() ? part.filename() : part.filename() / rest;
+        part = parent;
+    }
+    std::set<std::string> directories;
+    for (const auto& [real, path] : found) {
+        directories.insert(path);
+    }
+    directories.erase(directory);
+    return directories;
 }
 
 }  // namespace ddl::state

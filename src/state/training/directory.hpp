@@ -46,4 +46,8 @@ using TrainingsByKey = std::map<wire::TrainingKey, TrainingFiles>;
 // Creates the directory if necessary, and replaces the record file atomically. Warns and returns false if that fails.
 bool write_training_record(const std::string& directory, const TrainingRecord& record);
 
+// Returns this user's other directories whose paths differ from the absolute path `directory` in one of its last four
+// parts, or in two that follow each other. Two parts are searched only below a folder of this user.
+[[nodiscard]] std::set<std::string> directories_beside(const std::string& directory);
+
 }  // namespace ddl::state

@@ -8,15 +8,16 @@
 #include <algorithm>
 #include <array>
 #include <chrono>
-#include <cstdlib>
 #include <ctime>
 #include <filesystem>
+#include <map>
 #include <mutex>
 #include <system_error>
 
 #include "base/concat.hpp"
 #include "base/text.hpp"
 #include "state/format/checksum.hpp"
+#include "state/format/python_tokens.hpp"
 #include "state/io/io.hpp"
 #include "state/training/arguments.hpp"
 #include "wire/snapshot_name.hpp"
@@ -47,6 +48,7 @@ constexpr std::array<SchedulerVariables, 6> kSchedulerVariables{{
 }};
 
 void add_scheduler_facts(Description& description) {
+    description.job_step = worker::text_of("SLURM_STEP_ID");
     for (const SchedulerVariables& scheduler : kSchedulerVariables) {
         const bool is_in_array =
             parse_integer(worker::text_of(scheduler.array_task)).value_or(-1) >= scheduler.first_task;
@@ -125,10 +127,9 @@ bool is_saved_since(const std::string& path, FileTime start) {
 std::vector<SourceFile> source_files(const ProgramFacts& program, const std::vector<std::string>& arguments) {
     std::vector<SourceFile> wanted = program.files;
     for (const std::string& argument : arguments) {
-        if (const std::string path = path_in_argument(argument); is_settings_file(path)) {
-            wanted.push_back({path});
-        }
+        wanted.push_back({path_in_argument(argument)});
     }
+    std::erase_if(wanted, [](const SourceFile& file) { return file.module.empty() && !is_settings_file(file.path); });
     std::set<std::string> seen;
     for (const std::string& output : program.outputs) {
         seen.insert(path_in_record(output));
@@ -138,8 +139,8 @@ std::vector<SourceFile> source_files(const ProgramFacts& program, const std::vec
     for (SourceFile& file : wanted) {
         file.path = path_in_record(file.path);
         if (seen.insert(file.path).second) {
-            file.digest = is_saved_since(file.path, start) ? "" : digest_of_file(file.path);
-            files.push_back(std::move(file));
+            const bool is_unknown = is_saved_since(file.path, start) && !program.read_after_save.contains(file.path);
+            files.push_back(is_unknown ? file : with_digests(file));
         }
     }
     return files;
@@ -154,6 +155,20 @@ std::set<std::string> variables_read_by_executable() {
         names.insert(name_at(index));
     }
     return names;
+}
+
+// Returns the files that the executable has opened for writing, or else for reading. The shim records them too.
+std::vector<const char*> files_opened_by_executable(bool for_writing) {
+    static const auto path_at =
+        reinterpret_cast<const char* (*)(std::size_t, int*)>(::dlsym(RTLD_DEFAULT, "ddl_shim_file"));
+    std::vector<const char*> paths;
+    int is_written = 0;
+    for (std::size_t index = 0; path_at != nullptr && path_at(index, &is_written) != nullptr; ++index) {
+        if ((is_written != 0) == for_writing) {
+            paths.push_back(path_at(index, &is_written));
+        }
+    }
+    return paths;
 }
 
 // Returns whether this process has `path` open for writing. The permission bits of a link in /proc/self/fd show the
@@ -174,16 +189,35 @@ bool names_a_path(const std::string& argument) {
     return ::access(path_in_argument(argument).c_str(), F_OK) == 0;
 }
 
-std::string name_of_host() {
-    std::array<char, 256> host{};
-    ::gethostname(host.data(), host.size() - 1);
-    return host.data();
+// Returns the names under which an argument or a variable may quote the job's hosts. This host's name comes first.
+std::vector<std::string> names_of_hosts(std::vector<std::string> hosts) {
+    hosts.insert(hosts.begin(), name_of_host());
+    for (const char* const variable : {"SLURM_JOB_NODELIST", "SLURM_STEP_NODELIST", "MASTER_ADDR"}) {
+        hosts.push_back(worker::text_of(variable));
+    }
+    // The short name of an address such as 10.0.0.1 would be a mere number.
+    for (std::size_t index = 0, count = hosts.size(); index < count; ++index) {
+        if (const std::string label = hosts[index].substr(0, hosts[index].find('.')); !parse_integer(label)) {
+            hosts.push_back(label);
+        }
+    }
+    std::ranges::sort(hosts.begin() + 1, hosts.end(), std::greater(), &std::string::size);
+    return hosts;
 }
 
 // A C or C++ program does not report its command, its file and its variables, as Python's package does.
 void add_native_facts(ProgramFacts& program) {
     program.arguments = arguments_of_process();
-    program.outputs = outputs_named_by_arguments();
+    program.outputs = outputs_of_process();
+    // A file that is newer than the process was made by the job. The records of trainings are read by this library,
+    // which may be a part of the executable.
+    for (const char* const path : files_opened_by_executable(false)) {
+        if (is_newer_than_process(path)) {
+            program.outputs.insert(path);
+        } else if (!wire::training_in_name(std::filesystem::path(path).filename().native())) {
+            program.files.push_back({path});
+        }
+    }
     program.variables = variables_read_by_executable();
     std::error_code error;
     if (const std::filesystem::path file = std::filesystem::read_symlink("/proc/self/exe", error); !error) {
@@ -191,110 +225,110 @@ void add_native_facts(ProgramFacts& program) {
     }
 }
 
-Description describe_launch(const ProgramFacts& program, const std::string& identity) {
+Description describe_launch(const ProgramFacts& program, const std::string& identity,
+                            const std::vector<std::string>& hosts) {
     std::vector<std::string> arguments = program.arguments;
     if (!arguments.empty() && ::access(arguments.front().c_str(), F_OK) == 0) {
         arguments.front() = path_in_record(arguments.front());
     }
     Description description{.named_by = identity.empty() ? NamedBy::kCommand : NamedBy::kIdentity,
                             .identity = identity,
+                            .declared_name = worker::text_of("DDLAUNCH_NAME"),
                             .model = program.model,
                             .checkpoint = program.checkpoint,
                             .arguments = comparable_arguments(
                                 arguments, {worker::text_of("WORLD_SIZE"), worker::text_of("GROUP_WORLD_SIZE")}),
                             .files = identity.empty() ? source_files(program, arguments) : std::vector<SourceFile>(),
-                            .host = name_of_host()};
+                            .host = hosts.front()};
+    for (const std::string& output : program.outputs) {
+        add_output(description, path_in_record(output));
+    }
+    const std::string command = join(description.arguments, " ");
+    std::ranges::copy_if(hosts, std::back_inserter(description.quoted_hosts),
+                         [&command](const std::string& host) { return without_word(command, host) != command; });
+    std::ranges::stable_sort(description.quoted_hosts, std::greater(), &std::string::size);
     add_scheduler_facts(description);
     return description;
 }
 
-// Programs may remove or change an environment variable after reading it, so this prefers the value that the variable
-// had when the process started. The digests are cached, because computing one is slow.
-std::uint64_t digest_of_variable(const std::string& name) {
+// Returns the digest of the value that the variable had when the process started, or 0 if it had none. What the program
+// has set since then is its own doing. The digests are cached, because computing one is slow.
+std::uint64_t digest_of_variable(const std::vector<std::string>& hosts, const std::string& name) {
     static const std::string initial = '\0' + read_start_of_file("/proc/self/environ", kMaxSettingsBytes).value_or("");
     static std::map<std::string, std::uint64_t> digests;
     static std::mutex mutex;
-    const char* value = std::getenv(name.c_str());
-    if (const std::size_t at = initial.find('\0' + name + '='); at != std::string::npos) {
-        value = &initial[at + name.size() + 2];
-    }
-    if (value == nullptr) {
+    const std::size_t at = initial.find('\0' + name + '=');
+    if (at == std::string::npos) {
         return 0;
     }
     const std::lock_guard guard(mutex);
-    std::uint64_t& known = digests[concat({name, "=", value})];
-    known = known != 0 ? known : digest_of_value(name, value, name_of_host());
+    std::uint64_t& known = digests[name];
+    known = known != 0 ? known : digest_of_value(name, &initial[at + name.size() + 2], hosts);
     return known;
-}
-
-Origin origin_of_call(const ProgramFacts& program) {
-    std::string state = program.fresh_state;
-    for (const auto& [trait, text] : program.traits) {
-        state += trait == Trait::kDirectory || trait >= Trait::kSeed ? "" : text;
-    }
-    Origin origin{.fresh_state = checksum_of(state), .seed = program.seed.value, .has_drawn = program.seed.has_drawn};
-    for (const std::string& name : program.variables) {
-        if (may_be_setting(name)) {
-            origin.variables.push_back({name, digest_of_variable(name)});
-        }
-    }
-    return origin;
 }
 
 }  // namespace
 
-std::vector<SourceFile> files_of_program(ProgramFacts program) {
+ProgramFacts with_native_facts(ProgramFacts program) {
     if (program.arguments.empty()) {
         add_native_facts(program);
     }
-    return source_files(program, program.arguments);
+    return program;
 }
 
-ChoiceRequest describe_call(ProgramFacts program, const std::string& identity, const std::string& directory,
-                            int world_size) {
-    if (program.arguments.empty()) {
-        add_native_facts(program);
-    }
+std::vector<SourceFile> files_of_program(const ProgramFacts& program) {
+    return source_files(program, {});
+}
+
+ChoiceRequest describe_call(const ProgramFacts& program, const CallFacts& call) {
     const auto is_read = [&program](const SchedulerVariables& scheduler) {
         return program.variables.contains(scheduler.array_task);
     };
-    ChoiceRequest request{.description = describe_launch(program, identity),
-                          .directory = directory,
+    const std::vector<std::string> hosts = names_of_hosts(call.other_hosts);
+    ChoiceRequest request{.description = describe_launch(program, call.identity, hosts),
+                          .directory = call.directory,
                           .mode = parse_resume_mode(resume_flag_of_launch()),
-                          .origin = origin_of_call(program),
+                          .origin = {.seed = program.seed.value, .has_drawn = program.seed.has_drawn},
+                          .has_loaded_checkpoint = program.has_loaded_checkpoint,
                           .is_byte_interface = program.is_byte_interface,
                           .continues_resumable = program.continues_resumable,
                           .reads_array_index = std::ranges::any_of(kSchedulerVariables, is_read),
-                          .digest_of = digest_of_file,
+                          .with_digests = with_digests,
                           .names_a_path = names_a_path,
-                          .digest_of_variable = digest_of_variable};
-    request.call = opening_call(program, request, world_size);
+                          .digest_of_variable = std::bind_front(digest_of_variable, hosts)};
+    for (const std::string& name : program.variables) {
+        if (may_be_setting(name)) {
+            request.origin.variables.push_back({name, request.digest_of_variable(name)});
+        }
+    }
+    request.profile = profile_of_call(program, request, call);
     return request;
 }
 
-OpeningCall opening_call(const ProgramFacts& program, const ChoiceRequest& request, int world_size) {
-    std::map<Trait, std::string> texts = program.traits;
-    const std::string site = texts[Trait::kSite];
+Profile profile_of_call(const ProgramFacts& program, const ChoiceRequest& request, const CallFacts& call) {
+    Profile profile{.opening = program.opening,
+                    .folder_digest = checksum_of(program.folder_name.empty() ? call.directory : program.folder_name),
+                    .command_digest = digest_of_command(request.description),
+                    .world_size = static_cast<std::uint64_t>(call.world_size),
+                    .keeps_seed = true};
     // A wrapper script may pass each of its commands other variables in place of other arguments.
+    std::string variables = "variables";
     for (const Variable& variable : request.origin.variables) {
-        const bool counts = variable.value_digest != 0 && !request.is_byte_interface;
-        texts[Trait::kSite] += counts ? variable.name + std::to_string(variable.value_digest) : "";
+        variables += variable.value_digest != 0 ? variable.name + std::to_string(variable.value_digest) : "";
     }
-    texts[Trait::kShapes] += program.model;
-    const std::string command = command_text(without_resume_switch(request.description.arguments));
-    texts[Trait::kArguments] = without_timestamps(without_host(command, request.description.host));
-    texts.try_emplace(Trait::kDirectory, request.directory);
-    texts[Trait::kDirectory] = without_timestamps(texts[Trait::kDirectory]);
-    OpeningCall call{.profile = {std::vector<std::uint64_t>(kTraitCount), static_cast<std::uint64_t>(world_size)},
-                     .site = site.starts_with("site=once")   ? CallSite::kOnce
-                             : site.starts_with("site=loop") ? CallSite::kInLoop
-                                                             : CallSite::kUnknown,
-                     .has_identity = !request.description.identity.empty(),
-                     .has_loaded_checkpoint = program.has_loaded_checkpoint};
-    for (const auto& [trait, text] : texts) {
-        call.profile.traits[static_cast<std::size_t>(trait)] = checksum_of(text);
+    profile.variables_digest = call.has_outlived_round || program.is_byte_interface ? 0 : checksum_of(variables);
+    if (call.has_outlived_round || program.has_loaded_checkpoint) {
+        const OpeningState& state = program.opening;
+        profile.opening = {
+            .shapes = state.shapes, .optimizer = state.optimizer, .data = state.data, .length = state.length};
     }
-    return call;
+    return profile;
+}
+
+std::string name_of_host() {
+    std::array<char, 256> host{};
+    ::gethostname(host.data(), host.size() - 1);
+    return host.data();
 }
 
 // The value needs no validation here, because the launcher has checked it.
@@ -329,19 +363,30 @@ bool is_newer_than_process(const std::string& path) {
     return is_saved_since(path, start_of_process());
 }
 
-std::string digest_of_file(const std::string& path) {
-    const os::Fd file(::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
+SourceFile with_digests(SourceFile file) {
+    const os::Fd opened(::open(file.path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
+    const bool is_python = file.path.ends_with(".py");
     Checksum checksum;
+    std::string source;
     std::string piece(kChunkBytes, '\0');
     ssize_t count = 0;
-    while ((count = ::read(file.get(), piece.data(), piece.size())) > 0) {
-        checksum.add({piece.data(), static_cast<std::size_t>(count)});
+    while ((count = ::read(opened.get(), piece.data(), piece.size())) > 0) {
+        const std::string_view bytes(piece.data(), static_cast<std::size_t>(count));
+        checksum.add(bytes);
+        source += is_python ? bytes : "";
     }
-    return count == 0 ? std::to_string(checksum.value()) : "";
+    file.digest = count == 0 ? std::to_string(checksum.value()) : "";
+    file.tokens = count == 0 && is_python ? std::to_string(checksum_of(python_tokens(source))) : "";
+    return file;
 }
 
-std::set<std::string> outputs_named_by_arguments() {
-    std::set<std::string> outputs;
+std::size_t count_written_files() {
+    return files_opened_by_executable(true).size();
+}
+
+std::set<std::string> outputs_of_process() {
+    const std::vector<const char*> written = files_opened_by_executable(true);
+    std::set<std::string> outputs(written.begin(), written.end());
     for (const std::string& argument : arguments_of_process()) {
         if (names_a_path(argument) && is_open_for_writing(path_in_argument(argument))) {
             outputs.insert(path_in_argument(argument));

@@ -21,9 +21,19 @@ namespace {
 // Makes up a StoredTraining for a training that has no record file. Its key shows that it belongs to this call, so it
 // gets this call's description.
 StoredTraining without_record(const ChoiceRequest& request, wire::TrainingKey key) {
-    StoredTraining training{{recorded_description(request.description), {.key = key}}};
-    training.record.description.call = request.calls_in_same_place;
-    return training;
+    return {{recorded_description(request.description), {.key = key}}};
+}
+
+// --name may have the key of a later training of the program, which has a folder of its own. Returns the value for
+// ChoiceRequest::named_command.
+std::uint64_t command_named_beside(TrainingStorage& storage, const ChoiceRequest& request) {
+    const std::optional<wire::TrainingKey> key = wire::training_in_name(request.description.declared_name);
+    for (const std::string& directory : key ? storage.directories_beside(request.directory) : std::set<std::string>()) {
+        if (const Result<TrainingRecord> record = storage.read_record(record_path(directory, *key))) {
+            return digest_of_command(record->description);
+        }
+    }
+    return 0;
 }
 
 }  // namespace
@@ -34,6 +44,7 @@ TrainingLead::TrainingLead(TrainingStorage& storage, Call call)
       named_directory_(call.request.directory),
       legacy_identities_(std::move(call.legacy_identities)),
       request_(std::move(call.request)) {
+    request_.named_command = command_named_beside(storage_, request_);
 }
 
 TrainingDecision TrainingLead::decide(const std::optional<std::vector<StoredTraining>>& of_other_nodes) {
@@ -87,22 +98,26 @@ void TrainingLead::restart() {
                                 note.profile.was_left && storage_.has_exited(note.series));
 }
 
-// A batch script may put the time into the name of its output folder, so the folder changes when the job is requeued.
-// Returns the earlier folder that holds this call's training. Returns "" unless there is exactly one such folder and
-// the present folder holds no training.
+// A batch script may make up a new output folder each time that the job is requeued. Returns the earlier folder that
+// holds this call's training. Returns "" if there is none, or if the present folder holds any training.
 std::string TrainingLead::directory_before_requeue() const {
-    if (request_.description.requeues == 0 || (request_.is_byte_interface && !request_.call.has_identity)) {
+    const ChoiceRequest& request = tracker_.request();
+    if (request.description.requeues == 0 || request.has_begun_anew ||
+        !storage_.list(request.directory).value_or(TrainingsByKey()).empty()) {
         return "";
     }
-    const auto is_of_this_job = [now = recorded_description(request_.description)](const StoredTraining& one) {
-        return is_requeue_of(one.record.description, now) && one.record.description.identity == now.identity;
-    };
-    std::vector<std::string> found = storage_.directories_at_other_times(request_.directory);
-    std::erase_if(found, [this, &is_of_this_job](const std::string& directory) {
-        return std::ranges::none_of(read_stored(directory).value_or(std::vector<StoredTraining>()), is_of_this_job);
-    });
-    const auto here = storage_.list(request_.directory);
-    return found.size() == 1 && here && here->empty() ? found.front() : "";
+    std::vector<StoredTraining> stored;
+    std::vector<std::string> directories;
+    for (const std::string& directory : storage_.directories_beside(request.directory)) {
+        for (StoredTraining& one : read_stored(directory).value_or(std::vector<StoredTraining>())) {
+            if (one.record.history.launch != 0 && !tracker_.has_opened(one.record.history.key)) {
+                stored.push_back(std::move(one));
+                directories.push_back(directory);
+            }
+        }
+    }
+    const StoredTraining* const found = training_before_requeue(stored, request);
+    return found != nullptr ? directories[static_cast<std::size_t>(found - stored.data())] : "";
 }
 
 // Returns the trainings in the directory, except those that this launch has opened. Snapshots without a record are
@@ -245,7 +260,7 @@ void TrainingLead::on_module(SourceFile module) {
     if (std::ranges::count(files, module.path, &SourceFile::path) > 0 || is_newer_than_process(module.path)) {
         return;
     }
-    module.digest = digest_of_file(module.path);
+    module = request_.with_digests(std::move(module));
     if (!module.digest.empty()) {
         tracker_.on_module(std::move(module));
     }

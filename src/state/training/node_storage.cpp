@@ -1,6 +1,5 @@
 #include "state/training/node_storage.hpp"
 
-#include <glob.h>
 #include <unistd.h>
 
 #include <cerrno>
@@ -13,7 +12,6 @@
 #include "os/durable_file.hpp"
 #include "os/unix_socket.hpp"
 #include "state/engine/session.hpp"
-#include "state/training/arguments.hpp"
 #include "worker/agent_notes.hpp"
 #include "worker/deadline.hpp"
 
@@ -133,15 +131,8 @@ Result<TrainingsByKey> NodeStorage::list(const std::string& directory) {
     return list_trainings(directory);
 }
 
-std::vector<std::string> NodeStorage::directories_at_other_times(const std::string& directory) {
-    std::vector<std::string> paths;
-    glob_t found{};
-    if (::glob(without_timestamps(directory).c_str(), GLOB_NOESCAPE, nullptr, &found) == 0) {
-        paths.assign(found.gl_pathv, found.gl_pathv + found.gl_pathc);
-    }
-    ::globfree(&found);
-    std::erase(paths, directory);
-    return paths;
+std::set<std::string> NodeStorage::directories_beside(const std::string& directory) {
+    return state::directories_beside(directory);
 }
 
 Result<TrainingRecord> NodeStorage::read_record(const std::string& path) {

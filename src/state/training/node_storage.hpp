@@ -23,7 +23,7 @@ public:
     void tell(const UserLine& line) override;
 
     Result<TrainingsByKey> list(const std::string& directory) override;
-    std::vector<std::string> directories_at_other_times(const std::string& directory) override;
+    std::set<std::string> directories_beside(const std::string& directory) override;
     Result<TrainingRecord> read_record(const std::string& path) override;
     bool write_record(const std::string& directory, const TrainingRecord& record) override;
     void remove_finished_record(const std::string& directory, wire::TrainingKey key) override;

@@ -17,15 +17,20 @@
 namespace ddl::state {
 namespace {
 
-// Adds the program's arguments, files and variables to the setup of this run. A file without a digest matches no other.
-void describe_program(const ChoiceRequest& call, const ProgramFacts& program, SnapshotNotes& notes) {
+// Adds the program's arguments, files, variables and data to this run's setup. A file without a digest matches no
+// other.
+void describe_program(const ChoiceRequest& call, const std::vector<SourceFile>& files, SnapshotNotes& notes) {
     const auto add = [&notes](const std::string& name, const std::string& value) {
         notes.describe(setup_item(SetupPart::kProgram, name, value));
     };
     add("arguments", command_text(call.description.arguments));
-    const bool has_identity = call.description.named_by == NamedBy::kIdentity;
-    for (const SourceFile& file : has_identity ? files_of_program(program) : call.description.files) {
-        add("file " + file.path, file.digest.empty() ? std::to_string(random_word()) : file.digest);
+    for (const SourceFile& file : files) {
+        const std::string& digest = file.tokens.empty() ? file.digest : file.tokens;
+        add("file " + file.path, digest.empty() ? std::to_string(random_word()) : digest);
+    }
+    if (const OpeningState& state = call.profile.opening; state.data != 0) {
+        notes.describe(data_item("length", state.length));
+        notes.describe(setup_item(SetupPart::kDataSample, "data", std::to_string(state.data)));
     }
     for (const Variable& variable : call.origin.variables) {
         add("variable " + variable.name, std::to_string(variable.value_digest));
@@ -129,7 +134,9 @@ std::unique_ptr<LoadedSnapshot> OpenTraining::resume(std::uint64_t at_least, ddl
 
 void OpenTraining::prepare_check(const wire::SnapshotId& found, const wire::SnapshotId& next) {
     if (lead() != nullptr) {
-        describe_program(lead()->tracker().request(), program_, check_.notes());
+        const ChoiceRequest& call = lead()->tracker().request();
+        const bool has_identity = call.description.named_by == NamedBy::kIdentity;
+        describe_program(call, has_identity ? start_->launched().files() : call.description.files, check_.notes());
     }
     check_.notes().share_setup();
     if (found) {
@@ -184,6 +191,9 @@ void OpenTraining::on_step() {
 
 bool OpenTraining::on_step_done(std::uint64_t step) {
     check_.notes().on_step(step);
+    if (start_) {
+        start_->report_new_outputs();
+    }
     return weights_ && weights_->on_step(step) && !engine_.is_in_forked_child();
 }
 

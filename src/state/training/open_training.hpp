@@ -65,6 +65,8 @@ public:
     // Lets all ranks agree on which training they run, unless they have done so already. Returns null if there is no
     // agent that holds snapshots.
     TrainingStart* choose(ddlaunch::Store::Timeout timeout);
+    // Returns null before choose(), and in a forked child.
+    [[nodiscard]] TrainingStart* chosen();
     // Returns null before choose(), in a forked child, and on every rank but rank 0.
     [[nodiscard]] TrainingLead* lead();
     // Reports, before resume(), the step of a checkpoint that the program has loaded. Only rank 0's step counts. Unlike
@@ -91,7 +93,6 @@ private:
     OpenTraining(const ddlaunch::World& world, const std::optional<ddlaunch::Round>& round,
                  const std::string& directory, const ddlaunch::SnapshotOptions& options);
 
-    [[nodiscard]] TrainingStart* chosen();
     void prepare_check(const wire::SnapshotId& found, const wire::SnapshotId& next);
     [[nodiscard]] bool settle_resume(const wire::SnapshotId& found);
     void abandon_check();

@@ -25,7 +25,7 @@ namespace {
 // example because the user has copied only the snapshot's files.
 bool is_of_other_identity(const SnapshotSession& session, const std::string& directory, wire::TrainingKey key) {
     const Result<TrainingRecord> record = read_training_record(record_path(directory, key));
-    return record && record->description.identity != recorded_identity(session.options.identity);
+    return record && !is_same_text(*record, record->description.identity, recorded_identity(session.options.identity));
 }
 
 wire::SnapshotId newest_snapshot_of_step(const SnapshotSession& session, const std::string& step) {

@@ -1,61 +1,60 @@
-// Decides whether a call certainly opens the same training as an earlier call did. The decision rests on traits, such
-// as the data and the settings, and never on the order of the calls.
+// Decides which earlier training a call opens again, from the opening states that both have shown.
 //
-// This code does no I/O, and serves both restarts and new launches. All traits must be equal, unless a known fact
-// explains a difference. The initial weights can only raise a doubt and never remove one, because a program that seeds
-// once and skips a call gives that call's weights to the next.
+// This code does no I/O, and serves both restarts and new launches. The order of the calls decides nothing, because a
+// program may skip the trainings whose results it has.
 #pragma once
 
+#include <cstdint>
+#include <optional>
+#include <span>
 #include <string>
-#include <string_view>
-#include <vector>
 
 #include "state/format/record.hpp"
 
 namespace ddl::state {
 
-[[nodiscard]] constexpr TraitSet trait_set(auto... traits) {
-    return ((TraitSet{1} << static_cast<unsigned>(traits)) | ...);
+// A set of the parts in which two opening states can differ.
+using StateParts = unsigned;
+inline constexpr StateParts kShapes = 1U;
+inline constexpr StateParts kOptimizer = 2U;
+inline constexpr StateParts kData = 4U;
+inline constexpr StateParts kSeed = 8U;
+inline constexpr StateParts kWeights = 16U;
+inline constexpr StateParts kAllParts = kShapes | kOptimizer | kData | kSeed | kWeights;
+
+// Whether both digests are known, and differ.
+[[nodiscard]] constexpr bool differ(std::uint64_t one, std::uint64_t other) {
+    return one != 0 && other != 0 && one != other;
 }
-inline constexpr TraitSet kPlaceTraits = trait_set(Trait::kArguments, Trait::kDirectory);
-inline constexpr TraitSet kInputTraits = trait_set(Trait::kData, Trait::kSettings, Trait::kShapes, Trait::kSeed);
 
-// Whether the program can make a call more than once. Only Python's stack shows that.
-enum class CallSite : std::uint8_t { kUnknown, kOnce, kInLoop };
-// kAcceptedChange is a launch whose changes are accepted, by --resume or because the job was requeued after an edit.
-enum class Occasion : std::uint8_t { kNewLaunch, kRequeue, kRestart, kAcceptedChange };
+// The initial weights count only if a seed makes them repeatable, and if both calls had the same world size.
+[[nodiscard]] StateParts differing_parts(const Profile& one, const Profile& other);
+// Returns a clause for a message, such as "the training now differs in its data and seed", or "" for no parts.
+[[nodiscard]] std::string difference_text(StateParts parts);
+// Whether two calls had the same folder, arguments and variables.
+[[nodiscard]] bool is_same_place(const Profile& one, const Profile& other);
+// Returns the profile of a training that `call` has continued. It keeps what only the earlier call could show.
+[[nodiscard]] Profile continued_profile(const Profile& earlier, Profile call);
 
-// Describes the program's call that is opening a training, for comparison with the trainings seen earlier.
-struct OpeningCall {
-    Profile profile{};  // The call's traits. The profile's `distinctions` are still empty.
-    CallSite site = CallSite::kUnknown;
-    bool has_identity = false;
-    // Whether the program has loaded or will load a checkpoint of its own, so that its state is not the initial one.
-    bool has_loaded_checkpoint = false;
-    // Whether the process has survived an earlier round under run_elastic, so that its state may already be trained.
-    bool has_outlived_round = false;
-    // The profiles of the other trainings with the same identity that this round has opened.
-    std::vector<Profile> siblings{};
-    // Whether one of `siblings` still had steps to run when it was opened.
-    bool follows_steps = false;
+struct EarlierTraining {
+    Profile profile{};
+    bool is_over = false;  // Whether the program has finished the training, or left it without an error.
+    // The round or the launch that has last opened the training, and the number that orders the trainings by their use.
+    std::uint64_t opened_by = 0;
+    std::uint64_t used_at = 0;
 };
 
-[[nodiscard]] TraitSet differing_traits(const Profile& one, const Profile& other);
-// Records that a sibling differs from `profile` in the given traits. Returns false if that set was already recorded.
-bool add_distinction(Profile& profile, TraitSet distinction);
-// Whether two trainings with this distinction differ at most in their initial weights, so that neither is recognised.
-[[nodiscard]] bool are_lookalikes(TraitSet distinction);
-// Whether a new training is a sibling of an `earlier` one that it could not continue. Otherwise it may be a repetition.
-[[nodiscard]] bool is_sibling_of_earlier(const Profile& earlier, const Profile& now);
+struct OpeningCall {
+    Profile profile{};
+    bool has_identity = false;
+    // Whether the call is one that the program has made before. That is so while it has yet to get back to the training
+    // in which it was interrupted. Otherwise the call may be the next one, and the program may have skipped the others.
+    bool is_repeated = false;
+};
 
-// Whether the traits show that the call is none of the training's siblings.
-[[nodiscard]] bool is_told_from_siblings(const Profile& training, const OpeningCall& call);
-// Returns why the call may not be that training, as a clause for the user. Returns "" if it certainly is.
-[[nodiscard]] std::string doubt_about(const Profile& training, bool has_ended, const OpeningCall& call,
-                                      Occasion occasion);
-
-[[nodiscard]] Trait trait_named(std::string_view name);  // throws std::invalid_argument for an unknown name
-// Returns a clause for a message, such as "the training now differs in its data and settings", or "" for no traits.
-[[nodiscard]] std::string difference_text(TraitSet traits);
+// Returns the index of the training that the call opens again. Returns nullopt if the call fits none, or several that
+// cannot be told apart.
+[[nodiscard]] std::optional<std::size_t> find_reopened(std::span<const EarlierTraining> trainings,
+                                                       const OpeningCall& call);
 
 }  // namespace ddl::state

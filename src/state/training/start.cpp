@@ -53,11 +53,30 @@ void add_records_of_spares(std::vector<StoredTraining>& trainings, const Snapsho
 }
 
 // Under run_elastic the process outlives a restart, so its script cannot begin again with another seed.
-TrainingLead::Call call_of(const SnapshotSession& session, const ProgramFacts& program, const WaitLimit& limit) {
+TrainingLead::Call call_of(const SnapshotSession& session, const ProgramFacts& program, const WaitLimit& limit,
+                           std::vector<std::string> other_hosts, std::optional<LaunchedFiles>& launched) {
     const ddlaunch::World& world = session.world;
-    ChoiceRequest request =
-        describe_call(program, session.options.identity, session.agent.directory(), world.world_size);
-    request.call.has_outlived_round = world.state_source == 0;
+    ChoiceRequest request = describe_call(program, {.identity = session.options.identity,
+                                                    .directory = session.agent.directory(),
+                                                    .world_size = world.world_size,
+                                                    .other_hosts = std::move(other_hosts),
+                                                    .has_outlived_round = world.state_source == 0});
+    // A file that an argument merely names may be another rank's output, so a change of it must not end the job.
+    std::vector<SourceFile>& files = request.description.files;
+    std::vector<SourceFile> read_files = session.options.identity.empty() ? files : files_of_program(program);
+    std::set<std::string> read_paths;
+    for (const SourceFile& file : program.files) {
+        read_paths.insert(path_in_record(file.path));
+    }
+    std::erase_if(read_files, [&read_paths](const SourceFile& file) { return !read_paths.contains(file.path); });
+    launched.emplace(world, with_digests, std::move(read_files), program.outputs);
+    for (SourceFile& file : files) {
+        file = launched->as_run(file);
+    }
+    request.with_digests = [&launched](SourceFile file) {
+        return launched->as_run(with_digests(std::move(file)));
+    };
+    request.takes_edits = launched->takes_edits();
     request.may_restart_for_seed = program.seed.value != 0 && !limit.round && !was_seed_requested();
     return {std::move(request), world.generation, program.legacy_identities};
 }
@@ -73,12 +92,9 @@ TrainingStart::TrainingStart(SnapshotSession& session, const ProgramFacts& progr
                              const std::optional<ddlaunch::Store>& store, const WaitLimit& limit)
     : session_(session), storage_(session.agent.socket(), session.world.generation), seed_(program.seed) {
     do {
-        if (session.world.rank == 0) {
-            lead_.emplace(storage_, call_of(session, program, limit));
-        }
-        agree(store, limit);
+        agree(program, store, limit);
         if (decision_.needs_records) {
-            agree(store, limit);
+            agree(program, store, limit);
         }
         if (decision_.needed_seed != 0) {
             restart_once("seed", "to give the script the random seed of its training");
@@ -101,6 +117,7 @@ TrainingStart::TrainingStart(SnapshotSession& session, const ProgramFacts& progr
 TrainingStart::~TrainingStart() {
     try {
         if (lead_ && std::uncaught_exceptions() == 0) {
+            report_new_outputs();
             lead_->tracker().on_close();
             lead_->save();
         }
@@ -109,24 +126,37 @@ TrainingStart::~TrainingStart() {
 }
 
 // Runs one exchange in which all ranks send an offer to rank 0 and receive its decision. Each offer has a nonce that
-// rank 0 echoes, so that stale answers in the store are ignored.
-void TrainingStart::agree(const std::optional<ddlaunch::Store>& store, const WaitLimit& limit) {
+// rank 0 echoes, so that stale answers in the store are ignored. The other nodes first offer the names of their hosts,
+// and in a second exchange their records.
+void TrainingStart::agree(const ProgramFacts& program, const std::optional<ddlaunch::Store>& store,
+                          const WaitLimit& limit) {
     const bool has_records = decision_.needs_records;
     const std::string nonce = wire::encode_words({random_word()});
     std::string offer = nonce;
-    if (has_records && !lead_ && is_first_on_node(session_.world) && session_.world.node < kOfferingNodes) {
-        offer += records_to_offer(directory_of(decision_, session_), decision_.listing);
+    if (const ddlaunch::World& world = session_.world; world.rank != 0 && is_first_on_node(world)) {
+        if (!has_records) {
+            offer += name_of_host();
+        } else if (world.node < kOfferingNodes) {
+            offer += records_to_offer(directory_of(decision_, session_), decision_.listing);
+        }
     }
-    const auto decide = [this, has_records, &limit](std::vector<std::string> offers) {
+    const auto decide = [this, has_records, &program, &limit](std::vector<std::string> offers) {
         const bool has_other_nodes = session_.world.local_world_size < session_.world.world_size;
         std::vector<StoredTraining> offered;
+        std::vector<std::string> hosts;
         for (std::size_t rank = 0; rank < offers.size(); ++rank) {
             if (offers[rank].size() < wire::kWordBytes) {
                 throw_damaged_offer(rank);
             }
-            add_offered_records(offered, std::string_view(offers[rank]).substr(wire::kWordBytes));
+            if (const std::string_view text = std::string_view(offers[rank]).substr(wire::kWordBytes); has_records) {
+                add_offered_records(offered, text);
+            } else if (!text.empty()) {
+                hosts.emplace_back(text);
+            }
         }
-        if (has_records) {
+        if (!has_records) {
+            lead_.emplace(storage_, call_of(session_, with_native_facts(program), limit, std::move(hosts), launched_));
+        } else {
             add_records_of_spares(offered, session_, directory_of(decision_, session_), limit);
             late_records_ = lead_->tracker().is_restart() ? offered : std::vector<StoredTraining>();
             asked_spares_ = count_answered_spares(session_.world);
@@ -226,6 +256,38 @@ void TrainingStart::commit(const ResumeTask& task, std::optional<ddlaunch::Store
     }
 }
 
+void TrainingStart::on_groups(std::uint64_t groups) {
+    if (!lead_ || lead_->tracker().on_groups(groups)) {
+        return;
+    }
+    const std::string difference = difference_text(kOptimizer);
+    if (lead_->tracker().is_restart() && !lead_->tracker().note().is_inherited) {
+        lead_->set_withdrawn(true);
+        restart_once("other-groups/" + std::to_string(decision_.series), difference + ", so it begins again");
+    }
+    const UserMessage message{
+        .what = concat({session_.agent.directory(), " has an unfinished training, but ", difference}),
+        .remedy =
+            "pass --resume=STEP to continue it from a step of `ddlaunch snapshots list`, a new --name to start a "
+            "second training beside it, or --resume=never to start anew"};
+    ddlaunch::do_not_retry("snapshots: " + message.line());
+    throw_refusal("snapshots: " + message.line());
+}
+
+void TrainingStart::report_outputs() {
+    const std::set<std::string> outputs = outputs_of_process();
+    launched_->on_outputs(outputs);
+    for (const std::string& path : outputs) {
+        lead_->tracker().on_output(path_in_record(path));
+    }
+}
+
+void TrainingStart::report_new_outputs() {
+    if (const std::size_t count = lead_ ? count_written_files() : 0; std::exchange(written_files_, count) != count) {
+        report_outputs();
+    }
+}
+
 void TrainingStart::on_snapshot_begun(std::uint64_t step) {
     if (!lead_) {
         return;
@@ -233,10 +295,9 @@ void TrainingStart::on_snapshot_begun(std::uint64_t step) {
     review_late_nodes(step);
     // A program may open a file such as its log only after the resume.
     if (!std::exchange(has_begun_snapshot_, true)) {
-        for (const std::string& path : outputs_named_by_arguments()) {
-            lead_->tracker().on_output(path_in_record(path));
-        }
+        report_outputs();
     }
+    report_new_outputs();
     const auto minutes = (worker::Deadline::Clock::now() - resumed_at_) / std::chrono::minutes(1);
     lead_->tracker().on_minutes(static_cast<std::uint64_t>(minutes));
     lead_->retry_record();
@@ -273,6 +334,7 @@ void TrainingStart::review_late_nodes(std::uint64_t step) {
 }
 
 void TrainingStart::on_finish() {
+    report_new_outputs();
     if (lead_) {
         lead_->tracker().on_finish();
         lead_->save();

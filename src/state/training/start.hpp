@@ -8,6 +8,7 @@
 #include <optional>
 #include <string>
 
+#include "state/check/launched_files.hpp"
 #include "state/engine/resume_plan.hpp"
 #include "state/engine/session.hpp"
 #include "state/training/launch_facts.hpp"
@@ -34,6 +35,10 @@ public:
     [[nodiscard]] TrainingLead* lead() {
         return lead_ ? &*lead_ : nullptr;
     }
+    // Only rank 0 may call this.
+    [[nodiscard]] LaunchedFiles& launched() {
+        return *launched_;
+    }
     [[nodiscard]] wire::SeriesId series() const {
         return decision_.series;
     }
@@ -46,20 +51,27 @@ public:
     void commit(const ResumeTask& task, std::optional<ddlaunch::Store> store);
     // Reports the verdict of the resume check to the user and to the job's final report. Any rank may call it.
     void report_check(wire::ResumeCheck check, LogLevel level, const UserMessage& verdict);
+    // Reports the groups of an optimiser that was built after the choice. If they show that the call is another
+    // training, it ends the round or the job.
+    void on_groups(std::uint64_t groups);
+    // Reports the files that a C or C++ program has newly written. A restart must not take them for edited ones.
+    void report_new_outputs();
     // Call it when a snapshot begins. It may end the round or the job, if a node has joined late with the records of a
     // training that this launch should not have passed over.
     void on_snapshot_begun(std::uint64_t step);
     void on_finish();
 
 private:
-    void agree(const std::optional<ddlaunch::Store>& store, const WaitLimit& limit);
+    void agree(const ProgramFacts& program, const std::optional<ddlaunch::Store>& store, const WaitLimit& limit);
     void join_series();
+    void report_outputs();
     void review_late_nodes(std::uint64_t step);
     void put_resume_note(const char* kind) const;
 
     SnapshotSession& session_;
     NodeStorage storage_;
     const ProcessSeed seed_;
+    std::optional<LaunchedFiles> launched_;
     std::optional<TrainingLead> lead_;
     TrainingDecision decision_;
     wire::ResumeNote resume_;
@@ -68,6 +80,7 @@ private:
     std::vector<StoredTraining> late_records_;
     std::optional<std::size_t> asked_spares_;  // This is set if this round has asked the spares for their records.
     worker::Deadline::Clock::time_point resumed_at_;
+    std::size_t written_files_ = 0;
     bool has_begun_snapshot_ = false;
 };
 

@@ -7,6 +7,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -41,8 +42,7 @@ public:
 
     // The following methods use this node's disk. They behave like the functions in directory.hpp and ownership.hpp.
     [[nodiscard]] virtual Result<TrainingsByKey> list(const std::string& directory) = 0;
-    // Returns the other existing paths that differ from `directory` only in a timestamp.
-    [[nodiscard]] virtual std::vector<std::string> directories_at_other_times(const std::string& directory) = 0;
+    [[nodiscard]] virtual std::set<std::string> directories_beside(const std::string& directory) = 0;
     [[nodiscard]] virtual Result<TrainingRecord> read_record(const std::string& path) = 0;
     virtual bool write_record(const std::string& directory, const TrainingRecord& record) = 0;
     virtual void remove_finished_record(const std::string& directory, wire::TrainingKey key) = 0;

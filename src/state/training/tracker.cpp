@@ -12,16 +12,12 @@
 namespace ddl::state {
 namespace {
 
-// A separate folder is suggested first, because a program under --snapshots has no call to which to pass an identity.
+// A folder is suggested first, because a program under --snapshots has no call to which to pass an identity.
 constexpr char kAdvice[] =
-    "give each training its own output folder, or a name (`identity=` in ddlaunch.train, fit or Training)";
+    "give each training an output folder of its own that stays the same at each start, or its own `identity`";
 
 bool is_over(const TrainingNote& note) {
     return note.history.has_ended || note.profile.was_left;
-}
-
-bool is_same_command(const Profile& one, const Profile& other) {
-    return (differing_traits(one, other) & trait_set(Trait::kArguments)) == 0;
 }
 
 // Whether `one` is more up to date than `other`, where both are copies of the same training's record. A replaced node
@@ -35,7 +31,7 @@ bool is_later_copy(const StoredTraining& one, const StoredTraining& other) {
         return one.is_finished != has_gone_on;
     }
     const auto recency = [](const TrainingRecord& record) {
-        return std::tuple(record.history.used_at, record.history.has_ended, record.profile.distinctions.size());
+        return std::tuple(record.history.used_at, record.history.has_ended, record.profile.has_siblings);
     };
     return recency(one.record) > recency(other.record);
 }
@@ -49,47 +45,35 @@ TrainingTracker::TrainingTracker(ChoiceRequest request, std::uint64_t generation
             .name = checksum_of(concat({request_.is_byte_interface ? "-" : "+", request_.description.identity})),
             .model = checksum_of(request_.description.model)},
       record_{.description = recorded_description(request_.description),
-              .profile = request_.call.profile,
+              .profile = request_.profile,
               .origin = request_.origin} {
     for (const TrainingNote& other : launch_) {
         if (other.is_withdrawn) {
             withdrawn_keys_.insert(other.history.key);
+            next_use_ = std::max(next_use_, other.history.used_at + 1);
         }
     }
     // Drop the notes of trainings that were withdrawn, or whose round ended during the resume. They are chosen again.
     std::erase_if(launch_, [generation](const TrainingNote& note) {
         return note.is_withdrawn || (!note.has_started && note.generation < generation);
     });
-    OpeningCall& call = request_.call;
     const bool has_trained = !std::ranges::all_of(launch_, &TrainingNote::was_over);
     request_.is_first_of_launch = launch_.empty();
     request_.may_refuse = !has_trained && withdrawn_keys_.empty();
     request_.may_restart_for_seed = request_.may_restart_for_seed && !has_trained;
     for (const TrainingNote& other : launch_) {
-        if (other.generation < generation || request_.is_byte_interface) {
-            continue;
-        }
-        request_.has_program_begun = request_.has_program_begun || is_same_command(other.profile, call.profile);
-        if (other.name == note_.name) {
-            call.siblings.push_back(other.profile);
-            call.follows_steps = call.follows_steps || !other.was_over;
-            const bool is_in_same_place = (differing_traits(other.profile, call.profile) & kPlaceTraits) == 0;
-            request_.calls_in_same_place += is_in_same_place && other.model == note_.model ? 1 : 0;
+        request_.named_command = std::max(request_.named_command, other.named_command);
+        if (other.generation >= generation && !request_.is_byte_interface) {
+            request_.has_program_begun |= other.profile.command_digest == request_.profile.command_digest;
+            request_.has_begun_anew |= other.first_generation >= generation && !other.is_inherited;
+            has_round_trained_ |= !other.was_over;
         }
     }
-    note_.generation = generation;
+    note_.generation = note_.first_generation = generation;
     if (const TrainingNote* const restarted = find_restarted()) {
         is_restart_ = true;
         note_ = *restarted;
         note_.generation = generation;
-        // This start has saved nothing, and a later round has begun another, which the call may be passing over.
-        const auto is_later_start = [restarted, generation](const TrainingNote& other) {
-            return other.name == restarted->name && other.is_recorded && !is_over(other) &&
-                   other.generation > restarted->generation && other.generation < generation;
-        };
-        if (!note_.is_recorded && !note_.is_inherited && std::ranges::any_of(launch_, is_later_start)) {
-            warn_of_passed_sibling();
-        }
     }
     for (const TrainingNote& other : launch_) {
         if (is_in_same_directory(other)) {
@@ -99,32 +83,44 @@ TrainingTracker::TrainingTracker(ChoiceRequest request, std::uint64_t generation
     }
 }
 
-// Returns the note of the training from an earlier round that this call reopens, or null if there is none. If a
-// training had to be repeated, its latest start counts.
+// Returns the note of the training from an earlier round that this call reopens, or null if there is none.
 const TrainingNote* TrainingTracker::find_restarted() const {
-    const auto rank = [this](const TrainingNote& known) {
-        const TraitSet differing = differing_traits(known.profile, request_.call.profile);
-        return std::pair((differing & (kInputTraits | kPlaceTraits)) == 0, known.history.used_at);
-    };
-    const bool needs_directory = request_.is_byte_interface && !request_.call.has_identity;
-    const TrainingNote* best = nullptr;
+    const bool has_identity = !request_.description.identity.empty();
+    // The class Snapshots shows no opening state, so only its identity or its folder tells its trainings apart.
+    const bool needs_directory = request_.is_byte_interface && !has_identity;
+    std::vector<const TrainingNote*> notes;
+    std::vector<EarlierTraining> trainings;
+    bool is_any_interrupted = false;
     for (const TrainingNote& known : launch_) {
-        const bool is_candidate = known.generation < note_.generation && known.name == note_.name &&
-                                  known.model == note_.model &&
-                                  (!needs_directory || known.directory == note_.directory);
-        if (is_candidate && (best == nullptr || rank(known) > rank(*best)) &&
-            doubt_about(known.profile, known.history.has_ended, request_.call, Occasion::kRestart).empty()) {
-            best = &known;
+        const bool is_earlier = known.generation < note_.generation;
+        is_any_interrupted |= is_earlier && !is_over(known);
+        if (is_earlier && known.name == note_.name && known.model == note_.model &&
+            (!needs_directory || known.directory == note_.directory)) {
+            notes.push_back(&known);
+            trainings.push_back({known.profile, is_over(known), known.generation, known.history.used_at});
         }
     }
-    return best;
+    // The launch's only training goes on whatever its data and its weights are. A script may adapt the rest to the
+    // world size.
+    if (notes.size() == 1 && std::ranges::count(launch_, note_.name, &TrainingNote::name) == 1 && !is_over(*notes[0])) {
+        const Profile& earlier = notes[0]->profile;
+        const bool may_differ = request_.takes_edits || earlier.world_size != request_.profile.world_size;
+        const bool is_equal = (differing_parts(earlier, request_.profile) & (kShapes | kOptimizer)) == 0;
+        return may_differ || is_equal ? notes[0] : nullptr;
+    }
+    const OpeningCall call{request_.profile, has_identity || needs_directory,
+                           is_any_interrupted && !request_.has_begun_anew};
+    const std::optional<std::size_t> found = find_reopened(trainings, call);
+    return found ? notes[*found] : nullptr;
 }
 
-// Whether the other training uses this call's directory. One directory may have several paths, so an equal directory
-// trait counts too.
+// Whether the other training uses this call's directory, which may have several paths.
 bool TrainingTracker::is_in_same_directory(const TrainingNote& other) const {
-    return other.directory == note_.directory ||
-           (differing_traits(other.profile, request_.call.profile) & trait_set(Trait::kDirectory)) == 0;
+    return other.directory == note_.directory || other.profile.folder_digest == request_.profile.folder_digest;
+}
+
+bool TrainingTracker::has_opened(wire::TrainingKey key) const {
+    return std::ranges::any_of(launch_, [key](const TrainingNote& note) { return note.history.key == key; });
 }
 
 bool TrainingTracker::is_of_this_launch(wire::TrainingKey key, wire::LaunchId written_by) const {
@@ -137,7 +133,20 @@ void TrainingTracker::continue_restarted(const TrainingRecord& earlier, const st
     // A program may leave its training at a limit of time or memory, and exit in order to be restarted.
     note_.profile.was_left = note_.profile.was_left && (!has_exited || note_.history.has_successor);
     record_.history = note_.history;
+    if (earlier.history.launch != 0) {
+        record_.description.declared_name = earlier.description.declared_name;
+    }
+    const StateParts differing = differing_parts(note_.profile, request_.profile) & (kOptimizer | kData);
+    const bool has_new_folder = note_.profile.folder_digest != request_.profile.folder_digest;
+    if ((differing != 0 || has_new_folder) && (note_.is_recorded || note_.is_inherited) &&
+        request_.description.identity.empty()) {
+        lines_.push_back({LogLevel::kWarning,
+                          {.what = concat({"continuing the training in ", note_.directory, ", although ",
+                                           differing != 0 ? difference_text(differing) : "it now has another folder"}),
+                           .outcome = has_new_folder ? "its results are split between the two folders" : ""}});
+    }
     continue_record(earlier, note_.profile);
+    expected_groups_ = request_.takes_edits ? 0 : expected_groups_;
     look_at_other_users(stored);
     on_disk_ = earlier;
 }
@@ -179,10 +188,12 @@ wire::TrainingKey TrainingTracker::key_for(const TrainingChoice& choice, const s
         return choice.subject->record.history.key;
     }
     const Description& now = record_.description;
+    const bool is_declared = !now.identity.empty() || !now.declared_name.empty();
     Description stable{.identity = now.identity,
+                       .declared_name = now.declared_name,
                        .model = now.model,
                        .checkpoint = now.checkpoint,
-                       .arguments = now.identity.empty() ? now.arguments : std::vector<std::string>(),
+                       .arguments = is_declared ? std::vector<std::string>() : now.arguments,
                        .files = now.files,
                        .array_task = now.array_task};
     for (const Variable& variable : request_.origin.variables) {
@@ -194,7 +205,10 @@ wire::TrainingKey TrainingTracker::key_for(const TrainingChoice& choice, const s
     while (std::ranges::count(stored, key, [](const auto& one) { return one.record.history.key; }) > 0) {
         key = wire::TrainingKey{checksum_of(wire::training_name(key))};
     }
-    const bool has_siblings = !request_.call.siblings.empty() || !choice.profile.distinctions.empty();
+    const bool has_siblings =
+        choice.has_siblings || std::ranges::any_of(launch_, [this](const TrainingNote& other) {
+            return other.name == note_.name && other.generation >= note_.generation && !request_.is_byte_interface;
+        });
     const bool is_taken = is_of_this_launch(key, request_.launch);
     return has_siblings || is_taken || request_.mode.kind == ResumeMode::Kind::kNever ? random : key;
 }
@@ -215,13 +229,24 @@ void TrainingTracker::accept(const TrainingChoice& choice, const std::vector<Sto
         record_.history = earlier.history;
         record_.history.has_ended = earlier.history.has_ended && !goes_back_;
         is_of_release_0_3_ = earlier.history.launch == 0;
-        continue_record(earlier, choice.profile);
+        if (wire::training_name(key) == record_.description.declared_name) {
+            note_.named_command = digest_of_command(earlier.description);
+        }
+        // A --name that has a training's key is no new name for that training.
+        record_.description.declared_name = earlier.description.declared_name;
+        Profile profile = earlier.profile;
+        profile.was_left = profile.was_left && earlier.history.has_successor;
+        continue_record(earlier, profile);
+        expected_groups_ = choice.accepts_change ? 0 : expected_groups_;
+        // The same command must find an accepted change accepted, even if this launch ends before its first snapshot.
+        records_at_resume_ = is_of_release_0_3_ || (choice.accepts_change && !note_.was_over &&
+                                                    request_.mode.kind == ResumeMode::Kind::kLatest);
         // Releases up to 0.6.0 did not count the minutes, so their training may be a long one.
-        minutes_at_resume_ = is_before_0_7(earlier.profile) && !choice.subject->steps.empty() ? kFirstMinutes : 0;
+        minutes_at_resume_ = !earlier.profile.keeps_seed && !choice.subject->steps.empty() ? kFirstMinutes : 0;
     } else {
         record_.history = {.key = key};
-        record_.profile.distinctions = choice.profile.distinctions;
-        warn_of_passed_sibling();
+        record_.profile.has_siblings = choice.has_siblings;
+        warn_of_training_before_restart();
     }
     look_at_other_users(stored);
     record_.history.launch = request_.launch;
@@ -229,16 +254,18 @@ void TrainingTracker::accept(const TrainingChoice& choice, const std::vector<Sto
 }
 
 // Carries over to this call's record what only the earlier record knows.
-void TrainingTracker::continue_record(const TrainingRecord& earlier, Profile profile) {
+void TrainingTracker::continue_record(const TrainingRecord& earlier, const Profile& profile) {
     Description& description = record_.description;
-    description.outputs = earlier.description.outputs;
+    for (const std::string& output : std::exchange(description.outputs, earlier.description.outputs)) {
+        add_output(description, output);
+    }
     // A resumed program may read files that it wrote earlier, and may not have imported all its modules yet.
     std::erase_if(description.files,
                   [&earlier](const SourceFile& file) { return is_output_of(earlier.description, file); });
     for (const SourceFile& file : earlier.description.files) {
         const bool is_known = std::ranges::count(description.files, file.path, &SourceFile::path) > 0 ||
                               std::ranges::count(description.files, file.module, &SourceFile::module) > 0;
-        if (!file.module.empty() && !is_known && !file.digest.empty() && request_.digest_of(file.path) == file.digest) {
+        if (!file.module.empty() && !is_known && has_same_content(file, request_.with_digests(file))) {
             description.files.push_back(file);
         }
     }
@@ -247,29 +274,8 @@ void TrainingTracker::continue_record(const TrainingRecord& earlier, Profile pro
     for (const Variable& variable : earlier.origin.variables) {
         on_variable(variable.name);
     }
-
-    const OpeningCall& call = request_.call;
-    const TraitSet differing =
-        differing_traits(profile, call.profile) & trait_set(Trait::kData, Trait::kSettings, Trait::kDirectory);
-    const bool has_state = note_.is_recorded || note_.is_inherited;
-    if (differing != 0 && has_state && lines_.empty() && !call.has_identity && !call.has_outlived_round) {
-        const bool has_new_folder = (differing & trait_set(Trait::kDirectory)) != 0;
-        lines_.push_back({LogLevel::kWarning,
-                          {.what = concat({"continuing the training in ", note_.directory, ", although ",
-                                           difference_text(differing)}),
-                           .outcome = has_new_folder ? "its results are split between the two folders" : ""}});
-    }
-    // If this process does not have its initial state, keep the traits that a new process would build again.
-    std::vector<std::uint64_t> traits = call.profile.traits;
-    if ((call.has_outlived_round || call.has_loaded_checkpoint) && profile.traits.size() == kTraitCount) {
-        for (const Trait trait : {Trait::kTensors, Trait::kValues, Trait::kSeed}) {
-            traits[static_cast<std::size_t>(trait)] = profile.traits[static_cast<std::size_t>(trait)];
-        }
-        record_.origin.fresh_state = earlier.origin.fresh_state;
-    }
-    profile.traits = std::move(traits);
-    profile.world_size = call.profile.world_size;
-    record_.profile = std::move(profile);
+    record_.profile = continued_profile(profile, request_.profile);
+    expected_groups_ = profile.world_size == request_.profile.world_size ? profile.opening.groups : 0;
     note_.was_over = record_.history.has_ended || record_.profile.was_left;
 }
 
@@ -292,30 +298,29 @@ void TrainingTracker::look_at_other_users(const std::vector<StoredTraining>& sto
 }
 
 // Says why a training starts from its beginning although one from before the restart has saved state. Once the round
-// trains, only a training in this call's place is worth a warning, and for a further call there only one with its
-// inputs.
-void TrainingTracker::warn_of_passed_sibling() {
-    const OpeningCall& call = request_.call;
-    const TraitSet compared = kPlaceTraits | (request_.calls_in_same_place > 0 ? kInputTraits : 0);
-    const auto is_similar = [&call, compared](const TrainingNote& other) {
-        return (differing_traits(other.profile, call.profile) & compared) == 0;
-    };
+// trains, only a training that looks just like this call is worth a warning.
+void TrainingTracker::warn_of_training_before_restart() {
+    const Profile& now = request_.profile;
     const TrainingNote* passed = nullptr;
     for (const TrainingNote& other : launch_) {
         const bool has_state = other.generation < note_.generation && (other.is_recorded || other.is_inherited);
+        const bool is_alike = is_same_place(other.profile, now) && differing_parts(other.profile, now) == 0;
         if (other.name == note_.name && has_state && (!request_.is_byte_interface || is_in_same_directory(other)) &&
-            (is_similar(other) || (!call.follows_steps && passed == nullptr))) {
+            (is_alike || (!has_round_trained_ && (passed == nullptr || !is_over(other))))) {
             passed = &other;
         }
     }
-    if (passed != nullptr) {
-        const std::string doubt = doubt_about(passed->profile, passed->history.has_ended, call, Occasion::kRestart);
-        lines_.push_back({LogLevel::kWarning,
-                          {.what = concat({"starting a new training in ", note_.directory,
-                                           ", and continuing none from before the restart"}),
-                           .why = doubt.empty() ? "its model has other parameters" : doubt,
-                           .remedy = concat({"to resume after a restart, ", kAdvice})}});
+    if (passed == nullptr) {
+        return;
     }
+    std::string why = passed->model != note_.model ? "its model has other parameters"
+                                                   : difference_text(differing_parts(passed->profile, now));
+    why = why.empty() ? "ddlaunch cannot tell it from the program's other trainings" : why;
+    lines_.push_back({LogLevel::kWarning,
+                      {.what = concat({"starting a new training in ", note_.directory,
+                                       ", and continuing none from before the restart"}),
+                       .why = why,
+                       .remedy = concat({"to resume after a restart, ", kAdvice})}});
 }
 
 void TrainingTracker::restrict(ResumeRules& rules) const {
@@ -326,7 +331,7 @@ void TrainingTracker::restrict(ResumeRules& rules) const {
     rules.went_back_to = history.went_back_to;
     rules.has_ended = history.has_ended;
     // Up to release 0.6.0, all trainings of the class Snapshots without an identity had the same key.
-    rules.is_key_unique = history.key != checksum_of("") && record_.profile.distinctions.empty();
+    rules.is_key_unique = history.key != checksum_of("") && !record_.profile.has_siblings;
     rules.must_resume = note_.is_inherited && request_.may_refuse;
     rules.must_have_snapshots = history.must_have_snapshots();
     rules.has_late_nodes = !withdrawn_keys_.empty();
@@ -348,20 +353,13 @@ void TrainingTracker::on_resumed(const ResumeTask& task) {
     }
     note_.has_started = true;
     has_resumed_ = is_note_due_ = true;
-    // A training of release 0.3.0 gets its record at once, without waiting for a snapshot, because the caller is about
-    // to remove the description file that 0.3.0 used instead.
-    has_progress_ = is_of_release_0_3_;
+    // A training of release 0.3.0 needs its record at once, because the caller is about to remove the description file
+    // that 0.3.0 used instead.
+    has_progress_ = records_at_resume_;
 }
 
 void TrainingTracker::on_output(const std::string& path) {
-    constexpr std::size_t kMaxOutputs = 200;
-    Description& description = record_.description;
-    std::erase_if(description.files,
-                  [&path](const SourceFile& file) { return file.path == path && file.module.empty(); });
-    const std::string pattern = output_pattern(path);
-    if (description.outputs.size() < kMaxOutputs && std::ranges::count(description.outputs, pattern) == 0) {
-        description.outputs.push_back(pattern);
-    }
+    add_output(record_.description, path);
 }
 
 void TrainingTracker::on_variable(const std::string& name) {
@@ -369,6 +367,15 @@ void TrainingTracker::on_variable(const std::string& name) {
     if (may_be_setting(name) && std::ranges::count(variables, name, &Variable::name) == 0) {
         variables.push_back({name, request_.digest_of_variable(name)});
     }
+}
+
+bool TrainingTracker::on_groups(std::uint64_t groups) {
+    if (differ(expected_groups_, groups) && (note_.is_recorded || note_.is_inherited)) {
+        return false;
+    }
+    record_.profile.opening.groups = groups;
+    is_note_due_ = true;
+    return true;
 }
 
 void TrainingTracker::on_minutes(std::uint64_t minutes_since_resume) {
@@ -394,10 +401,10 @@ void TrainingTracker::on_leave() {
     }
 }
 
-// This fact is needed only where nothing else shows whether the program has further trainings (recognition.cpp).
+// Only a training without an identity or a seed needs this fact (recognition.cpp), and the others save the write.
 void TrainingTracker::on_close() {
-    const bool is_needed = request_.call.site == CallSite::kUnknown && !request_.call.has_identity &&
-                           !request_.is_byte_interface && record_.profile.distinctions.empty();
+    const bool is_needed = request_.description.identity.empty() && record_.profile.opening.weights_seed == 0 &&
+                           !request_.is_byte_interface;
     record_.profile.was_closed |= is_needed && record_.history.has_ended;
 }
 
@@ -409,37 +416,38 @@ bool TrainingTracker::is_record_due() const {
     }
     const auto lasting = [](const TrainingRecord& one) {
         return std::tie(one.description, one.remarks, one.history.minutes, one.history.has_ended,
-                        one.profile.distinctions, one.profile.was_left, one.profile.was_closed);
+                        one.profile.has_siblings, one.profile.was_left, one.profile.was_closed);
     };
     return note_.is_record_stale || lasting(record_) != lasting(on_disk_) ||
-           (differing_traits(record_.profile, on_disk_.profile) & kInputTraits) != 0;
+           (differing_parts(record_.profile, on_disk_.profile) & ~kWeights) != 0;
 }
 
-// Records in this training and in `other`, which belongs to the same launch, the traits in which the two differ.
-// Returns whether `other` has changed.
+// Records in this training and in `other`, which belongs to the same launch, that they follow each other or share a
+// directory. Returns whether `other` has changed.
 bool TrainingTracker::introduce_to(TrainingNote& other) {
     const bool is_of_this_round = other.generation >= note_.generation;
     const bool gets_successor = is_of_this_round && is_over(other) && !std::exchange(other.history.has_successor, true);
-    const TraitSet distinction = differing_traits(record_.profile, other.profile);
-    const bool is_sibling =
-        other.name == note_.name &&
-        (is_of_this_round || (other.has_started && is_sibling_of_earlier(other.profile, record_.profile)));
-    const bool have_met = is_restart_ && !other.profile.distinctions.empty() && !note_.profile.distinctions.empty();
-    if (!is_sibling || have_met || (distinction == 0 && request_.is_byte_interface)) {
+    const bool is_alike = differing_parts(record_.profile, other.profile) == 0 &&
+                          is_same_place(record_.profile, other.profile) && other.model == note_.model;
+    // A like training of an earlier round may be the one that this training repeats.
+    const bool is_sibling = other.name == note_.name && is_in_same_directory(other) &&
+                            (is_of_this_round || (other.has_started && (!is_alike || other.profile.has_siblings)));
+    if (!is_sibling || (is_alike && request_.is_byte_interface)) {
         return gets_successor;
     }
-    add_distinction(record_.profile, distinction);
-    if (!add_distinction(other.profile, distinction)) {
-        return gets_successor;
-    }
-    if (are_lookalikes(distinction) && is_of_this_round) {
+    const bool is_told_apart = !is_alike || differ(record_.profile.opening.numbers, other.profile.opening.numbers) ||
+                               (record_.profile.opening.weights_seed != 0 &&
+                                differ(record_.profile.opening.weights, other.profile.opening.weights));
+    record_.profile.has_siblings = true;
+    const bool is_first_sibling = !std::exchange(other.profile.has_siblings, true);
+    if (is_first_sibling && is_of_this_round && !is_told_apart) {
         lines_.push_back(
             {LogLevel::kWarning,
              {.what = concat({"two trainings in ", note_.directory, " will start from the beginning after a failure"}),
               .why = "they look alike, so ddlaunch cannot tell whose snapshot is whose",
               .remedy = kAdvice}});
     }
-    return true;
+    return gets_successor || is_first_sibling;
 }
 
 TrainingTracker::Effects TrainingTracker::take_effects(std::vector<TrainingNote> launch) {
@@ -448,9 +456,7 @@ TrainingTracker::Effects TrainingTracker::take_effects(std::vector<TrainingNote>
     for (TrainingNote& known : launch) {
         // This is the training's own note. Take over what siblings that were opened later have added to it.
         if (known.series == note_.series) {
-            for (const TraitSet distinction : known.profile.distinctions) {
-                add_distinction(record_.profile, distinction);
-            }
+            record_.profile.has_siblings |= known.profile.has_siblings;
             record_.history.has_successor = record_.history.has_successor || known.history.has_successor;
             continue;
         }
@@ -483,12 +489,14 @@ TrainingTracker::Effects TrainingTracker::take_effects(std::vector<TrainingNote>
 // as for a completed stage that this launch has skipped, it also gets this launch's arguments, variables and files.
 TrainingRecord TrainingTracker::amended(TrainingRecord record, const TrainingNote& note) const {
     const Description& now = record_.description;
-    if (record.history.launch != request_.launch && is_same_command(note.profile, record_.profile)) {
+    if (record.history.launch != request_.launch && note.profile.command_digest == record_.profile.command_digest) {
         record.description.arguments = now.arguments;
         record.description.job = now.job;
+        record.description.job_step = now.job_step;
         record.description.requeues = now.requeues;
         record.description.array_task = now.array_task;
         record.description.host = now.host;
+        record.description.quoted_hosts = now.quoted_hosts;
         for (Variable& variable : record.origin.variables) {
             variable.value_digest = request_.digest_of_variable(variable.name);
         }
@@ -496,7 +504,7 @@ TrainingRecord TrainingTracker::amended(TrainingRecord record, const TrainingNot
     if (record.history.launch != request_.launch) {
         for (SourceFile& file : record.description.files) {
             const auto present = std::ranges::find(now.files, file.path, &SourceFile::path);
-            file.digest = present != now.files.end() ? present->digest : file.digest;
+            file = present != now.files.end() ? *present : file;
         }
     }
     record.history = note.history;

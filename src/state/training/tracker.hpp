@@ -3,8 +3,8 @@
 //
 // This class does no I/O. TrainingLead reports each fact, and then carries out what take_effects() returns. After a
 // restart, a call finds its training in the launch's notes. Any other call chooses among the records in its directory
-// (choice.hpp). No record changes before the launch has taken a snapshot or finished a training, except that a training
-// of release 0.3.0 gets its record at the resume.
+// (choice.hpp). No record changes before the launch has taken a snapshot or finished a training. Only a training of
+// release 0.3.0, and one whose change --resume=latest has accepted, gets its record at the resume.
 #pragma once
 
 #include <cstdint>
@@ -23,23 +23,25 @@ struct TrainingNote {
     wire::SeriesId series{};
     // The absolute path of the directory that the program named when it first opened the training.
     std::string directory{};
-    // A digest of the training's identity. Trainings of a launch with the same digest are called siblings.
-    std::uint64_t name = 0;
+    std::uint64_t name = 0;        // a digest of the training's identity
     std::uint64_t model = 0;       // a digest of Description::model
     std::uint64_t generation = 0;  // The last round that has opened the training.
+    std::uint64_t first_generation = 0;
+    std::uint64_t named_command = 0;  // See ChoiceRequest.
     // Whether the training had already ended, or been left by the program, when that round opened it.
     bool was_over = false;
     bool is_inherited = false;     // Whether an earlier launch started the training.
     bool has_started = false;      // Whether a round of this launch has completed the training's resume.
     bool is_recorded = false;      // Whether this launch has written the training's record.
     bool is_record_stale = false;  // Whether the record on disk lacks something that this note has.
-    // Whether the launch has given this training up, because a node has joined late with a further one.
+    // Whether the launch has given this training up, because a node has joined late with a further one, or because
+    // the call has turned out to be another training.
     bool is_withdrawn = false;
     TrainingHistory history{};
     Profile profile{};
 };
-DDL_FIELDS(TrainingNote, series, directory, name, model, generation, was_over, is_inherited, has_started, is_recorded,
-           is_record_stale, is_withdrawn, history, profile)
+DDL_FIELDS(TrainingNote, series, directory, name, model, generation, first_generation, named_command, was_over,
+           is_inherited, has_started, is_recorded, is_record_stale, is_withdrawn, history, profile)
 
 class TrainingTracker {
 public:
@@ -62,6 +64,7 @@ public:
     // The next functions are called while a training is being opened. Their parameter `stored` lists the trainings in
     // the directory, except those whose record is_of_this_launch().
     [[nodiscard]] bool is_of_this_launch(wire::TrainingKey key, wire::LaunchId written_by) const;
+    [[nodiscard]] bool has_opened(wire::TrainingKey key) const;  // in any directory
     [[nodiscard]] bool is_restart() const {
         return is_restart_;
     }
@@ -95,6 +98,9 @@ public:
     }
     // Reports an environment variable that the program has read after opening the training, but before its first step.
     void on_variable(const std::string& name);
+    // Reports the optimiser's groups, for a framework that builds them after the choice. Returns false if they show
+    // that the call is not the training which it has been given.
+    [[nodiscard]] bool on_groups(std::uint64_t groups);
     void on_minutes(std::uint64_t minutes_since_resume);
     void on_snapshot();
     void on_finish();
@@ -133,9 +139,9 @@ public:
 private:
     [[nodiscard]] const TrainingNote* find_restarted() const;
     [[nodiscard]] bool is_in_same_directory(const TrainingNote& other) const;
-    void continue_record(const TrainingRecord& earlier, Profile profile);
+    void continue_record(const TrainingRecord& earlier, const Profile& profile);
     void look_at_other_users(const std::vector<StoredTraining>& stored);
-    void warn_of_passed_sibling();
+    void warn_of_training_before_restart();
     bool introduce_to(TrainingNote& other);
     [[nodiscard]] bool is_record_due() const;
 
@@ -153,9 +159,13 @@ private:
     std::vector<UserLine> lines_;
     std::uint64_t next_use_ = 1;  // The value of TrainingHistory::used_at that makes this training the latest.
     std::uint64_t minutes_at_resume_ = 0;
+    // The digest that groups which are reported later must have, or 0 if any will do.
+    std::uint64_t expected_groups_ = 0;
     bool is_restart_ = false;
+    bool has_round_trained_ = false;  // Whether this round has opened a training that still had steps to make.
     bool goes_back_ = false;
     bool is_of_release_0_3_ = false;
+    bool records_at_resume_ = false;
     bool is_directory_used_by_others_ = false;
     bool has_separate_disks_ = false;  // other nodes have offered records, so they do not see this directory
     bool is_introduced_ = false;       // Whether the launch's other trainings have been compared with this one.

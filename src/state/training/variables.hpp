@@ -19,13 +19,13 @@ namespace ddl::state {
 using VariableLookup = std::function<std::uint64_t(const std::string& name)>;
 
 // Whether an environment variable may affect a training's results. Returns false for the variables of launchers,
-// schedulers and the shell, which only say where a job runs.
+// schedulers and terminals, which only say where a job runs.
 [[nodiscard]] bool may_be_setting(std::string_view name);
-[[nodiscard]] bool speaks_of_seed(std::string_view name);
 // Returns the digest of a variable's value, which is never 0. It takes some milliseconds on purpose, so that guessing a
-// secret from its digest is slow. The name `host` is left out. A credential or a mere host gets a digest that equals
-// any other.
-[[nodiscard]] std::uint64_t digest_of_value(std::string_view name, const std::string& value, const std::string& host);
+// secret from its digest is slow. `hosts` has the names of the job's hosts, with this host's first. A credential or a
+// mere host gets a digest that equals any other.
+[[nodiscard]] std::uint64_t digest_of_value(std::string_view name, const std::string& value,
+                                            const std::vector<std::string>& hosts);
 
 // Returns the names of the variables in `earlier` whose values have changed. Other variables are not compared, since a
 // resumed program may read other variables than one that starts from the beginning.

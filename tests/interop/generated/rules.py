@@ -85,6 +85,10 @@ def own_variable(finding):
     return finding.there is None and finding.aspect in forms and re.fullmatch(forms[finding.aspect], finding.here)
 
 
+def fixed_hash_seed(finding):
+    return finding.there is None and finding.here == "0"
+
+
 def other_python(finding):
     variables = finding.line.variables
     chosen = variables.get("PYTHON_EXEC") or "PATH" in variables and "/usr/bin/python3"

@@ -214,8 +214,11 @@ def extending_subclass(call=""):
             save(output_dir, "model")
 
         def _save(self, output_dir=None, state_dict=None):
-            super()._save(output_dir, state_dict)
+            self.through_a_helper(output_dir, state_dict)
             save(output_dir, "only of rank 0")
+
+        def through_a_helper(self, *args):
+            super()._save(*args)
 
         def _save_optimizer_and_scheduler(self, output_dir):
             super()._save_optimizer_and_scheduler(output_dir)
@@ -244,8 +247,10 @@ def replacing_subclass():
     class Replacing(Trainer):
         def _save(self, output_dir=None, state_dict=None):
             calls.append("save")
+            Path(output_dir, "weights").touch()
 
         def _load_from_checkpoint(self, folder):
+            Path(folder, "weights").stat()
             calls.append("load")
 
         def _load_optimizer_and_scheduler(self, folder):
@@ -254,7 +259,8 @@ def replacing_subclass():
                 Path(folder, "optimizer.pt").stat()
 
     Job(lambda: Replacing(args=settings(), model_init=language_model, train_dataset=ROWS)).survives([6])
-    expect(calls, [])
+    expect("load" in calls, False)
+    expect(calls.count("save") <= 3, True)  # once for each trainer
 
 
 def persistent_workers():

@@ -52,7 +52,7 @@ class Snapshots:
     enabled, newest, _handle = True, None, None
     _describe = _delay_stop = _allow_stop = close = lambda *_: None
 
-    def __init__(self, _directory, _identity, _model, traits, _fresh_state, **_):
+    def __init__(self, _directory, _identity, _model, traits, **_):
         Snapshots.traits = traits()
         Library.tables.clear()
 
@@ -179,7 +179,11 @@ class Check:
         self.doubts.append(clause.decode())
 
     ddl_check_loss = ddl_check_doubt
-    ddl_check_describe = ddl_check_step = ddl_check_loop_end = lambda *_: 0
+    ddl_check_describe = ddl_check_step = lambda *_: 0
+
+    def ddl_check_loop_end(self, _handle, _step, steps_into_epoch, has_restarted_counter):
+        self.loop_end = steps_into_epoch, has_restarted_counter
+        return 0
 
     def ddl_check_loop(self, _handle, has_own_position, may_count_from_zero):
         self.loop = has_own_position, may_count_from_zero

@@ -1,17 +1,16 @@
 """A training whose state, once loaded by pickle's own rules, makes the folder `marker`.
 
-The arguments are the framework and the place of that state. The file `action` says "publish" to save the state and
+The arguments are the framework and the place of that state. DDLAUNCH_TEST_ACTION says "publish" to save the state and
 fail, "read" to train on, or "trust" to allow the call first.
 """
 import os
 import sys
 import time
-from pathlib import Path
 
 import torch
 
 FRAMEWORK, PLACE = sys.argv[1:]
-ACTION = Path("action").read_text()  # A variable or an argument would make it another training.
+ACTION = os.environ["DDLAUNCH_TEST_ACTION"]  # An argument, a file or another variable would make it another training.
 STEPS, FAILING_STEP = 12, 8
 begun = []
 

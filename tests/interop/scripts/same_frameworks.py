@@ -23,4 +23,4 @@ loggers = {name: [one.level, len(one.handlers), one.propagate] for name, one in 
 same_result.report(torch.nn.Linear(2, 1), torch.get_num_threads(), multiprocessing.get_start_method(),
                    sys.excepthook is own_hook, loggers, repr(warnings.filters), sys.path,
                    str(packages["datasets"].config.HF_DATASETS_CACHE),
-                   sorted(name for name in os.environ if not name.startswith("DDLAUNCH_")))
+                   sorted(name for name in os.environ if not name.startswith(("DDLAUNCH_", "PYTHONHASHSEED"))))

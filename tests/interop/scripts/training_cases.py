@@ -536,47 +536,44 @@ def a_loop_has_our_position_only_if_it_asks_where_that_can_move_it():
             progress["done"] += 1
             training.step_done()
 
-    for loop, expected in [(own_range, (True, False)), (named_counter, (False, False)), (own_counter, (True, True)),
-                           (counter_in_an_object, (False, False)), (only_the_end_in_an_object, (True, True)),
-                           (range_from_a_dict, (False, False))]:
+    for loop, expected in [(own_range, (True, False)), (named_counter, (False, True)), (own_counter, (True, True)),
+                           (counter_in_an_object, (True, True)), (only_the_end_in_an_object, (True, True)),
+                           (range_from_a_dict, (True, True))]:
         run(loop)
         assert loop_harness._check.library.loop == expected, (loop.__name__, loop_harness._check.library.loop)
 
 
 @case
-def only_a_range_that_begins_anew_is_refused():
+def only_a_loop_whose_counter_begins_anew_is_tested_at_its_end():
     def from_zero(model, optimizer):
         training = Training("", model=model, optimizer=optimizer)
         for _step in range(4):
+            train(model, optimizer, ROWS, training.step)
+            training.step_done()
+        training.finish()
+
+    def from_the_step(model, optimizer):
+        training = Training("", model=model, optimizer=optimizer)
+        for _step in range(training.step, 6):
             train(model, optimizer, ROWS)
             training.step_done()
+        training.finish()
 
-    def epochs_from_zero(model, optimizer):
-        data = Batches(DataLoader(ROWS, len(ROWS) // 2))
+    def epochs(model, optimizer, from_zero=False):
+        data = Batches(DataLoader(ROWS, len(ROWS) // 4))
         training = Training("", model=model, optimizer=optimizer, data=data)
-        for _epoch in range(4):
-            for batch in data:
+        for _epoch in range(0 if from_zero else data.epoch, 3):
+            for _index, batch in enumerate(data):
                 train(model, optimizer, batch)
                 training.step_done()
+        training.finish()
 
-    def the_rest(model, optimizer):
-        training = Training("", model=model, optimizer=optimizer)
-        for _step in range(4 - training.step):
-            train(model, optimizer, ROWS)
-            training.step_done()
-
-    def until_convergence(model, optimizer):
-        training = Training("", model=model, optimizer=optimizer, updates=0)
-        for _step in range(1000):
-            train(model, optimizer, ROWS)
-            training.updates += 1
-            training.step_done()
-            if training.updates == 4:
-                break
-
-    for loop in (from_zero, epochs_from_zero, the_rest, until_convergence):
-        said = run(loop, run(loop)[1][2])[2]
-        assert ("counts from the beginning" in said) == loop.__name__.endswith("zero"), (loop.__name__, said)
+    for loop, step, expected in [(from_zero, 1, (0, True)), (from_zero, 3, (0, True)), (from_the_step, 1, (0, False)),
+                                 (from_the_step, 3, (0, False)), (epochs, 6, (2, False)),
+                                 (functools.partial(epochs, from_zero=True), 6, (2, True))]:
+        run(loop, next(one for one in run(loop)[1] if one.step == step))
+        library = loop_harness._check.library
+        assert (library.loop_end, library.loop[1]) == (expected, expected[1]), (loop, step, library.loop_end)
 
 
 @case
@@ -610,8 +607,8 @@ def named_values_and_loaders_are_traits():
         return [name for name in seen[0] if seen[0][name] != seen[1][name]]
 
     assert differing() == []
-    assert differing(run=1) == differing(data=Batches(DataLoader(ROWS, 2))) == ["values"]
-    assert differing(name="b") == ["tensors"]
+    assert differing(run=1) == ["numbers"]
+    assert differing(name="b") == differing(data=Batches(DataLoader(ROWS, 2))) == []
     assert differing(data=Batches(DataLoader(ROWS + 1))) == ["data"]
 
 

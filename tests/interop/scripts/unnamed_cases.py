@@ -173,7 +173,7 @@ def pairs(average, model):
 
 
 @warns_of(*(f"module `copies.{way}`" for way in ("data", "fused", "loaded", "rebound", "replaced")),
-          refused=[f"module `copies.{way}`" for way in ("data", "fused", "rebound")])
+          refused=[f"module `copies.{way}`" for way in ("data", "fused", "loaded", "rebound", "replaced")])
 def averages_that_are_updated_in_many_ways(model, optimizer):
     copies = types.SimpleNamespace(data=copy_of(model), fused=copy_of(model), loaded=copy_of(model),
                                    rebound=copy_of(model), replaced=copy_of(model))
@@ -337,7 +337,7 @@ def a_copy_of_the_weights_before_each_update_is_not_refused(model, _optimizer):
     training.finish()
 
 
-@warns_of("scheduler `decay`", refused=["scheduler `decay`"])
+@warns_of("scheduler `decay`")
 def a_scheduler_that_counts(model, optimizer):
     decay = StepLR(optimizer, 30)
     for _ in steps(model, optimizer, optimizer=optimizer):
@@ -358,6 +358,25 @@ def schedulers_that_need_no_state_are_not_refused(model, optimizer):
         following.step()
         training.step_done()
     training.finish()
+
+
+@case
+def a_scheduler_is_lost_only_if_it_has_gone_back():
+    for loop, is_lost in [(a_scheduler_that_counts, True), (schedulers_that_need_no_state_are_not_refused, False)]:
+        for point in run(loop)[1][:2]:
+            run(loop, point)
+            assert ("StepLR is not named, and has gone back" in verdicts[0]) == is_lost, (point.step, verdicts)
+
+
+@warns_of("module `average`")
+def an_average_with_a_named_copy_is_not_refused(model, optimizer):
+    average = copy_of(model)
+    kept = copy.deepcopy(average.state_dict())
+    for _ in steps(model, optimizer, optimizer=optimizer, kept=kept):
+        for mine, theirs in pairs(average, model):
+            mine.data.lerp_(theirs.data, 0.1)
+        for name, tensor in average.state_dict().items():
+            kept[name].copy_(tensor)
 
 
 @warns_of("generator `draw.own`", "generator `model.noise`", "generator `owner.rare`", "generator `uniform.__self__`")

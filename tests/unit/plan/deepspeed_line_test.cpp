@@ -73,10 +73,10 @@ Words environment_of(const LaunchPlan& plan) {
 
 TEST(DeepspeedLine, GivesItsVariablesAndNoneOfTorchruns) {
     const LaunchPlan plan = plan_through({"--num_gpus", "2", "train.py"});
-    EXPECT_THAT(environment_of(plan),
-                ::testing::UnorderedElementsAre("LOCAL_RANK=1", "RANK=1", "WORLD_SIZE=2", "MASTER_ADDR=127.0.0.1",
-                                                "MASTER_PORT=29500", "LOCAL_SIZE=2", "CROSS_RANK=0", "CROSS_SIZE=1",
-                                                "CUDA_VISIBLE_DEVICES=0,1", "DDLAUNCH_GENERATION=0"));
+    EXPECT_THAT(environment_of(plan), ::testing::UnorderedElementsAre(
+                                          "LOCAL_RANK=1", "RANK=1", "WORLD_SIZE=2", "MASTER_ADDR=127.0.0.1",
+                                          "MASTER_PORT=29500", "LOCAL_SIZE=2", "CROSS_RANK=0", "CROSS_SIZE=1",
+                                          "CUDA_VISIBLE_DEVICES=0,1", "DDLAUNCH_GENERATION=0", "PYTHONHASHSEED=0"));
     EXPECT_EQ(plan.worker_store, WorkerStore::kWorker);
 }
 

@@ -64,7 +64,7 @@ TEST(DryRun, OneNodeIsKnownCompletely) {
         "(rendezvous)\n  TORCHELASTIC_RESTART_COUNT=0  (job)\n  TORCHELASTIC_MAX_RESTARTS=0  (--max-restarts)\n  "
         "TORCHELASTIC_RUN_ID=j  (--rdzv-id)\n  TORCHELASTIC_USE_AGENT_STORE=True  (--worker-store)\n  "
         "TORCHELASTIC_ERROR_FILE=<chosen at the start>  (--log-dir)\n  TORCH_NCCL_ASYNC_ERROR_HANDLING=1  (default)\n  "
-        "TORCHELASTIC_SIGNALS_TO_HANDLE=SIGTERM,SIGINT,SIGHUP,SIGQUIT  (default)\n");
+        "TORCHELASTIC_SIGNALS_TO_HANDLE=SIGTERM,SIGINT,SIGHUP,SIGQUIT  (default)\n  PYTHONHASHSEED=0  (default)\n");
 }
 
 TEST(DryRun, SeveralNodesLeaveRanksOpen) {

@@ -71,6 +71,7 @@ TEST(EveryFlag, OnFailuresAndMembershipIsJobWideOrKnownToBeANodesOwn) {
         "on-job-end hook-timeout end-notice requeue restart-grace shutdown-timeout signals-to-handle forward-signals "
         "signal-ranks-only teardown-timeout keep-children crash-stacks exit-code "
         "allow-inexact "  // a node without it still refuses, which loses nothing
+        "name "           // only rank 0 chooses the training
         "resume",         // rank 0 decides, and the other nodes warn of a difference
 
         ' ');

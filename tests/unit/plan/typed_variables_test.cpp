@@ -47,7 +47,7 @@ TEST(TypedVariables, NoneOfTheLaunchersOwnIsDroppedSilently) {
         place.agent_socket = "x";
         place.state_source = 1;
         for (const Variable& own : worker_environment(*plan, place, {})) {
-            const bool only_a_default = own.name == "TORCH_NCCL_ASYNC_ERROR_HANDLING";
+            const bool only_a_default = own.name == "TORCH_NCCL_ASYNC_ERROR_HANDLING" || own.name == "PYTHONHASHSEED";
             EXPECT_THAT(verdict({{Flag::kWorkerVariables, kind}}, own.name),
                         only_a_default ? HasSubstr("no error") : HasSubstr(own.name + " is set by ddlaunch"));
         }

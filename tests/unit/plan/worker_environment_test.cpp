@@ -53,7 +53,7 @@ Values values(const std::vector<Variable>& variables) {
     return map;
 }
 
-TEST(WorkerEnvironment, IsTorchrunsByteForByteAndOurGeneration) {
+TEST(WorkerEnvironment, IsTorchrunsByteForByteWithOurGenerationAndHashSeed) {
     const Values expected = {
         {"RANK", "5"},
         {"WORLD_SIZE", "8"},
@@ -74,6 +74,7 @@ TEST(WorkerEnvironment, IsTorchrunsByteForByteAndOurGeneration) {
         {"TORCHELASTIC_SIGNALS_TO_HANDLE", "SIGTERM,SIGINT,SIGHUP,SIGQUIT"},
         {"TORCH_NCCL_ASYNC_ERROR_HANDLING", "1"},
         {"OMP_NUM_THREADS", "1"},
+        {"PYTHONHASHSEED", "0"},
         {"DDLAUNCH_GENERATION", "4"},
     };
     EXPECT_EQ(values(worker_environment(three_workers(), sixth_of_eight(), {})), expected);
@@ -118,6 +119,11 @@ TEST(WorkerEnvironment, KeepsAnInheritedNcclSetting) {
     const Values found =
         values(worker_environment(three_workers(), sixth_of_eight(), {"TORCH_NCCL_ASYNC_ERROR_HANDLING=3"}));
     EXPECT_EQ(found.at("TORCH_NCCL_ASYNC_ERROR_HANDLING"), "3");
+}
+
+TEST(WorkerEnvironment, KeepsAnInheritedHashSeed) {
+    const Values found = values(worker_environment(three_workers(), sixth_of_eight(), {"PYTHONHASHSEED=random"}));
+    EXPECT_EQ(found.at("PYTHONHASHSEED"), "random");
 }
 
 TEST(WorkerEnvironment, HandsTheTokenToNobodyAndPetVariablesOn) {
@@ -240,7 +246,8 @@ TEST(WorkerEnvironment, OfAWholePlanHasTheThreadsAndSignals) {
     const Values found = values(worker_environment(*plan, sixth_of_eight(), {}));
     EXPECT_EQ(found.at("OMP_NUM_THREADS"), "1");
     EXPECT_EQ(found.at("TORCHELASTIC_SIGNALS_TO_HANDLE"), "SIGTERM,SIGINT,SIGHUP,SIGQUIT");
-    EXPECT_EQ(found.size(), 20U);
+    EXPECT_EQ(found.at("PYTHONHASHSEED"), "0");
+    EXPECT_EQ(found.size(), 21U);
 }
 
 }  // namespace

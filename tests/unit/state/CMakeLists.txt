@@ -4,6 +4,7 @@ ddl_unit_test(state_test
           piece_finder_test.cpp resume_check_test.cpp resume_plan_test.cpp resume_response_test.cpp sampler_test.cpp
           snapshot_format_test.cpp training_arguments_test.cpp training_choice_test.cpp training_lifecycle_test.cpp
           training_record_test.cpp training_tracker_test.cpp weight_reading_test.cpp
+          python_tokens_test.cpp
   LINKS ddlaunch::worker_static ddl_core Threads::Threads)
 
 # The other tests change the environment or the library's global state.

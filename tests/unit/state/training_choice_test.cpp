@@ -4,13 +4,16 @@
 #include <map>
 #include <random>
 
+#include "base/text.hpp"
 #include "state/training/choice.hpp"
+#include "wire/snapshot_name.hpp"
 
 namespace ddl::state {
 namespace {
 
 using ::testing::AllOf;
 using ::testing::HasSubstr;
+using ::testing::Not;
 using ChoiceKind = TrainingChoice::Kind;
 using ModeKind = ResumeMode::Kind;
 
@@ -22,13 +25,19 @@ protected:
                                .arguments = {"train.py", "--seed", "1"},
                                .files = {{"train.py", "__main__", "a"}, {"net.py", "net", "b"}}};
         request.launch = wire::LaunchId{99};
-        request.digest_of = [](const std::string& path) {
-            return path == "net.py" ? "b" : "";
+        request.with_digests = [](SourceFile file) {
+            file.digest = file.path == "net.py" ? "b" : "";
+            return file;
         };
         request.names_a_path = [](const std::string& argument) {
             return argument.ends_with(".pt");
         };
-        request.call.profile = {std::vector<std::uint64_t>(kTraitCount), 1};
+        request.profile = {
+            .opening = {.shapes = 1, .optimizer = 1, .data = 1, .length = 10, .weights_seed = 1, .weights = 1},
+            .folder_digest = 1,
+            .command_digest = 1,
+            .world_size = 1,
+            .keeps_seed = true};
         request.origin.variables = {{"SEED", 1}, {"LOG", 1}};
         request.digest_of_variable = [this](const std::string& name) {
             return std::ranges::find(request.origin.variables, name, &Variable::name)->value_digest;
@@ -39,13 +48,10 @@ protected:
 
     StoredTraining& add(std::set<std::uint64_t> steps) {
         const std::uint64_t number = stored.size() + 1;
-        return stored.emplace_back(StoredTraining{{now,
-                                                   {wire::TrainingKey{number}, wire::LaunchId{number}, number},
-                                                   "",
-                                                   request.call.profile,
-                                                   request.origin},
-                                                  false,
-                                                  std::move(steps)});
+        return stored.emplace_back(StoredTraining{
+            {now, {wire::TrainingKey{number}, wire::LaunchId{number}, number}, "", request.profile, request.origin},
+            false,
+            std::move(steps)});
     }
     void name_by_identity() {
         now.named_by = NamedBy::kIdentity;
@@ -53,9 +59,41 @@ protected:
         now.files.clear();
         then() = now;
     }
-    void change(Trait trait) {
-        ++request.call.profile.traits[static_cast<std::size_t>(trait)];
-        ++request.origin.fresh_state;
+    // Adds the next training of a program that has several. It differs from the others in its data.
+    StoredTraining& add_sibling(std::set<std::uint64_t> steps) {
+        TrainingRecord& last = stored.back().record;
+        last.history.has_ended = last.history.has_successor = last.profile.has_siblings = true;
+        ++opening.data;
+        StoredTraining& next = add(std::move(steps));
+        next.record.profile.has_siblings = true;
+        next.record.history.launch = last.history.launch;
+        return next;
+    }
+    void requeue() {
+        for (StoredTraining& one : stored) {
+            one.record.description.job = "4711";
+        }
+        now.job = "4711";
+        now.requeues = 1;
+    }
+    void name_by_key(std::uint64_t key) {
+        now.declared_name = wire::training_name(wire::TrainingKey{key});
+    }
+    // Chooses again with the flags that the last message has offered for continuing, and returns the key as choose().
+    std::uint64_t follow_remedy() {
+        const std::size_t begin = said.find("pass --", said.contains("from it") ? said.find("from it") : 0);
+        const std::string flags = said.substr(begin, said.find_first_of(",;\n", begin) - begin);
+        EXPECT_THAT(said, HasSubstr("to continue"));
+        const ResumeMode earlier_mode = request.mode;
+        const std::string earlier_name = now.declared_name;
+        for (const std::string_view word : split(flags, ' ')) {
+            now.declared_name = word.starts_with("--name=") ? word.substr(word.find('=') + 1) : now.declared_name;
+        }
+        const std::uint64_t key =
+            choose(flags.contains("--resume=latest") ? ResumeMode{ModeKind::kLatest} : earlier_mode);
+        request.mode = earlier_mode;
+        now.declared_name = earlier_name;
+        return key;
     }
     [[nodiscard]] bool is_refused(ResumeMode mode = {}) {
         choose(mode);
@@ -81,6 +119,7 @@ protected:
 
     ChoiceRequest request;
     Description& now = request.description;
+    OpeningState& opening = request.profile.opening;
     std::vector<StoredTraining> stored;
     TrainingChoice choice;
     std::string said;
@@ -92,17 +131,6 @@ TEST_F(TrainingChoiceTest, ContinuesInSilenceIfNothingHasChanged) {
     EXPECT_EQ(said, "");
 }
 
-// Release 0.4.0 stored no traits, and numbered the equal trainings of a program instead.
-TEST_F(TrainingChoiceTest, StagesWithoutTraitsAreToldApartByTheirNumbers) {
-    add({7}).record.description.call = 1;
-    stored[0].record.profile = stored[1].record.profile = {};
-    EXPECT_EQ(choose(), 1U);
-    request.calls_in_same_place = 1;
-    EXPECT_EQ(choose(), 2U);
-    request.calls_in_same_place = 2;
-    EXPECT_EQ(choose(), 0U);
-}
-
 TEST_F(TrainingChoiceTest, NamesWhatDiffersAndTheWayToGoOn) {
     now.files.back() = {"other/net.py", "net", "c"};
     EXPECT_TRUE(is_refused());
@@ -111,34 +139,137 @@ TEST_F(TrainingChoiceTest, NamesWhatDiffersAndTheWayToGoOn) {
     EXPECT_TRUE(starts_anew());
     EXPECT_THAT(said, AllOf(HasSubstr("--seed 1"), HasSubstr("--seed 2")));
     EXPECT_EQ(choose({ModeKind::kStep, 500}), 1U);
-    EXPECT_EQ(choose({ModeKind::kLatest}), 1U);
-    EXPECT_THAT(said, HasSubstr("--seed 2"));
 }
 
-TEST_F(TrainingChoiceTest, TheProgramMayBeToldToResumeFromItsNewestState) {
-    const auto continues_with = [this](const std::vector<std::string>& added) {
-        now.arguments = then().arguments;
-        now.arguments.insert(now.arguments.begin() + 1, added.begin(), added.end());
-        return choose() == 1U;
-    };
-    EXPECT_FALSE(continues_with({"--resume", "good.pt"}));
-    EXPECT_FALSE(continues_with({"--resume=100"}));
-    EXPECT_FALSE(continues_with({"--resume-weights-only"}));
-    EXPECT_FALSE(continues_with({"--resume", "--lr=2"}));
-    EXPECT_TRUE(continues_with({"--resume=auto"}));
-    EXPECT_TRUE(continues_with({"--resume_from_checkpoint", "latest"}));
-    EXPECT_TRUE(continues_with({"--resume"}));
-    std::swap(now.arguments, then().arguments);
-    EXPECT_EQ(choose(), 0U) << "a launch that drops the flag starts anew";
-}
-
-TEST_F(TrainingChoiceTest, AnOldRecordOfAChildProcessHasNoScript) {
-    then().arguments = {"-c", "from multiprocessing.spawn import spawn_main", "--multiprocessing-fork", "--seed", "1"};
-    EXPECT_EQ(choose(), 1U);
-    then().arguments = {"-c", "from multiprocessing.forkserver import main", "--seed", "1"};
-    EXPECT_EQ(choose(), 1U);
+TEST_F(TrainingChoiceTest, ADeclaredNameTakesThePlaceOfTheArgumentsButNotOfTheFiles) {
+    now.declared_name = then().declared_name = "base";
     now.arguments.back() = "2";
-    EXPECT_EQ(choose(), 0U);
+    EXPECT_EQ(choose(), 1U);
+    EXPECT_THAT(said, HasSubstr("--seed 2"));
+    now.files.front().digest = "edited";
+    EXPECT_TRUE(is_refused());
+    EXPECT_EQ(follow_remedy(), 1U);
+    now = then();
+    for (const char* name : {"other", ""}) {
+        now.declared_name = name;
+        EXPECT_TRUE(starts_anew());
+        EXPECT_THAT(said, HasSubstr("--name=base"));
+        EXPECT_EQ(follow_remedy(), 1U);
+    }
+}
+
+TEST_F(TrainingChoiceTest, TheNameThatTheListShowsChoosesAmongTrainings) {
+    add({7});
+    now.arguments.back() = "2";
+    for (const std::uint64_t key : {1U, 2U}) {
+        name_by_key(key);
+        EXPECT_EQ(choose(), key);
+    }
+    name_by_key(3);
+    EXPECT_TRUE(starts_anew());
+}
+
+TEST_F(TrainingChoiceTest, TheKeyOfOneTrainingNamesTheOthersOfItsProgramToo) {
+    add_sibling({7});
+    now.arguments.back() = "2";
+    for (const std::uint64_t key : {1U, 2U}) {
+        name_by_key(key);
+        for (opening.data = 1; opening.data <= 2; ++opening.data) {
+            EXPECT_EQ(choose(), opening.data);
+        }
+    }
+}
+
+TEST_F(TrainingChoiceTest, AKeyGivesNoFoldTheStateOfAnother) {
+    opening.weights_seed = 0;
+    stored.front().record.profile.opening = {.weights = 1, .numbers = 1};
+    add_sibling({7}).record.profile.opening = {.weights = 1, .numbers = 2};
+    name_by_key(2);
+    for (opening.numbers = 1; opening.numbers <= 2; ++opening.numbers) {
+        EXPECT_EQ(choose(), opening.numbers);
+    }
+}
+
+// Each bit of `changes` is one way in which the launch differs from the stored training.
+TEST_F(TrainingChoiceTest, EachRemedyContinuesTheTraining) {
+    const ChoiceRequest unchanged = request;
+    const StoredTraining training = stored.front();
+    for (unsigned changes = 0; changes < 1U << 12U; ++changes) {
+        const auto has = [changes](unsigned bit) {
+            return (changes >> bit) & 1U;
+        };
+        request = unchanged;
+        stored = {training};
+        now.files.front().digest = has(0) != 0 ? "edited" : "a";
+        if (has(1) != 0) {
+            add({}).is_finished = true;
+        }
+        now.arguments.back() = has(2) != 0 ? "2" : "1";
+        now.array_task = has(3) != 0 ? "3" : "";
+        request.origin.variables[0].value_digest += has(4);
+        opening.optimizer += has(5);
+        opening.data += has(6);
+        opening.weights += has(7);
+        opening.weights_seed = stored.front().record.profile.opening.weights_seed = has(8);
+        stored.front().record.history.has_ended = has(9) != 0;
+        stored.front().record.profile.was_left = has(10) != 0;
+        if (choose({has(11) != 0 ? ModeKind::kLatest : ModeKind::kAuto}) != 1U) {
+            const std::string message = said;
+            ASSERT_TRUE(message.contains("step 500") || choice.subject == &stored.back()) << changes << ": " << message;
+            ASSERT_TRUE(!message.contains("to continue") || follow_remedy() == 1U)
+                << changes << ": " << message << said;
+            ASSERT_TRUE(message.contains("to continue") || has(9) != 0 || has(1) != 0) << changes << ": " << message;
+        }
+    }
+}
+
+TEST_F(TrainingChoiceTest, LatestTakesNoTrainingWithOtherArguments) {
+    now.arguments.back() = "2";
+    EXPECT_TRUE(is_refused({ModeKind::kLatest}));
+    EXPECT_THAT(said, HasSubstr("--name=training-"));
+    EXPECT_EQ(follow_remedy(), 1U);
+    stored.front().is_running = true;
+    EXPECT_TRUE(starts_anew({ModeKind::kLatest}));
+    stored.front().is_running = false;
+    ++opening.weights;
+    EXPECT_TRUE(starts_anew({ModeKind::kLatest}));
+}
+
+TEST_F(TrainingChoiceTest, OnlyLatestIgnoresTheJobsIdInTheArguments) {
+    then().job = "4711";
+    then().arguments.emplace_back("--run=job4711");
+    now.job = "4712";
+    now.arguments.emplace_back("--run=job4712");
+    EXPECT_TRUE(starts_anew());
+    EXPECT_EQ(choose({ModeKind::kLatest}), 1U);
+}
+
+TEST_F(TrainingChoiceTest, PythonFilesAreComparedByTheirTokens) {
+    now.files.front() = {"train.py", "__main__", "with a comment", "code"};
+    EXPECT_TRUE(is_refused()) << "release 0.7.0 has stored no tokens";
+    then().files.front().tokens = "code";
+    EXPECT_EQ(choose(), 1U);
+    now.files.front().tokens = "other code";
+    EXPECT_TRUE(is_refused());
+}
+
+TEST_F(TrainingChoiceTest, AnUnchangedCommandNeverStartsAnewAfterAnEarlierRelease) {
+    for (unsigned facts = 0; facts < 16; ++facts) {
+        stored.resize(1);
+        stored.front().record.history = {wire::TrainingKey{1}, wire::LaunchId{1}, 1};
+        const bool has_siblings = (facts & 1U) != 0;
+        if (has_siblings) {
+            add_sibling({7});
+        }
+        stored.back().record.history.has_ended = (facts & 2U) != 0;
+        for (StoredTraining& one : stored) {
+            one.record.profile = {.world_size = 1, .has_siblings = has_siblings, .keeps_seed = (facts & 4U) != 0};
+        }
+        if (choose({(facts & 8U) != 0 ? ModeKind::kLatest : ModeKind::kAuto}) != 1U) {
+            ASSERT_EQ(choice.kind, ChoiceKind::kRefused) << facts << ": " << said;
+            EXPECT_EQ(follow_remedy(), 1U) << facts << ": " << said;
+        }
+    }
 }
 
 TEST_F(TrainingChoiceTest, AFileOfUnknownContentEqualsNothing) {
@@ -149,7 +280,7 @@ TEST_F(TrainingChoiceTest, AFileOfUnknownContentEqualsNothing) {
 TEST_F(TrainingChoiceTest, AnotherModelIsNeverLoaded) {
     now.model = "wider";
     EXPECT_TRUE(is_refused());
-    EXPECT_THAT(said, AllOf(HasSubstr("--resume=never"), ::testing::Not(HasSubstr("--resume=latest"))));
+    EXPECT_THAT(said, AllOf(HasSubstr("--resume=never"), Not(HasSubstr("--resume=latest"))));
     EXPECT_EQ(choose({ModeKind::kLatest}), 0U);
     EXPECT_EQ(choose({ModeKind::kStep, 500}), 0U);
     EXPECT_EQ(choice.kind, ChoiceKind::kRefused);
@@ -170,47 +301,83 @@ TEST_F(TrainingChoiceTest, APortedLoopTakesOverOnlyATrainingOfResumable) {
     EXPECT_EQ(choose({ModeKind::kLatest}), 0U) << "a record of C++";
 }
 
-TEST_F(TrainingChoiceTest, ARequeueNeedsOnlyTheSameArguments) {
+TEST_F(TrainingChoiceTest, ARequeueAcceptsAnEdit) {
     now.job = then().job = "7";
     now.files.front().digest = "edited";
     EXPECT_EQ(choose(), 0U) << "a second step in the same allocation";
     now.requeues = 1;
     EXPECT_EQ(choose(), 1U);
+}
+
+TEST_F(TrainingChoiceTest, ARequeueWithOtherArgumentsNeedsTheSameStepAndAnEqualOpeningState) {
+    requeue();
+    now.arguments.emplace_back("--run=09:15");
+    now.job_step = then().job_step = "0";
+    EXPECT_EQ(choose(), 1U);
+    now.job_step = "1";
+    EXPECT_TRUE(starts_anew());
+    now.job_step = "0";
+    ++opening.weights;
+    EXPECT_TRUE(starts_anew());
+}
+
+TEST_F(TrainingChoiceTest, ARequeueFindsItsTrainingInAnotherFolder) {
+    requeue();
+    ++request.profile.folder_digest;
+    EXPECT_EQ(training_before_requeue(stored, request), &stored.front());
+    now.job = "4712";
+    EXPECT_EQ(training_before_requeue(stored, request), nullptr);
+    now.job = "4711";
+    ++opening.data;
+    EXPECT_EQ(training_before_requeue(stored, request), nullptr);
+}
+
+TEST_F(TrainingChoiceTest, ARequeueNeverTakesTheTrainingOfAnotherLaunchOfItsBatchScript) {
     now.arguments.back() = "2";
-    EXPECT_EQ(choose(), 0U);
+    add({7});
+    requeue();
+    EXPECT_EQ(choose(), 2U) << "the exact name comes first";
+    now.arguments.emplace_back("--run=09:15");
+    EXPECT_TRUE(starts_anew());
+    stored.front().is_finished = true;
+    EXPECT_TRUE(starts_anew()) << "this may be the first launch again";
+    then().job_step = now.job_step = "0";
+    stored.back().record.description.job_step = "1";
+    EXPECT_TRUE(starts_anew());
+    now.job_step = "1";
+    EXPECT_EQ(choose(), 2U);
 }
 
 TEST_F(TrainingChoiceTest, AnIdentityNamesTheTrainingUnlessTheUserNamesACheckpoint) {
     name_by_identity();
     now.arguments.insert(now.arguments.end(), {"--resume", "good.pt"});
     EXPECT_EQ(choose(), 1U);
-    request.call.has_loaded_checkpoint = true;
-    EXPECT_EQ(choose(), 0U);
-    EXPECT_EQ(choose({ModeKind::kLatest}), 0U);
+    request.has_loaded_checkpoint = true;
+    EXPECT_TRUE(is_refused());
+    EXPECT_THAT(said, HasSubstr("good.pt"));
+    now.checkpoint = "good.pt";
+    EXPECT_TRUE(starts_anew());
     now = then();
     now.identity = "other";
     EXPECT_EQ(choose({ModeKind::kLatest}), 0U);
 }
 
-TEST_F(TrainingChoiceTest, OtherSettingsOrDataAreRefusedEvenWithAnIdentityOrAfterARequeue) {
+TEST_F(TrainingChoiceTest, WithAnIdentityAnotherOpeningStateIsStillRefused) {
     name_by_identity();
     now.job = then().job = "7";
-    for (const Trait trait : {Trait::kData, Trait::kSettings, Trait::kSeed}) {
-        request.call.profile = stored.front().record.profile;
-        change(trait);
+    for (std::uint64_t* const part : {&opening.data, &opening.optimizer, &opening.weights_seed}) {
+        request.profile = stored.front().record.profile;
+        ++*part;
         for (now.requeues = 0; now.requeues < 2; ++now.requeues) {
-            EXPECT_EQ(is_refused(), trait != Trait::kSeed || now.requeues == 0) << "a requeue may bring another seed";
+            EXPECT_EQ(is_refused(), part == &opening.data || now.requeues == 0);
             EXPECT_EQ(choose({ModeKind::kLatest}), 1U);
         }
     }
-    now.requeues = 0;
-    stored.front().record.profile.traits.resize(7);
-    EXPECT_EQ(choose(), 1U) << "release 0.6.0 has not kept the script's seed";
 }
 
 TEST_F(TrainingChoiceTest, AnEditReplacesOnlyATrainingThatWasAbortedEarly) {
     stored.front().was_aborted = true;
-    change(Trait::kData);
+    ++opening.data;
     EXPECT_TRUE(is_refused()) << "no file is edited";
     now.files.front().digest = "edited";
     EXPECT_TRUE(starts_anew());
@@ -222,15 +389,20 @@ TEST_F(TrainingChoiceTest, AVariableMakesAnotherTrainingOnlyIfItVisiblyChangesAS
     request.origin.variables[1].value_digest = 2;
     EXPECT_TRUE(is_refused());
     EXPECT_THAT(said, HasSubstr("LOG"));
-    change(Trait::kTensors);
-    EXPECT_TRUE(is_refused()) << "a native program may be unseeded";
-    stored.front().record.origin.seed = 5;
-    EXPECT_TRUE(starts_anew());
-    stored.front().record.origin.seed = 0;
-    request.origin.variables[0].value_digest = 2;
+    ++opening.weights;
     EXPECT_TRUE(starts_anew());
     request.origin.has_drawn = true;
     EXPECT_TRUE(is_refused());
+}
+
+TEST_F(TrainingChoiceTest, OtherWeightsOfANativeProgramCountOnlyTogetherWithAVariable) {
+    opening.weights_seed = stored.front().record.profile.opening.weights_seed = 0;
+    ++opening.weights;
+    EXPECT_EQ(choose(), 1U);
+    request.origin.variables[0].value_digest = 2;
+    EXPECT_TRUE(is_refused());
+    EXPECT_TRUE(is_refused({ModeKind::kLatest}));
+    EXPECT_EQ(follow_remedy(), 1U);
 }
 
 TEST_F(TrainingChoiceTest, AnUnseededScriptGetsTheStoredSeedOnlyIfItMayContinue) {
@@ -239,7 +411,7 @@ TEST_F(TrainingChoiceTest, AnUnseededScriptGetsTheStoredSeedOnlyIfItMayContinue)
     request.may_restart_for_seed = true;
     EXPECT_EQ(choose(), 1U);
     request.origin.has_drawn = true;
-    change(Trait::kData);
+    ++opening.data;
     choose();
     EXPECT_EQ(choice.kind, ChoiceKind::kNeedsSeed);
     EXPECT_TRUE(starts_anew({ModeKind::kNever}));
@@ -274,10 +446,11 @@ TEST_F(TrainingChoiceTest, ATrainingThatWasGivenUpStopsNoLaterLaunch) {
     StoredTraining& second = add({7});
     second.record.history.given_up_before = choice.given_up_before;
     request.origin.variables[0].value_digest = 2;
-    change(Trait::kTensors);
-    stored.front().record.origin.fresh_state = request.origin.fresh_state;
+    ++opening.weights;
+    stored.front().record.profile = request.profile;
     EXPECT_TRUE(starts_anew()) << "the next run of a sweep";
     request.origin = second.record.origin;
+    request.profile = second.record.profile;
     now.files.front().digest = "third";
     EXPECT_TRUE(is_refused());
     second.is_running = true;
@@ -290,7 +463,7 @@ TEST_F(TrainingChoiceTest, ATestBesideARunningTrainingDoesNotHideIt) {
     StoredTraining& test = add({});
     test.is_finished = true;
     EXPECT_TRUE(is_refused());
-    EXPECT_EQ(choose({ModeKind::kLatest}), 1U);
+    EXPECT_EQ(follow_remedy(), 1U);
     test.is_finished = false;
     test.was_aborted = true;
     test.steps = {3};
@@ -305,14 +478,13 @@ TEST_F(TrainingChoiceTest, AChainDoesNotReturnToAnAttemptAtDebugging) {
     add({}).is_finished = true;
     choose({ModeKind::kLatest});
     EXPECT_EQ(choice.kind, ChoiceKind::kFinished);
-    EXPECT_THAT(said, HasSubstr("--resume=500"));
+    EXPECT_EQ(follow_remedy(), 1U);
 }
 
 TEST_F(TrainingChoiceTest, EachTrainingOfAnOldReleaseHasReplacedTheEarlierOnes) {
     now.files.front().digest = "second";
     add({}).is_finished = true;
-    stored[0].record.profile.traits.resize(7);
-    stored[1].record.profile.traits.resize(7);
+    stored[0].record.profile = stored[1].record.profile = {};
     EXPECT_TRUE(starts_anew());
 }
 
@@ -320,7 +492,7 @@ TEST_F(TrainingChoiceTest, ARequeuedSweepKeepsItsRunsApart) {
     now.job = then().job = "101";
     now.requeues = 1;
     request.origin.variables[0].value_digest = 2;
-    change(Trait::kTensors);
+    ++opening.weights;
     EXPECT_TRUE(starts_anew());
     EXPECT_TRUE(starts_anew({ModeKind::kLatest}));
     StoredTraining& finished = add({});
@@ -328,16 +500,16 @@ TEST_F(TrainingChoiceTest, ARequeuedSweepKeepsItsRunsApart) {
     finished.record.description.job = "100";
     choose({ModeKind::kLatest});
     EXPECT_EQ(choice.kind, ChoiceKind::kFinished);
-    stored.front().record.origin.fresh_state = request.origin.fresh_state;
+    stored.front().record.profile = request.profile;
     choose({ModeKind::kLatest});
     EXPECT_EQ(choice.kind, ChoiceKind::kFinished) << "the variable need not show";
 }
 
 TEST_F(TrainingChoiceTest, AChangedVariableIsRefusedAtAnotherWorldSizeAlthoughTheShardsDiffer) {
-    request.call.profile.world_size = 2;
+    request.profile.world_size = 2;
     request.origin.variables[1].value_digest = 2;
-    for (const Trait trait : {Trait::kTensors, Trait::kSettings}) {
-        change(trait);
+    for (std::uint64_t* const part : {&opening.weights, &opening.optimizer}) {
+        ++*part;
         EXPECT_TRUE(is_refused());
         EXPECT_THAT(said, HasSubstr("LOG"));
     }
@@ -345,28 +517,14 @@ TEST_F(TrainingChoiceTest, AChangedVariableIsRefusedAtAnotherWorldSizeAlthoughTh
     EXPECT_TRUE(is_refused());
 }
 
-TEST_F(TrainingChoiceTest, AtAnotherWorldSizeOnlyARequeueGivesOtherSettingsToACallThatMayBeAFurtherTrial) {
-    request.call.profile.world_size = 2;
-    change(Trait::kTensors);
-    EXPECT_EQ(choose(), 1U);
-    change(Trait::kSettings);
-    EXPECT_TRUE(is_refused());
-    EXPECT_EQ(choose({ModeKind::kLatest}), 1U);
-    now.job = then().job = "7";
-    now.requeues = 1;
-    EXPECT_EQ(choose(), 1U);
-}
-
 TEST_F(TrainingChoiceTest, AnotherWorldSizeExplainsOtherSettingsButNoOtherData) {
-    request.call.site = CallSite::kOnce;
-    request.call.profile.world_size = 2;
-    change(Trait::kSettings);
+    request.profile.world_size = 2;
+    ++opening.optimizer;
     EXPECT_EQ(choose(), 1U);
-    change(Trait::kData);
+    ++opening.data;
     EXPECT_TRUE(is_refused());
     EXPECT_EQ(choose({ModeKind::kLatest}), 1U);
     name_by_identity();
-    request.call.has_identity = true;
     EXPECT_TRUE(is_refused());
     now.job = then().job = "7";
     now.requeues = 1;
@@ -375,28 +533,32 @@ TEST_F(TrainingChoiceTest, AnotherWorldSizeExplainsOtherSettingsButNoOtherData) 
 
 TEST_F(TrainingChoiceTest, WithAnIdentityOtherSettingsShowTheEditAfterAnEarlyAbort) {
     name_by_identity();
-    request.call.has_identity = stored.front().was_aborted = true;
-    change(Trait::kData);
+    stored.front().was_aborted = true;
+    ++opening.data;
     EXPECT_TRUE(is_refused());
-    change(Trait::kSettings);
+    ++opening.optimizer;
     EXPECT_TRUE(starts_anew());
     stored.front().record.history.minutes = kFirstMinutes;
     EXPECT_TRUE(is_refused());
 }
 
-TEST_F(TrainingChoiceTest, OtherSettingsInALoopContinueOnlyByTheirStep) {
-    request.call.site = CallSite::kInLoop;
-    now.files.front().digest = "edited";
-    change(Trait::kSettings);
-    EXPECT_TRUE(is_refused());
-    EXPECT_THAT(said, HasSubstr("--resume=500 to continue it"));
-    EXPECT_TRUE(starts_anew({ModeKind::kLatest}));
+TEST_F(TrainingChoiceTest, OtherSettingsWithoutAVisibleCauseMayBeTheNextTrialOfASearch) {
+    ++opening.optimizer;
+    EXPECT_TRUE(is_refused({ModeKind::kLatest}));
+    EXPECT_EQ(follow_remedy(), 1U);
     EXPECT_EQ(choose({ModeKind::kStep, 500}), 1U);
+}
+
+TEST_F(TrainingChoiceTest, NoFlagIsOfferedToACallThatFitsNoneOfSeveralTrainings) {
+    add_sibling({7});
+    ++opening.data;
+    EXPECT_TRUE(is_refused());
+    EXPECT_THAT(said, Not(HasSubstr("to continue")));
 }
 
 TEST_F(TrainingChoiceTest, ALaunchThatHasTrainedIsNotRefused) {
     request.may_refuse = false;
-    change(Trait::kData);
+    ++opening.data;
     EXPECT_TRUE(starts_anew());
     EXPECT_THAT(said, HasSubstr("its data"));
 }
@@ -411,7 +573,7 @@ TEST_F(TrainingChoiceTest, AfterAFreshStartTheFurtherSnapshotIsNamed) {
     EXPECT_EQ(choose({ModeKind::kNever}), 0U);
     add({3});
     EXPECT_EQ(choose(), 2U);
-    EXPECT_THAT(said, HasSubstr("--resume=500"));
+    EXPECT_EQ(follow_remedy(), 1U);
 }
 
 TEST_F(TrainingChoiceTest, AFinishedTrainingEndsAChain) {
@@ -543,7 +705,7 @@ TEST_F(GeneratedDays, NoLaunchGetsAnotherTrainingOrPassesOverItsOwn) {
         for (int launch = 0; launch < 12; ++launch) {
             now.array_task = one_in(4) ? "1" : "2";
             now.files.front().digest = one_in(3) ? std::to_string(dice() % 4) : now.files.front().digest;
-            request.origin.fresh_state = request.origin.variables[0].value_digest = one_in(4) ? 1 : 2;
+            opening.weights_seed = request.origin.variables[0].value_digest = one_in(4) ? 1 : 2;
             const ModeKind mode = one_in(6) ? ModeKind::kNever : one_in(3) ? ModeKind::kLatest : ModeKind::kAuto;
             choose({mode});
             ASSERT_NO_FATAL_FAILURE(check_choice(mode)) << "day " << day << ", launch " << launch;

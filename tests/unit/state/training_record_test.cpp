@@ -1,6 +1,7 @@
 // The text of a training's record, and the arguments that go into it.
 #include <gmock/gmock.h>
 
+#include "base/text.hpp"
 #include "state/format/record.hpp"
 #include "state/training/arguments.hpp"
 #include "state/training/launch_facts.hpp"
@@ -63,6 +64,17 @@ TEST(TrainingRecord, OfFormat1StillOpens) {
     EXPECT_EQ(record->description.identity, "seed 1");
     EXPECT_THAT(record->description.arguments, ::testing::ElementsAre("steps.py", "--lr", "0.1"));
     EXPECT_EQ(record->history.key, 14618339358832287749U);
+    EXPECT_TRUE(is_before_0_8(record->profile));
+}
+
+TEST(TrainingRecord, OfAnEarlierReleaseStillShowsWhetherItHasSiblings) {
+    const auto profile_with = [](const std::string& lines) {
+        const std::string body = "ddlaunch training record, format 1\n" + lines;
+        return decode_training_record(body + "checksum=" + digest(body) + "\n").value().profile;
+    };
+    EXPECT_EQ(profile_with("call=0\ntraits=7\ndistinctions=0\n"), Profile());
+    EXPECT_EQ(profile_with("call=1\n"), Profile{.has_siblings = true});
+    EXPECT_EQ(profile_with("traits=9\ndistinctions=1\n"), (Profile{.has_siblings = true, .keeps_seed = true}));
 }
 
 TEST(TrainingRecord, AnyCutOrChangedByteIsNoticed) {
@@ -94,10 +106,9 @@ TEST(TrainingRecord, HiddenArgumentsAreComparedLikeOthers) {
     const Description first = launch("a-20260101-120000");
     EXPECT_THAT(first.arguments.back(), ::testing::StartsWith("***"));
     EXPECT_EQ(recorded_description(first), first);
-    EXPECT_FALSE(are_same_arguments(first.arguments, launch("a-20260102-130000").arguments));
-    EXPECT_TRUE(differ_only_in_time_or_job(first, launch("a-20260102-130000")));
-    EXPECT_FALSE(differ_only_in_time_or_job(first, launch("b-20260102-130000")));
-    EXPECT_FALSE(are_same_arguments(launch("a").arguments, launch("b").arguments));
+    const TrainingRecord record{.description = first, .profile = {.command_digest = 1}};
+    EXPECT_TRUE(are_same_arguments(record, launch("a-20260101-120000")));
+    EXPECT_FALSE(are_same_arguments(record, launch("a-20260102-130000")));
 }
 
 }  // namespace

@@ -2,9 +2,13 @@
 #include <gmock/gmock.h>
 
 #include "state/training/tracker.hpp"
+#include "wire/snapshot_name.hpp"
 
 namespace ddl::state {
 namespace {
+
+using ::testing::AllOf;
+using ::testing::HasSubstr;
 
 class TrainingTrackerTest : public ::testing::TestWithParam<NamedBy> {
 protected:
@@ -99,80 +103,150 @@ TEST_P(TrainingTrackerTest, TheMinutesOfAllLaunchesAddUp) {
 INSTANTIATE_TEST_SUITE_P(EachWayOfNaming, TrainingTrackerTest,
                          ::testing::Values(NamedBy::kCommand, NamedBy::kIdentity));
 
-// A call has taken a snapshot, and the restarted program makes a call that differs from it in one trait.
-struct Restart {
-    CallSite site = CallSite::kUnknown;
-    Trait differing{};
-    bool has_ended = false;
-    bool is_closed = false;
-    bool is_byte_interface = false;
-    bool has_moved = false;
+// Plays the calls of one launch. Each call takes a snapshot, and its training's key is the number of the call.
+class TrainingRestart : public ::testing::Test {
+protected:
+    TrainingRestart() {
+        request.profile = {.opening = {.shapes = 1, .optimizer = 1, .data = 1, .weights_seed = 1, .weights = 1},
+                           .folder_digest = 1,
+                           .command_digest = 1,
+                           .world_size = 1};
+    }
 
-    [[nodiscard]] bool continues() {
-        ChoiceRequest request{.description = {.named_by = NamedBy::kCommand}, .directory = "exp"};
-        request.call = {.profile = {std::vector<std::uint64_t>(kTraitCount), 1}, .site = site};
-        request.is_byte_interface = is_byte_interface;
-        TrainingTracker first(request, 1, {});
-        first.accept({}, {}, wire::TrainingKey{1});
-        first.on_resumed({});
-        first.on_snapshot();
-        has_ended ? first.on_finish() : void();
-        is_closed ? first.on_close() : void();
-        const std::vector<TrainingNote> notes = first.take_effects({}).notes;
-        request.call.profile.traits[static_cast<std::size_t>(differing)] = 2;
-        request.call.profile.traits[static_cast<std::size_t>(Trait::kSite)] += has_moved ? 1 : 0;
-        TrainingTracker second(request, 2, notes);
-        second.is_restart() ? second.continue_restarted(first.record(), {}, false)
-                            : second.accept({}, {}, wire::TrainingKey{2});
-        for (const UserLine& line : second.take_effects(notes).lines) {
+    // Opens a training, and returns its key.
+    std::uint64_t open() {
+        tracker.emplace(request, round, notes);
+        ++calls;
+        tracker->is_restart() ? tracker->continue_restarted({}, {}, false)
+                              : tracker->accept({}, {}, wire::TrainingKey{calls});
+        tracker->on_resumed({});
+        if (!tracker->note().was_over) {
+            tracker->on_snapshot();
+        }
+        save();
+        return tracker->note().history.key;
+    }
+    void finish() {
+        tracker->on_finish();
+        tracker->on_close();
+        save();
+    }
+    void save() {
+        const TrainingTracker::Effects effects = tracker->take_effects(notes);
+        for (const TrainingNote& note : effects.notes) {
+            std::erase_if(notes, [&note](const TrainingNote& known) { return known.series == note.series; });
+            notes.push_back(note);
+        }
+        for (const UserLine& line : effects.lines) {
             said += line.message.line();
         }
-        return second.is_restart();
+    }
+    std::uint64_t restart_and_open() {
+        ++round;
+        said.clear();
+        return open();
     }
 
-    std::string said{};
+    ChoiceRequest request{.description = {.named_by = NamedBy::kCommand}, .directory = "exp"};
+    OpeningState& opening = request.profile.opening;
+    std::optional<TrainingTracker> tracker;
+    std::vector<TrainingNote> notes;
+    std::uint64_t round = 1;
+    std::uint64_t calls = 0;
+    std::string said;
 };
 
-TEST(TrainingRestart, ACallThatCannotBeRepeatedAlwaysContinues) {
-    for (const Trait trait : {Trait::kData, Trait::kSettings, Trait::kDirectory, Trait::kTensors}) {
-        EXPECT_TRUE((Restart{CallSite::kOnce, trait}.continues()));
-        EXPECT_TRUE((Restart{CallSite::kOnce, trait, true, true}.continues()));
+TEST_F(TrainingRestart, TheOnlyUnfinishedTrainingNeedsOnlyEqualShapesAndOptimiser) {
+    open();
+    for (std::uint64_t* const part :
+         {&opening.data, &opening.weights, &opening.weights_seed, &request.profile.command_digest}) {
+        ++*part;
+        EXPECT_EQ(restart_and_open(), 1U);
     }
-    EXPECT_FALSE((Restart{CallSite::kOnce, Trait::kSite, true}.continues())) << "this is the next stage";
+    ++request.profile.folder_digest;
+    EXPECT_EQ(restart_and_open(), 1U);
+    EXPECT_THAT(said, HasSubstr("split between the two folders"));
+    ++request.profile.world_size;
+    ++opening.optimizer;
+    EXPECT_EQ(restart_and_open(), 1U) << "a script may adapt its rate to the world size";
+    ++opening.optimizer;
+    EXPECT_NE(restart_and_open(), 1U);
+    EXPECT_THAT(said, AllOf(HasSubstr("optimiser's settings"), HasSubstr("identity")));
 }
 
-TEST(TrainingRestart, AnyOtherCallTrainsFromItsStartInDoubtAndSaysWhy) {
-    for (const CallSite site : {CallSite::kUnknown, CallSite::kInLoop}) {
-        Restart next_trial{site, Trait::kSettings};
-        EXPECT_FALSE(next_trial.continues());
-        EXPECT_THAT(next_trial.said, ::testing::HasSubstr("its settings"));
-        EXPECT_TRUE((Restart{site, Trait::kTensors}.continues()));
-        EXPECT_FALSE((Restart{site, Trait::kTensors, true, true}.continues()));
-    }
-    EXPECT_TRUE((Restart{CallSite::kUnknown, Trait::kTensors, true}.continues())) << "it has failed in its last save";
-    EXPECT_FALSE((Restart{CallSite::kInLoop, Trait::kDirectory}.continues()));
+TEST_F(TrainingRestart, SeveralTrainingsAreFoundByTheirOpeningStatesInAnyOrder) {
+    open();
+    finish();
+    opening.data = 2;
+    open();
+    EXPECT_EQ(restart_and_open(), 2U);
+    opening.data = 1;
+    EXPECT_EQ(restart_and_open(), 1U);
+    EXPECT_NE(open(), 1U) << "in one round, a training goes to one call at most";
 }
 
-TEST(TrainingRestart, AWrapperMayPassOtherArgumentsToItsOnlyTraining) {
-    for (const bool is_byte_interface : {false, true}) {
-        EXPECT_TRUE((Restart{.differing = Trait::kArguments, .is_byte_interface = is_byte_interface}.continues()));
-        Restart next{.differing = Trait::kArguments, .has_ended = true, .is_byte_interface = is_byte_interface};
-        EXPECT_FALSE(next.continues());
-        EXPECT_THAT(next.said, ::testing::HasSubstr("its arguments"));
+TEST_F(TrainingRestart, TwoTrainingsThatLookAlikeStartAgain) {
+    open();
+    finish();
+    open();
+    EXPECT_THAT(said, HasSubstr("they look alike"));
+    EXPECT_EQ(restart_and_open(), 3U);
+    EXPECT_THAT(said, HasSubstr("cannot tell"));
+}
+
+TEST_F(TrainingRestart, AFinishedTrainingIsNotGivenToACallThatMayBeTheNext) {
+    opening.weights_seed = 0;
+    open();
+    finish();
+    EXPECT_EQ(restart_and_open(), 1U);
+    ++opening.weights;
+    EXPECT_NE(restart_and_open(), 1U);
+}
+
+TEST_F(TrainingRestart, GroupsThatAreReportedLateMustEqualTheEarlierOnes) {
+    open();
+    EXPECT_TRUE(tracker->on_groups(5));
+    save();
+    EXPECT_EQ(restart_and_open(), 1U);
+    EXPECT_FALSE(tracker->on_groups(6));
+    EXPECT_TRUE(tracker->on_groups(5));
+    request.takes_edits = true;
+    EXPECT_EQ(restart_and_open(), 1U);
+    EXPECT_TRUE(tracker->on_groups(6));
+}
+
+TEST_F(TrainingRestart, ANewLaunchAcceptsOtherLateGroupsOnlyWithAnAcceptedChange) {
+    std::vector<StoredTraining> stored{{{.history = {.key = wire::TrainingKey{1}}, .profile = request.profile}}};
+    stored.front().record.profile.opening.groups = 5;
+    for (const bool accepts_change : {false, true}) {
+        tracker.emplace(request, round, notes);
+        tracker->accept({TrainingChoice::Kind::kContinue, &stored.front(), accepts_change}, stored,
+                        wire::TrainingKey{1});
+        EXPECT_EQ(tracker->on_groups(6), accepts_change);
     }
 }
 
-TEST(TrainingRestart, TheFoldAfterABreakWithoutFinishIsKnownByItsData) {
-    for (const CallSite site : {CallSite::kUnknown, CallSite::kInLoop, CallSite::kOnce}) {
-        EXPECT_FALSE((Restart{.site = site, .differing = Trait::kData, .has_moved = true}.continues()));
+TEST_F(TrainingRestart, AKeyAsNameAlsoNamesTheProgramsTrainingsInOtherFolders) {
+    const auto in_folder = [this](std::uint64_t key) {
+        const TrainingRecord record{{.arguments = {"train.py", "--run=monday"}},
+                                    {wire::TrainingKey{key}, wire::LaunchId{7}, 1},
+                                    "",
+                                    request.profile};
+        return std::vector<StoredTraining>{{record, false, {80}}};
+    };
+    request.description.arguments = {"train.py", "--run=tuesday"};
+    request.description.declared_name = wire::training_name(wire::TrainingKey{1});
+    for (const std::uint64_t key : {1U, 2U}) {
+        request.directory = "fold" + std::to_string(key);
+        request.profile.folder_digest = key;
+        const std::vector<StoredTraining> stored = in_folder(key);
+        tracker.emplace(request, round, notes);
+        const TrainingChoice choice = choose_training(stored, tracker->request());
+        ASSERT_EQ(choice.subject, &stored.front());
+        tracker->accept(choice, stored, wire::TrainingKey{key});
+        save();
+        EXPECT_EQ(tracker->record().description.declared_name, "");
     }
-    EXPECT_TRUE((Restart{.site = CallSite::kOnce, .differing = Trait::kSettings, .has_moved = true}.continues()));
-}
-
-TEST(TrainingRestart, InAnotherFolderItSaysThatTheResultsAreSplit) {
-    Restart restart{CallSite::kUnknown, Trait::kDirectory};
-    EXPECT_TRUE(restart.continues());
-    EXPECT_THAT(restart.said, ::testing::HasSubstr("split between the two folders"));
 }
 
 }  // namespace

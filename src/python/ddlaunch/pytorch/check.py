@@ -21,7 +21,7 @@ from .._lines import warn
 from .._snapshots import Snapshots, _check
 from .data import random_state
 from .data.fingerprint import Fingerprint
-from .run_setup import setup_items
+from .run_setup import describe_setup
 from .state import NamedState, live
 from .state.flattening import FlatState
 from .state.holder import Holder
@@ -89,8 +89,8 @@ class ResumeCheck:
         # It is 0 until a step with an update has been seen.
         self._last_update = 0
         self._steps_to_verdict = 0
-        for item in setup_items() if os.environ.get("RANK", "0") == "0" and snapshots.enabled else ():
-            library.ddl_check_describe(snapshots._handle, item.is_library, _encoded(item.name), _encoded(item.content))
+        if os.environ.get("RANK", "0") == "0" and snapshots.enabled:
+            describe_setup(snapshots)
 
     @property
     def awaits_verdict(self) -> bool:
@@ -109,8 +109,8 @@ class ResumeCheck:
     def set_loop(self, has_own_position: bool, may_count_from_zero: bool) -> None:
         library.ddl_check_loop(self._snapshots._handle, has_own_position, may_count_from_zero)
 
-    def on_loop_end(self, step: int) -> None:
-        _check(library.ddl_check_loop_end(self._snapshots._handle, step))
+    def on_loop_end(self, step: int, steps_into_epoch: int, has_restarted_counter: bool) -> None:
+        _check(library.ddl_check_loop_end(self._snapshots._handle, step, steps_into_epoch, has_restarted_counter))
 
     def on_step_after_finish(self) -> None:
         _check(library.ddl_check_step_after_finish(self._snapshots._handle))

@@ -1,29 +1,25 @@
-"""Computes a training's traits, which are texts that describe its settings, data and initial tensors.
+"""Computes a training's traits, which are texts that describe its opening state: the optimizers, data and weights.
 
-The library uses the traits to tell apart several trainings that one launch runs. A text must be the same after each
-restart, so values that may vary are left out. Data sets are inspected only through their attributes, since fetching an
-item could draw random numbers or advance a reader. Large values are sampled, and unreadable values are skipped.
+The library compares the traits to decide which training a call continues. A text must be the same after each restart.
+So values are chosen by their type and length, and never by their names. Data sets are inspected only through their
+attributes, since fetching an item could draw random numbers or advance a reader. Large values are sampled, and
+unreadable values are skipped.
 """
 from __future__ import annotations
 
-import argparse
-import dataclasses
-import enum
 import functools
 import hashlib
 import itertools
+import math
 import numbers
 import os
-import re
-import types
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 import torch
 from torch.utils.data import DataLoader, Dataset, IterableDataset
 
 from .data.loader import Loader, is_a, length_of
-from .state.discovery import core_of
 from .state.optimizer import unwrapped
 from .state.tensors import as_plain, has_own_memory, local_of
 
@@ -31,64 +27,9 @@ _MAX_DEPTH = 8
 _MAX_MEMBERS = 32  # At most this many tensors, rows or other objects are sampled from one collection.
 # At most this many numbers are sampled from one data set. The budget is divided among the data set's members.
 _MAX_ELEMENTS = 1 << 16
-_MAX_READS = 256  # At most this many elements are sampled from a weight, or from an array that may be on disk.
-_MAX_SETTINGS = 512
+# At most this many elements are sampled from a weight, from an array that may be on disk, or from a list of strings.
+_MAX_READS = 256
 _MAX_TEXT = 256
-
-
-def _has_word(words: str) -> Callable[[str], Any]:
-    return re.compile(rf"(^|[\W_])({words.replace(' ', '|')})s?($|[\W_])", re.IGNORECASE).search
-
-
-_is_of_the_launch = _has_word("run job id uuid pid name dir folder path file output log timestamp date host addr port "
-                              "url world node gpu device worker resume ckpt checkpoint version ^rank local_rank "
-                              "global_rank differentiable foreach fused capturable")
-_is_hyperparameter = _has_word("^lr$ ^learning_rate$ weight_decay dropout drop_prob drop_rate smoothing fold")
-_selects_data = _has_word("fold seed split subset task lang language ^train$")
-_names_a_file = _has_word("path file filename")
-_is_filled_by_use = _has_word("cache cached memo buffer seen log history count order perm permutation state epoch")
-_VARYING_TEXT = re.compile(r"/|\d{5}|\d\d[-:_]\d\d")  # Matches strings that look like a path, an id or a time.
-_TIMES = (1e9, 1e10)  # A float in this range is taken for a result of time.time().
-
-
-def of_settings(*objects: Any) -> str:
-    """Returns a text that describes the hyperparameters in `objects`.
-
-    The objects may be optimizers, schedulers, models, loaders, plain values, and mappings, namespaces and dataclasses
-    of those. For a loader only the batch size is included, which a script may adapt to the world size.
-    """
-    seen = [one if isinstance(one, str) else _settings(one, _MAX_DEPTH) for one in objects]
-    return ascii([one for one in seen if one is not None])
-
-
-def members_of(*containers: Any) -> list[Any]:
-    """Returns the values of the given dicts as one list. An argument that is not a dict is included as it is.
-
-    Passing these values to of_settings() keeps it from dropping those with keys such as "name" or "path".
-    """
-    return [member for one in containers for member in _direct_members(one)]
-
-
-def of_data(*sources: Any) -> str | None:
-    """Returns a text that describes the given data sets and loaders, or None if nothing can be read from them."""
-    seen = [_source(one) for one in sources if one is not None]
-    return ascii(seen) if any(seen) else None
-
-
-def of_tensors(tensors: Iterable[Any]) -> str:
-    """Returns a text with digests of a sample of the tensors or arrays. For a DTensor it reads this rank's shard."""
-    return ascii([_elements(one, _MAX_READS) for one in _sample(list(tensors), _MAX_MEMBERS)])
-
-
-def of_each_tensor(tensors: Iterable[Any]) -> str:
-    """Like of_tensors(), but it leaves out no tensor, and reads fewer elements of each."""
-    return ascii([_elements(one, _MAX_MEMBERS) for one in tensors])
-
-
-def _direct_members(container: Any) -> list[Any]:
-    if not isinstance(container, dict):
-        return [container]
-    return [container[key] for key in sorted(itertools.islice(container, _MAX_SETTINGS), key=str)]
 
 
 def _none_on_error(function: Callable[..., Any]) -> Callable[..., Any]:
@@ -103,57 +44,94 @@ def _none_on_error(function: Callable[..., Any]) -> Callable[..., Any]:
 
 
 @_none_on_error
-def _settings(value: Any, depth: int) -> Any:
-    if isinstance(value, enum.Enum):
-        return value.name
-    if isinstance(value, str):
-        return None if _VARYING_TEXT.search(value) else value[:_MAX_TEXT]
-    if isinstance(value, numbers.Number):
-        return None if isinstance(value, float) and _TIMES[0] < value < _TIMES[1] else str(value)
-    if not depth:
+def of_optimizers(optimizers: Sequence[Any]) -> str:
+    """Returns the optimizers' classes, defaults and group sizes, which neither a scheduler nor a load changes."""
+    seen = []
+    for outer in optimizers:
+        inner = unwrapped(outer, "optimizer", "optim")
+        sizes = [len(group["params"]) for group in outer.param_groups]
+        seen.append((type(inner).__name__, _settings(getattr(inner, "defaults", {})), sizes))
+    return ascii(seen)
+
+
+@_none_on_error
+def of_groups(optimizers: Sequence[Any]) -> str | None:
+    """Returns the values of each parameter group, or None if they may have changed since the optimizers were built."""
+    if _count_states(optimizers):
         return None
-    if isinstance(value, Mapping):
-        keys = [key for key in itertools.islice(value, _MAX_SETTINGS) if isinstance(key, (str, int))]
-        found = {str(key): _settings(value[key], depth - 1) for key in keys if not _is_of_the_launch(str(key))}
-        return sorted(pair for pair in found.items() if pair[1] is not None)
-    if isinstance(value, Sequence):
-        return [_settings(one, depth // 2) for one in _sample(value, _MAX_MEMBERS)]
-    return _settings_of_object(core_of(value), depth - 1)
+    groups = [group for one in optimizers for group in one.param_groups]
+    return ascii([(_settings(group), float(group.get("lr") or 0)) for group in groups])  # The rate may be a tensor.
 
 
-def _settings_of_object(value: Any, depth: int) -> Any:
-    if isinstance(value, torch.nn.Module):
-        return list(filter(None, map(_settings_of_layer, value.modules())))
-    # Use the optimizer's defaults, because schedulers and loaded checkpoints change its param_groups.
-    if isinstance(value, torch.optim.Optimizer):
-        inner = unwrapped(value, "optimizer", "optim")
-        return type(inner).__name__, _settings(inner.defaults, depth)
-    # A scheduler's step counts are left out, because they often depend on the world size.
-    if type(value).__module__ == "torch.optim.lr_scheduler":
-        return type(value).__name__, _settings([vars(value).get(name) for name in ("gamma", "factor")], depth)
-    if dataclasses.is_dataclass(value):
-        return _settings({one.name: getattr(value, one.name, None) for one in dataclasses.fields(value)}, depth)
-    if isinstance(value, (argparse.Namespace, types.SimpleNamespace)):
-        return _settings(vars(value), depth)
-    sizes = [getattr(part, "__dict__", {}).get("batch_size") for part in Loader(value).parts.values()]
-    return next((one for one in sizes if isinstance(one, int)), None)
+def of_weights(tensors: Sequence[Any], optimizers: Sequence[Any], named: Any = None) -> dict[str, str | None]:
+    """Returns the traits `weights`, `numbers` and `writes`. For a DTensor it reads this rank's shard.
 
-
-def _settings_of_layer(layer: torch.nn.Module) -> Any:
-    """Returns the hyperparameters of one layer, such as its dropout rate.
-
-    The class name is included only for activation, dropout, loss and pooling layers. The classes of other layers can
-    change when a model is wrapped for several ranks.
+    The integers in the nested mapping `named`, such as a fold's number, tell apart trainings that are otherwise alike.
     """
-    found = {name: one for name, one in vars(layer).items() if type(one) in (int, float) and _is_hyperparameter(name)}
-    if type(layer).__module__ in (f"torch.nn.modules.{kind}" for kind in ("activation", "dropout", "loss", "pooling")):
-        return type(layer).__name__, layer.extra_repr(), sorted(found.items())
-    return sorted(found.items())
+    # Sample the trainable tensors separately, since a sample of all tensors could miss a small adapter.
+    trainable = [one for one in tensors if getattr(one, "requires_grad", False)]
+    sample = [_elements(one, _MAX_READS) for some in (tensors, trainable) for one in _sample(some, _MAX_MEMBERS)]
+    states = _count_states(optimizers)
+    return {"weights": None if states else _digest(sample), "numbers": ascii(values_of_type(int, named)),
+            "writes": _digest([list(map(_count_writes, tensors)), states])}
+
+
+def of_data(*sources: Any) -> dict[str, str | None]:
+    """Returns the traits `data` and `length` of the given data sets and loaders."""
+    present = [one for one in sources if one is not None]
+    seen, length = list(map(_source, present)), sum(_length(one) or 0 for one in present)
+    return {"data": ascii(seen) if any(seen) else None, "length": str(length) if length else None}
+
+
+def values_of_type(kind: type, value: Any, depth: int = _MAX_DEPTH) -> Any:
+    """Returns the values of exactly the type `kind` in nested mappings, with their keys, or None if there are none."""
+    if not depth or not isinstance(value, Mapping):
+        return value if type(value) is kind else None
+    found = {str(key): _member_of_type(kind, value, key, depth) for key in itertools.islice(value, _MAX_READS)}
+    return sorted(pair for pair in found.items() if pair[1] is not None) or None
+
+
+@_none_on_error
+def _member_of_type(kind: type, mapping: Mapping[Any, Any], key: Any, depth: int) -> Any:
+    return values_of_type(kind, mapping[key], depth - 1)  # A configuration may raise for a value that is not yet set.
+
+
+def _settings(group: Mapping[str, Any]) -> list[tuple[str, str]]:
+    """Returns the numbers and flags of a parameter group, or of an optimizer's defaults.
+
+    A flag that is off counts as absent, because load_state_dict() adds such flags. A tensor is left out, because a
+    scheduler changes it in place.
+    """
+    def is_number(value: Any) -> bool:
+        if isinstance(value, (list, tuple)):
+            return bool(value) and all(isinstance(one, numbers.Number) for one in value)
+        return isinstance(value, numbers.Number) and value is not False
+
+    return sorted((name, str(value)) for name, value in group.items() if is_number(value))
+
+
+@_none_on_error
+def _count_states(optimizers: Sequence[Any]) -> int:
+    """Returns how many parameters have state in the optimizers, as they have after a step or a load."""
+    return sum(bool(state) for one in optimizers for state in unwrapped(one, "optimizer", "optim").state.values())
+
+
+@_none_on_error
+def _count_writes(tensor: Any) -> int:
+    return int(tensor._version)
 
 
 @_none_on_error
 def _source(source: Any) -> Any:
     return _data(source if isinstance(source, Dataset) else Loader(source).base, _MAX_ELEMENTS, _MAX_DEPTH)
+
+
+@_none_on_error
+def _length(source: Any) -> int | None:
+    """Returns the length of a data set, or of a loader's. That of a stream may depend on the world size."""
+    base = source if isinstance(source, Dataset) else Loader(source).base
+    data = base.dataset if isinstance(base, DataLoader) else base
+    return length_of(data) if is_indexed(data) else None
 
 
 @_none_on_error
@@ -185,10 +163,10 @@ def _data(value: Any, budget: int, depth: int) -> Any:
 def _plain(value: Any) -> str:
     """Returns a number, string or path as text.
 
-    Only the last component of an absolute path is kept, since each job may copy its data to another folder.
+    Only the name of an existing file is kept, without its folder, since each job may copy its data to another one.
     """
     text = str(value[:_MAX_TEXT] if isinstance(value, (str, bytes)) else value)
-    return os.path.basename(text) if text.startswith("/") else text
+    return os.path.basename(text) if os.path.isabs(text) and os.path.exists(text) else text
 
 
 def _members(members: Sequence[Any], budget: int, depth: int) -> Any:
@@ -197,8 +175,10 @@ def _members(members: Sequence[Any], budget: int, depth: int) -> Any:
     Numbers and strings are sorted first, since programs shuffle lists of indices and file names in place.
     """
     sample = _sample(members, budget)
-    if all(isinstance(one, (int, float, str, numbers.Number)) for one in sample):
-        return len(members), _digest(sorted(map(_plain, sample)))
+    if all(isinstance(one, (int, float, numbers.Number)) for one in sample):
+        return len(members), _digest(sorted(map(str, sample)))
+    if all(isinstance(one, (str, os.PathLike)) for one in sample):
+        return len(members), _digest(list(map(_plain, _sample(sorted(sample, key=str), _MAX_READS))))
     sample = _sample(sample, _MAX_MEMBERS)
     return len(members), _digest([_data(one, budget // len(sample), depth - 1) for one in sample])
 
@@ -220,44 +200,41 @@ def _of_loader(loader: Loader, budget: int, depth: int) -> Any:
 def _of_attributes(data: Any, budget: int, depth: int) -> Any:
     """Summarizes a data set of an unknown class from its attributes.
 
-    The arrays of an iterable data set are left out, since they may only hold the items that it has read last.
+    Single numbers and strings are left out, since they may be counters, times or temporary paths. So are the arrays of
+    an iterable data set, which may only hold the items that it has read last.
     """
-    is_indexed = _is_indexed(data)
-    length = length_of(data) if is_indexed else None
-    choices, contents = [], []
-    for name, value in sorted(getattr(data, "__dict__", {}).items()):
-        if _is_filled_by_use(name):
-            continue
-        if isinstance(value, (numbers.Number, str, os.PathLike)):
-            if _names_a_file(name):
-                if is_indexed and os.path.isfile(str(value)):
-                    choices.append(str(os.path.getsize(str(value))))
-            elif _selects_data(name):
-                choices.append(_plain(value))
-        elif isinstance(value, Dataset) or (is_indexed and _may_hold_items(value, length)):
+    has_items = is_indexed(data)
+    length = length_of(data) if has_items else None
+    contents = []
+    for value in getattr(data, "__dict__", {}).values():
+        if isinstance(value, Dataset) or (has_items and _may_hold_items(value, length)):
             contents.append(value)
-    return (length, choices, _members(contents, budget, depth)) if length or choices or contents else None
+    return (length, _members(contents, budget, depth)) if length or contents else None
 
 
 def _may_hold_items(value: Any, length: int | None) -> bool:
     """Whether an attribute's `value` may hold the samples of a data set that has `length` samples.
 
-    A shorter list of plain values, or a dict with integer keys, is more likely a cache or a log of what has been read.
+    It must have at least one element for each sample, or be a list of shards. A shorter value, or a dict with integer
+    keys, is often a cache, a counter or a log of what has been read.
     """
     if isinstance(value, dict):
         return bool(value) and all(isinstance(key, str) and _is_column(one, length)
                                    for key, one in itertools.islice(value.items(), _MAX_MEMBERS))
-    if isinstance(value, list):
-        return _is_column(value, length) or (bool(value) and _is_indexed(value[0]))
-    return _is_indexed(value) and not isinstance(value, torch.nn.Module)
+    if isinstance(value, (list, tuple)):
+        return _is_column(value, length) or (bool(value) and is_indexed(value[0]))
+    if is_array(value):
+        return bool(math.prod(value.shape) >= (length or 1))
+    return is_indexed(value) and _is_column(value, length) and not isinstance(value, torch.nn.Module)
 
 
 def _is_column(value: Any, length: int | None) -> bool:
     return (length_of(value) or 0) >= (length or 1)
 
 
-def _is_indexed(value: Any) -> bool:
-    return hasattr(type(value), "__getitem__") and not isinstance(value, IterableDataset)
+def is_indexed(value: Any) -> bool:
+    """Whether `value` gives items by their index or key, and is no string."""
+    return hasattr(type(value), "__getitem__") and not isinstance(value, (IterableDataset, str, bytes, numbers.Number))
 
 
 def is_array(value: Any) -> bool:

@@ -96,8 +96,7 @@ class NamedState:
         self._resizings: MutableMapping[Snapshot, Resized] = weakref.WeakKeyDictionary()
 
         assign_loose_parameters(self._inspect())
-        # attach() discards these initial states, since they may hold copies of tensors.
-        self.first_states = states = self._inspect()
+        states = self._inspect()
         mark_trained(self.holders)
         for state in states:
             _note_first_state(state, self._own.permits)
@@ -117,7 +116,7 @@ class NamedState:
         self.device = next((one.device for one in tensors if one.device.type != "cpu"), None)
 
     def describe(self) -> str:
-        """Returns a text with the names, shapes and dtypes of the models' parameters, and the optimizers' classes.
+        """Returns a text with the names, shapes and dtypes of the models' parameters.
 
         The text does not depend on the world size.
         """
@@ -126,15 +125,12 @@ class NamedState:
             if isinstance(holder, (Model, Engine)):
                 named = holder.parameters.items() if isinstance(holder, Model) else holder.value.named_parameters()
                 facts[holder.name] = [(key, shape_of(one), one.dtype) for key, one in named]
-            elif isinstance(holder, Optimizer):
-                facts[holder.name] = type(holder.value).__name__
         return repr(sorted(facts.items()))
 
     def attach(self, snapshots: Snapshots) -> None:
         """Binds the state to `snapshots`, and installs the optimizer hooks. Call it before Snapshots.resume()."""
         self._snapshots, self._overlap = snapshots, Overlap(snapshots)
         self._writer = StateWriter(self._overlap)
-        self.first_states = []
         use_pieces(snapshots)
         states, ranks = (self._inspect(), self._world_size) if snapshots.enabled or is_debugging() else ([], 1)
         checked = self._choose_checked(states) if callable(self._choose_checked) else ()

@@ -64,9 +64,9 @@ def train(trainer: Any, *args: Any, directory: str | os.PathLike | None = None, 
     The verdict on a resume does not name lost clock readings, values from signal handlers, or a layer's Boolean flags.
 
     If a training resumes in the middle of an epoch, callbacks are told once more that this epoch begins. If a Trainer
-    subclass overrides a method for loading and calls super() in it, each snapshot runs those of its methods for saving
-    that call super(). They write into a private folder, without the weights, and a resume restores their files. A
-    snapshot never calls on_save, writes a model card or pushes to the Hub.
+    subclass overrides a method for loading, each snapshot runs its overrides for saving, without Trainer's own methods.
+    They write into a private folder, and a resume restores their files. A _save() that does not call Trainer's runs
+    only once, and its files are not kept. A snapshot never calls on_save, writes a model card or pushes to the Hub.
 
     If the program's own callback has stopped a call, that call ends at the same step after a restart. If the program
     had then exited by itself without a further call, the callback decides again, so a time limit starts anew.

@@ -11,18 +11,17 @@ from typing import Any
 import torch
 
 from ..._collectives import broadcast
-from ..._lifecycle import Lifecycle, open_training
+from ..._lifecycle import Lifecycle, describe_traits, open_training
 from ..._lines import say
 from ..._pieces import use_pieces
 from ..._snapshots import Fact, Snapshot
 from .. import stored_formats
 from ..check import ResumeCheck
-from ..fresh_state import of_global_generators
 from ..state import weights
 from ..state.permits import Permits
 from ..state.tensors import shape_of
 from ..training.session import ARRIVAL_SECONDS
-from ..traits import of_tensors
+from ..traits import of_weights
 from . import own_checkpoints
 from .folder import INSIDE, Folder
 from .own_checkpoints import Fallback, OwnCheckpoint, Remarks
@@ -45,8 +44,8 @@ class Call:
     # This function takes the TrainerSession, and calls the framework with the adapter's hooks installed. It is None for
     # Megatron, which is already running when its call is described.
     run: Callable[[Any], Any] | None = None
-    # This function returns the framework-specific traits by which a restart tells this call from the program's others.
-    traits: Callable[[], dict[str, str | None]] = dict
+    # This function returns the traits of the call's optimizer, data and weights. If it is None, only the weights count.
+    traits: Callable[[], dict[str, str | None]] | None = None
     directory: str | None = None  # The snapshots' folder, if the framework's arguments name one.
     # Whether a resume keeps the saved learning rates. If False, the framework decides which rates apply after a load.
     keeps_saved_rates: bool = True
@@ -78,8 +77,7 @@ class Opening:
         # Whether the state can be loaded at another world size is known only once the model is wrapped. So assume here
         # that it can. Each snapshot records the real answer.
         self.snapshots = open_training(**options, model=repr([(name, shape_of(one)) for name, one in parameters]),
-                                       traits=lambda: self._traits(call), fresh_state=of_global_generators,
-                                       any_world_size=True)
+                                       traits=lambda: self._traits(call), any_world_size=True)
         self.lifecycle = Lifecycle(self.snapshots)
         use_pieces(self.snapshots)
         self._remarks: Remarks | None = None  # This is None on all ranks but rank 0.
@@ -135,16 +133,22 @@ class Opening:
         if self._remarks and "ended_at" not in self.notes:
             self.note(stop=stop, ended_at=max(self._list_checkpoints(self.notes).values(), default=0))
 
-    def _traits(self, call: Call) -> dict[str, str | None]:
-        """Returns the traits by which a restart tells this call from the program's other calls.
+    def describe_groups(self, text: str | None) -> None:
+        """Reports the groups of an optimizer that the framework has built after the choice of the training.
 
-        The model's shapes are not among them: they are checked separately, and must always match.
+        Only rank 0 calls this. If they differ from the stored training's, the library restarts or ends the job.
         """
-        parameters = () if call.model is None else call.model.parameters()
-        traits: dict[str, str | None] = {"directory": self.folder.name, "tensors": of_tensors(parameters)}
+        describe_traits(self.snapshots, {"groups": text})
+
+    def _traits(self, call: Call) -> dict[str, str | None]:
+        parameters = {} if call.model is None else dict(call.model.named_parameters())
+        traits: dict[str, str | None] = {
+            "directory": self.folder.name,
+            "shapes": repr([(name, shape_of(one), one.dtype) for name, one in parameters.items()])}
         with contextlib.suppress(Exception):  # A subclass of the trainer may lack any attribute that the adapter reads.
-            traits.update(call.traits())
-        return traits
+            traits.update(call.traits() if call.traits else of_weights(list(parameters.values()), []))
+        # The script may have built its model from the checkpoint that it names, so the weights may not be initial ones.
+        return {**traits, "weights": None} if call.checkpoint else traits
 
     def _choose_start(self, call: Call, named: str | None) -> Fallback:
         snapshots = self.snapshots

@@ -90,6 +90,7 @@ class TrainerSession:
         opening = Opening(call, options or {})
         self.directory, self.checkpoint, self.is_continued = opening.directory, opening.checkpoint, opening.is_continued
         self.notes, self.note, self._folder = opening.notes, opening.note, opening.folder
+        self.describe_groups = opening.describe_groups
         self._snapshots, self.is_required = opening.snapshots, options is not None
         self.check = check.ResumeCheck(self._snapshots)
         self._until_detached = contextlib.ExitStack()

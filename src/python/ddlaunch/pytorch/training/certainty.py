@@ -1,21 +1,21 @@
 """Decides whether an unnamed object that changes has certainly lost its state after a resume.
 
 Only such an object may end a job. Many objects change and still carry nothing from step to step: a scratch copy of the
-model, an inner optimizer that starts anew in each step, or a scheduler that the program moves to its step by itself. So
-each function here returns True only on positive evidence, and anything else gets just a warning.
+model, an inner optimizer that starts anew in each step, or a scheduler whose rate follows from the optimizer's. So the
+functions here look for positive evidence in the objects' values, and anything else gets just a warning.
 """
 from __future__ import annotations
 
 import contextlib
 import copy
-import re
 import types
 import warnings
+from collections.abc import Iterable
 from typing import Any
 
 import torch
 
-from ... import _program_files
+from ..state.tensors import local_of
 
 _MIN_VALUES = 4  # Fewer values could lie on one line by chance.
 _MAX_DEVIATION = 0.02  # An average's step may deviate from its direction by this fraction, for rounding.
@@ -40,19 +40,18 @@ def is_trained_apart(old: torch.Tensor, new: torch.Tensor, named: list[torch.Ten
     return len(old) >= _MIN_VALUES and (new - old).norm() < limit and all((one - old).norm() > limit for one in named)
 
 
-def is_handled_by_program(name: str) -> bool:
-    """Returns whether the program's source loads a state into the variable `name`, and so may restore it itself."""
-    return bool(re.search(rf"\b{re.escape(name)}\.(module\.)?load_state_dict\b", _source()))
+def has_named_copy(tensor: torch.Tensor, held: Iterable[Any]) -> bool:
+    """Returns whether one of the saved objects `held` has the tensor's values, so that the program can restore it."""
+    local = local_of(tensor)
+    for other in (local_of(one) for one in held if issubclass(type(one), torch.Tensor)):
+        with contextlib.suppress(Exception):  # A tensor may be uninitialized, or lack memory.
+            if other.shape == local.shape and torch.equal(other.to(local), local):
+                return True
+    return False
 
 
-def depends_on_its_count(scheduler: Any, name: str) -> bool:
-    """Returns whether a scheduler's rates depend on its count of steps, and the program never sets that count.
-
-    A program could set it through `last_epoch`, through an argument of step(), or by calling step() in a second place.
-    """
-    source = _source()
-    if "last_epoch" in source or re.findall(rf"\b{re.escape(name)}\.step\((.)", source, re.DOTALL) != [")"]:
-        return False
+def depends_on_its_count(scheduler: Any) -> bool:
+    """Returns whether a scheduler's rates depend on its count of steps."""
     parts = vars(scheduler).get("_schedulers", [scheduler])
     return any(len(_rates_at_several_counts(one)) > 1 for one in parts)
 
@@ -71,7 +70,3 @@ def _rates_at_several_counts(scheduler: Any) -> set[str]:
             trial.last_epoch = count
             rates.add(repr(trial.get_lr()))
     return rates
-
-
-def _source() -> str:
-    return "\n".join(map(_program_files.source_of, set(_program_files.own_modules().values())))

@@ -56,7 +56,7 @@ class NamedLoop:
         inner = {name: one for name, one in members.items() if name not in objects}
         self._loaders = Loaders({**objects, **inner, ".assigned": self._assigned.value}, state, self._session.check)
         self._timing = Timing(self._session, self._loaders)
-        self._position = LoopPosition(self._session.check, self._loaders._batches, list(objects.values()))
+        self._position = LoopPosition(self._session.check, self._loaders._batches)
         self._options, self._pid = options, os.getpid()
         self._last_taken = -1  # The step number in the name of the last snapshot that this process has taken, or -1.
         self._loaded_step = 0  # The step number in the name of the snapshot that was loaded.
@@ -124,7 +124,7 @@ class NamedLoop:
 
     def on_counter_read(self, is_step: bool) -> None:
         if not self._is_closed:
-            self._position.on_counter_read(is_step)
+            self._position.on_counter_read(is_step, self._session.optimizer_watch.has_stepped)
 
     def on_step_done(self, step: int) -> None:
         self._check_that_a_step_fits()
@@ -144,7 +144,7 @@ class NamedLoop:
         NamedLoop._finished_step = step
         self._session.check.conclude()
         self._timing.finish()
-        self._session.check.on_loop_end(step)
+        self._position.on_loop_end(step)
         # The training had finished before the restart. The code before the loop has run again, so undo its random
         # draws.
         if self._is_finished:
@@ -176,7 +176,8 @@ class NamedLoop:
     def _load(self, start: Resume, is_elastic: bool) -> None:
         self._loaded_step = start.snapshot.step
         self._session.load(start)
-        self._position.on_loaded(start.values.get("counter"))
+        self._position.on_loaded(start.values.get("loop_position"))
+        self._session.unnamed.on_loaded(start.values.get("scheduler_counts", {}))
         plain = [one for one in self._session.state.holders if isinstance(one, NamedObject)]
         others = [*self._assigned.value.values(), *(one for holder in plain for one in holder.saved_members())]
         self._session.state.generators += filter(random_state.is_generator, others)
@@ -233,7 +234,8 @@ class NamedLoop:
         self._last_taken = label
         watch = self._session.optimizer_watch
         values = {"step": step, "is_finished": self._is_finished, "sees_steps": watch.sees_steps,
-                  "counter": None if self._is_finished else self._position.capture(),
+                  "loop_position": None if self._is_finished else self._position.capture(),
+                  "scheduler_counts": self._session.unnamed.scheduler_counts(step),
                   "stride": self._timing.stride, "copies_differ": self._session.state.do_copies_differ,
                   "gradients": self._timing.gradients.capture()}
         if self._timing.gradients.are_lost:

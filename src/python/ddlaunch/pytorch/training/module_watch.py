@@ -148,7 +148,8 @@ class ModuleWatch:
         # Only a single step tells how a module changes. One that has the model's earlier weights is a copy.
         telling = [one for one in lost if self._step == self._searched_step + 1]
         telling = [one for one in telling if one.values not in self._named_at_search]
-        certain = {id(one.module()) for one in telling if one.builds_on_itself(named)}
+        telling = [one for one in telling if one.builds_on_itself(named)]
+        certain = {id(one.module()) for one in telling if not certainty.has_named_copy(one.tensor(), held.values())}
         return [(module, key in certain) for key, module in modules.items()]
 
     def _named_values(self, forms: set[tuple[Any, Any]]) -> set[bytes]:

@@ -41,7 +41,7 @@ class OptimizerWatch:
         self._may_be_replayed = any(group.get("capturable") for one in self.optimizers for group in one.param_groups)
         self.has_ever_stepped = False
         # The next three members let poll() tell what has happened since its last call.
-        self._has_stepped = False
+        self.has_stepped = False
         self._engine_steps = 0
         # The sum of the gradients' version counters at the last poll(), or None if it is unknown.
         self._gradient_version: int | None = None
@@ -71,8 +71,8 @@ class OptimizerWatch:
     def poll(self) -> bool:
         """Returns whether a step has ended since the last call. False means that gradients are being accumulated."""
         engine_steps = sum(engine.global_steps for engine in self._engines)
-        has_stepped = self._has_stepped or engine_steps != self._engine_steps
-        self._has_stepped, self._engine_steps = False, engine_steps
+        has_stepped = self.has_stepped or engine_steps != self._engine_steps
+        self.has_stepped, self._engine_steps = False, engine_steps
         if has_stepped or self.sees_steps:
             self._gradient_version = None
             return has_stepped
@@ -102,7 +102,7 @@ class OptimizerWatch:
 
     def _on_step(self, *_: Any) -> None:
         """The optimizers' step hook. Under torch.compile it only sets flags: a counter would recompile every step."""
-        self._has_stepped = self.has_ever_stepped = True
+        self.has_stepped = self.has_ever_stepped = True
         if is_compiling():
             return
         if is_capturing_a_graph():

@@ -20,7 +20,6 @@ from ..._world import World
 from ..check import ResumeCheck, configured_rates, warn_of_overruled_rates
 from ..data import random_state
 from ..data.seeding import Seeding
-from ..fresh_state import of_named_state
 from ..refusal import refuse
 from ..state import NamedState
 from ..state.copy_errors import copying
@@ -66,9 +65,8 @@ class Session:
         # Pass a constant as the model's description rather than the tensors' shapes. A changed shape then does not look
         # like a different training, but fails the load with an error that names the tensor.
         self.snapshots = open_training(options.directory, options.identity, "named state",
-                                       lambda: traits_of(state, loaders), lambda: of_named_state(state, loaders),
-                                       place=options.place, stall_budget=options.stall_budget,
-                                       disk_interval=options.disk_interval,
+                                       lambda: traits_of(state, loaders), place=options.place,
+                                       stall_budget=options.stall_budget, disk_interval=options.disk_interval,
                                        any_world_size=state.fixed_size_cause is None)
         self._free_name = options.free_name
         self._rates = configured_rates(state.optimizers)  # The loop may assign other optimizers later.

@@ -56,7 +56,8 @@ class UnnamedObjects:
 
     `doubts` has one message for each changed object, and `losses` has those of them whose state is certainly lost.
     Snapshots store these messages, since the object may not change during the few steps that the resume check repeats.
-    A certain loss ends the job if it shows in the launch's first steps.
+    A certain loss ends the job if it shows in the launch's first steps. A scheduler is judged only after a resume, by
+    its count of steps, since the program may move it to the right step by itself.
     """
 
     def __init__(self, state: NamedState, check: ResumeCheck) -> None:
@@ -68,6 +69,10 @@ class UnnamedObjects:
         self._first_marks: list[tuple[weakref.ref[Any], Any]] = []
         # The state tensors that those optimizers had then, by id. A new tensor may get the id of one that is gone.
         self._first_tensors: weakref.WeakValueDictionary[int, Any] = weakref.WeakValueDictionary()
+        # The unsaved schedulers whose rates depend on their count of steps, and those of them that have made a step.
+        self._schedulers: weakref.WeakSet[Any] = weakref.WeakSet()
+        self._stepping: weakref.WeakSet[Any] = weakref.WeakSet()
+        self._saved_counts: dict[str, list[int]] = {}
         self._modules = ModuleWatch(state.models, lambda: _held_by(state))
         self._generators = GeneratorWatch(lambda: _held_by(state))
 
@@ -76,6 +81,7 @@ class UnnamedObjects:
         if self._steps == 1:
             with contextlib.suppress(Exception):  # Any object in the process may raise when it is inspected.
                 self._search()
+                self._compare_counts()
         elif self._steps <= _EARLY_STEPS:
             self._compare_marks()
         self._report_all(self._modules.after_step(self._steps), self._generators.after_step(self._steps))
@@ -85,6 +91,16 @@ class UnnamedObjects:
         """Reports the unsaved objects that have changed. Call this before a snapshot. It may wait for the GPU."""
         self._compare_marks()
         self._report_all(self._modules.find_changed(), self._generators.find_changed())
+
+    def scheduler_counts(self, step: int) -> dict[str, list[int]]:
+        """Returns the counts that the unsaved schedulers must have at least, one step after a resume from `step`."""
+        self._compare_marks()
+        if step == 1:  # No change can have been seen yet, but a count of 1 shows that a scheduler follows the steps.
+            return _counts_by_class([one for one in self._schedulers if _count_of(one) == 1], further_steps=1)
+        return _counts_by_class(self._stepping)
+
+    def on_loaded(self, scheduler_counts: dict[str, list[int]]) -> None:
+        self._saved_counts = scheduler_counts
 
     def report(self, clause: str, remedy: str, is_certain: bool = False) -> None:
         """Reports once that a resume loses the state of the object that `clause` speaks of."""
@@ -101,11 +117,6 @@ class UnnamedObjects:
             self.report(f"the generator `{path}` is not named", _REMEDY)
 
     def _report_object(self, one: Any, is_certain: bool) -> None:
-        path = _path_of(one)
-        variable = path.rpartition(".")[2]
-        is_certain = is_certain and not (path and certainty.is_handled_by_program(variable))
-        if isinstance(one, _SCHEDULERS):
-            is_certain = is_certain and bool(path) and certainty.depends_on_its_count(one, variable)
         may_be_copy = isinstance(one, torch.nn.Module) and not is_certain
         other_remedy = ", or make it anew for each use if it is only a scratch copy" if may_be_copy else ""
         self.report(_clause_for(one), _REMEDY + other_remedy, is_certain)
@@ -117,20 +128,29 @@ class UnnamedObjects:
                 continue
             if self._mark_of(one) == mark:
                 self._first_marks.append((reference, mark))
-            else:
-                self._report_object(one, self._has_built_on(one, mark))
+                continue
+            if isinstance(one, _SCHEDULERS) and one in self._schedulers:
+                self._stepping.add(one)
+            self._report_object(one, self._has_built_on(one, mark))
+
+    def _compare_counts(self) -> None:
+        """Reports a loss if a scheduler is behind the count that the loaded snapshot has noted for its class."""
+        counts = _counts_by_class(self._schedulers)
+        for kind, saved_counts in self._saved_counts.items():
+            for count, saved in zip(counts.get(kind, ()), saved_counts):  # noqa: B905 (Python 3.8)
+                if count < saved:
+                    self._check.lose(f"the scheduler {kind} is not named, and has gone back to its step {count}")
 
     def _has_built_on(self, one: Any, mark: Any) -> bool:
-        """Returns whether an object has gone on from the state that `mark` describes, rather than begun anew."""
-        if isinstance(one, _SCHEDULERS):
-            return bool(mark) and getattr(one, "last_epoch", 0) > mark[0]
+        """Returns whether an optimizer has gone on from the state that `mark` describes, rather than begun anew."""
         if not isinstance(one, Optimizer) or not mark:
             return False
         versions, held = dict(mark[0]), _held_by(self._state)
         tensors = [value for key, value in self._first_tensors.items() if key in versions and key not in held]
         # An update writes to a tensor once or twice. More writes may mean that the program zeroes it in each step.
         writes = [value._version - versions[id(value)] for value in tensors]
-        return 0 < max(writes, default=0) <= 2
+        return 0 < max(writes, default=0) <= 2 and not all(
+            certainty.has_named_copy(value, held.values()) for value in tensors)
 
     def _search(self) -> None:
         found = [one for one in instances_of(Optimizer, _SCALER, *_SCHEDULERS) if core_of(one) is one]
@@ -143,7 +163,10 @@ class UnnamedObjects:
         for optimizer in (one for one in found if isinstance(one, Optimizer) and id(one) not in self._held_ids):
             values = [one for state in optimizer.state.values() if isinstance(state, dict) for one in state.values()]
             self._first_tensors.update({id(value): value for value in values if isinstance(value, torch.Tensor)})
-        self._warn_of_waiting([one for one in found if isinstance(one, _SCHEDULERS)])
+        schedulers = [one for one in found if isinstance(one, _SCHEDULERS)]
+        unsaved = [one for one in schedulers if id(one) not in self._held_ids]
+        self._schedulers.update(filter(certainty.depends_on_its_count, unsaved))
+        self._warn_of_waiting(schedulers)
 
     def _warn_of_waiting(self, schedulers: list[Any]) -> None:
         """Warns of an unsaved scheduler that has not stepped yet, if it is the only scheduler of a saved optimizer.
@@ -181,6 +204,18 @@ class UnnamedObjects:
         for state in () if id(optimizer.state) in self._held_ids else optimizer.state.values():
             values += state.values() if isinstance(state, dict) else [state]
         return values
+
+
+def _counts_by_class(schedulers: Iterable[Any], further_steps: int = 0) -> dict[str, list[int]]:
+    """Returns the schedulers' counts of steps in descending order, by the name of their class."""
+    counts: dict[str, list[int]] = {}
+    for one in schedulers:
+        counts.setdefault(type(one).__name__, []).append(_count_of(one) + further_steps)
+    return {kind: sorted(values, reverse=True) for kind, values in counts.items()}
+
+
+def _count_of(scheduler: Any) -> int:
+    return int(getattr(scheduler, "last_epoch", 0))
 
 
 def _clause_for(one: Any) -> str:

@@ -1,17 +1,20 @@
 """Runs the save and load methods of a Trainer subclass on a temporary folder, without the weights and the optimizer.
 
-An override that calls its base class, as in super()._save(), is taken to add files of its own. It is run, and its files
-go into the snapshot. An override that does not is taken to handle the weights or the optimizer, which the snapshot
-already holds. It is skipped, and so is Trainer's own method.
+Trainer's own methods are skipped, since the snapshot already holds the weights and the optimizer. The overrides are
+run, and their files go into the snapshot. Only an override of _save() that has been seen not to call Trainer's method
+is skipped too, since it writes the weights. Other overrides may contain collectives, so no rank may skip them alone.
 """
 from __future__ import annotations
 
 import contextlib
 import copy
+import functools
 import inspect
 import logging
 import os
+import shutil
 import tempfile
+import weakref
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
@@ -20,13 +23,16 @@ from unittest import mock
 import transformers
 
 from ...._library import Error
-from ...._lines import say, warn_once
+from ...._lines import warn_once
 from ...data import random_state
 from ..training import replaced
 
 _SAVERS = ("_save_optimizer_and_scheduler", "_save_scaler", "_save_rng_state")
 LOADERS = ("_load_from_checkpoint", "_load_optimizer_and_scheduler", "_load_scaler")
 _SIDE_EFFECTS = ("create_model_card", "push_to_hub", "_push_from_checkpoint", "log")
+
+# The trainers whose _save() has returned without calling Trainer's method.
+_saving_weights: weakref.WeakSet[Any] = weakref.WeakSet()
 
 
 def owners_of(trainer: Any, name: str) -> list[Any]:
@@ -44,7 +50,7 @@ def reads_own_files(trainer: Any, is_train_called: bool) -> bool:
     Under --snapshots, that override is already running by the time that ddlaunch is called.
     """
     names = [*LOADERS, "_load_rng_state", "_inner_training_loop", *(["train"] if is_train_called else [])]
-    return any(_extends(owner, name) for name in names for owner in owners_of(trainer, name))
+    return any(_is_override(owner, name) for name in names for owner in owners_of(trainer, name))
 
 
 def save_files(trainer: Any) -> dict[str, bytes]:
@@ -59,8 +65,8 @@ def save_files(trainer: Any) -> dict[str, bytes]:
                 getattr(trainer, name, _nothing)(str(folder))
 
         def save_model(*_: Any, **__: Any) -> None:
-            if trainer.args.should_save:
-                trainer._save(str(folder), state_dict={})
+            if trainer.args.should_save and trainer not in _saving_weights:
+                _save_beside_weights(trainer, folder)
 
         # In transformers 4.46, _save_checkpoint() has a `metrics` parameter.
         takes_metrics = "metrics" in inspect.signature(trainer._save_checkpoint).parameters
@@ -98,12 +104,9 @@ def folder_with(files: dict[str, bytes], step: int) -> Iterator[str]:
 
 @contextlib.contextmanager
 def loading_only_own_files(trainer: Any, names: tuple[str, ...]) -> Iterator[None]:
-    """Disables Trainer's load methods of these names. Overrides that extend them still run, and read their files."""
+    """Disables Trainer's load methods of these names. Their overrides still run, and read their files."""
     with contextlib.ExitStack() as stack:
         for name in names:
-            if not all(_extends(owner, name) for owner in owners_of(trainer, name)[:-1]):
-                say(f"{type(trainer).__name__}.{name}() replaces Trainer's method and is not called for a snapshot; "
-                    "the weights and the optimiser come back without it")
             if hasattr(trainer, name):
                 _leave_out(stack, trainer, name, _nothing)
                 stack.enter_context(replaced(trainer, name, _tolerant(trainer, name)))
@@ -114,19 +117,25 @@ def without_deepspeeds_load(folder: str) -> contextlib.AbstractContextManager[An
     return mock.patch("deepspeed.DeepSpeedEngine.load_checkpoint", lambda *_, **__: (folder, {}))
 
 
-def _extends(owner: Any, name: str) -> bool:
-    code = getattr(inspect.unwrap(vars(owner)[name]), "__code__", None)
-    if owner is transformers.Trainer or code is None or name not in code.co_names:
-        return False
-    # If the method mentions neither super nor a base class, it calls a method of the same name on another object, as in
-    # self.accelerator.save_model().
-    bases = {"super", *(base.__name__ for base in getattr(owner, "__mro__", type(owner).__mro__))}
-    return not bases.isdisjoint(code.co_names)
+def _save_beside_weights(trainer: Any, folder: Path) -> None:
+    """Runs the trainer's _save(), and removes its files again if it has not called Trainer's method."""
+    before = set(folder.glob("*"))
+    with mock.patch.object(transformers.Trainer, "_save") as base:
+        trainer._save(str(folder), state_dict={})
+    if not base.called:
+        _saving_weights.add(trainer)
+        for path in set(folder.glob("*")) - before:
+            (shutil.rmtree if path.is_dir() else os.unlink)(path)
+
+
+def _is_override(owner: Any, name: str) -> bool:
+    """Returns False for Trainer's own method, and for a wrapper that snapshots have put on the trainer."""
+    return owner is not transformers.Trainer and not isinstance(vars(owner)[name], functools.partial)
 
 
 def _leave_out(stack: contextlib.ExitStack, trainer: Any, name: str, stand_in: Callable[..., None]) -> None:
     for owner in owners_of(trainer, name):
-        if not _extends(owner, name):
+        if not _is_override(owner, name):
             stack.enter_context(mock.patch.object(owner, name, stand_in))
 
 

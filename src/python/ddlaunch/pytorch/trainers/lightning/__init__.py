@@ -66,7 +66,7 @@ def describe(framework: str, plain: Callable[..., Any], trainer: Any, args: tupl
                 model=given["model"], device=trainer.strategy.root_device,
                 checkpoint=None if asked == "last" else asked, wants_newest=asked == "last", list_checkpoints=listed,
                 inspect=inspect_checkpoint, permits=permits_of(trainer, given["model"], data), pickles_in=pickles_in,
-                subjects=(trainer, given["model"], data), traits=lambda: traits_of(lightning, trainer, given), run=run)
+                subjects=(trainer, given["model"], data), traits=lambda: traits_of(lightning, given), run=run)
 
 
 def _is_tuning(lightning: Any, trainer: Any) -> bool:

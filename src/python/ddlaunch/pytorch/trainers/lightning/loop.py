@@ -10,6 +10,7 @@ from typing import Any
 
 from ...._collectives import all_reduce
 from ...._progress import heartbeat
+from ...traits import of_groups
 from ..start import ARRIVAL_SECONDS, own_rank
 from ..training import TrainerSession, replaced, wrapped
 from .checkpoint import InnerCheckpoints
@@ -65,6 +66,11 @@ class Hooks:
         if not notes.get("is_unsupported"):
             for callback in callbacks_without_folder(trainer):
                 callback.dirpath = notes.get("folders", {}).get(callback.state_key, callback.dirpath)
+
+    def on_fit_start(self, trainer: Any, module: Any) -> None:
+        # Lightning calls this hook after configure_optimizers(), and before it restores the optimizers' state.
+        if own_rank() == 0:
+            self._training.describe_groups(of_groups(trainer.optimizers))
 
     def _run_stage(self, plain: Callable[[], Any]) -> Any:
         """Wraps trainer._run_stage(), which runs the training loop, to load the state before it and save it after.
