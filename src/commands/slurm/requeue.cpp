@@ -198,8 +198,8 @@ private:
         return decision.why_not;
     }
 
-    // Adds `nodes` to the job's ExcNodeList, which is `all` so far. Slurm accepts that change only while the job is
-    // pending. By default, a requeued job stays pending for at least two minutes.
+    // Adds `nodes` to the job's ExcNodeList. `all` holds the nodes that the job excludes already. Slurm accepts the
+    // change only while the job is pending. By default, a requeued job stays pending for at least two minutes.
     void exclude(const std::vector<core::SickNode>& nodes, std::vector<std::string> all) const {
         for (const core::SickNode& node : nodes) {
             all.push_back(node.name);

@@ -18,11 +18,6 @@ std::vector<std::string> not_present(const Job& job, std::vector<std::string> na
     return names;
 }
 
-// Whether some machine runs several Slurm tasks. `node_names` then repeats that machine's name in adjacent entries.
-bool has_tasks(const Job& job) {
-    return std::ranges::adjacent_find(job.settings.node_names) != job.settings.node_names.end();
-}
-
 // Lists the node ranks that no present node has requested. Returns "" unless every present node has requested a rank.
 std::string missing_ranks_text(const Job& job) {
     std::set<int> wishes;
@@ -41,7 +36,7 @@ std::string missing_ranks_text(const Job& job) {
             ranks.push_back(rank);
         }
     }
-    return (has_tasks(job) ? ", rank " : ", node rank ") + cpu_list_text(ranks);
+    return (job.has_tasks() ? ", rank " : ", node rank ") + cpu_list_text(ranks);
 }
 
 }  // namespace
@@ -54,7 +49,7 @@ void Absences::note_unable(const Job& job, const std::string& node, const std::s
     // Cut off the advice that follows "; ", because the user has already seen it.
     absent_[node] = how.substr(0, how.find("; "));
     const std::vector<std::string>& started = job.settings.node_names;
-    if ((has_tasks(job) || !job.roster.is_present(node)) &&
+    if ((job.has_tasks() || !job.roster.is_present(node)) &&
         std::find(started.begin(), started.end(), node) != started.end()) {
         unable_[node] = exit_code;
     }
@@ -68,7 +63,7 @@ void Absences::note_present(const std::string& node) {
 std::optional<wire::JobOver> Absences::give_up(const Job& job) {
     constexpr auto kAllHaveCome = std::chrono::seconds(10);
     const std::vector<std::string>& started = job.settings.node_names;
-    // Spares that were started elsewhere are present, but not in the scheduler's list.
+    // `started` lacks the spares that were started outside the scheduler's job, so the present nodes may be more.
     const int able = std::max(static_cast<int>(started.size() - unable_.size()), job.roster.counts().present);
     if (started.empty() || able >= job.sizes().min) {
         give_up_at_.reset();
@@ -86,7 +81,7 @@ std::optional<wire::JobOver> Absences::give_up(const Job& job) {
 }
 
 std::string Absences::roster_text(const Job& job, const std::vector<FormerPlace>& last_round, bool mark_unready) const {
-    const std::string peers = has_tasks(job) ? "" : ": " + peers_text(job, &Peer::is_present, mark_unready);
+    const std::string peers = job.has_tasks() ? "" : ": " + peers_text(job, &Peer::is_present, mark_unready);
     return count_text(job) + peers + missing_text(job, last_round);
 }
 
@@ -97,14 +92,14 @@ std::string Absences::missing_text(const Job& job, const std::vector<FormerPlace
     if (missing <= 0) {
         return "";
     }
-    const std::string count = "; missing " + counted_text(missing, has_tasks(job) ? "task" : "node");
+    const std::string count = "; missing " + counted_text(missing, job.has_tasks() ? "task" : "node");
     std::vector<std::string> names = not_present(job, job.settings.node_names);
     if (const auto absent = static_cast<int>(names.size()); absent > 0) {
         names.erase(std::unique(names.begin(), names.end()), names.end());  // a machine may have several tasks
         return (missing == 1 && absent == 1 ? "; missing" : count) + (absent > missing ? " out of " : ": ") +
                why_missing(names);
     }
-    if (has_tasks(job) && !absent_.empty()) {  // Their machines' other tasks are present.
+    if (job.has_tasks() && !absent_.empty()) {  // Their machines' other tasks are present.
         return count + ": " + why_missing(std::views::keys(absent_) | std::ranges::to<std::vector>());
     }
     for (const FormerPlace& place : last_round) {
@@ -160,7 +155,7 @@ std::string count_text(const Job& job) {
     const int min = job.sizes().min;
     const int max = job.sizes().max;
     const int present = job.roster.counts().present;
-    if (has_tasks(job)) {
+    if (job.has_tasks()) {
         const auto machines = std::ranges::distance(job.settings.node_names | std::views::chunk_by(std::equal_to()));
         return std::to_string(present) + " of " + std::to_string(max) + " tasks on " + counted_text(machines, "node") +
                " present";

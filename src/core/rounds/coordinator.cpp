@@ -676,7 +676,8 @@ void Coordinator::on_unfit(PeerId id, const wire::Leaving& leaving) {
         admission_.report_unable(job_, loss.node, why);
         absences_.note_unable(job_, loss.node, why, kExitTooFewNodes);
     }
-    // A successor would not know that no replacement can come, so this coordinator ends the job before it leaves.
+    // If the coordinator's own node is sick and no spare can replace it, the coordinator ends the job. A successor
+    // would not know that, and would wait for a replacement.
     const bool lacks_spare = id == PeerId::kLocal && !settlement_.ends_the_job() &&
                              job_.roster.counts().present < job_.sizes_by_flags().min && absences_.give_up(job_);
     const bool lacks_successor = id == PeerId::kLocal && !(history_.has_begun() && mandate_->successor(job_));

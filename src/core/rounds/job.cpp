@@ -98,6 +98,10 @@ std::string Job::name_of(const Peer& peer) const {
     return unique || is_one_of_tasks || address.empty() ? node.name : node.name + " (" + address + ")";
 }
 
+bool Job::has_tasks() const {
+    return std::ranges::adjacent_find(settings.node_names) != settings.node_names.end();
+}
+
 std::string Job::names_of(const std::vector<PeerId>& ids) const {
     std::vector<std::string> names;
     names.reserve(ids.size());
@@ -105,8 +109,7 @@ std::string Job::names_of(const std::vector<PeerId>& ids) const {
         names.push_back(roster.at(id).node().name);
     }
     const std::set distinct(names.begin(), names.end());
-    // The scheduler's list repeats a name if that machine has several tasks. Such a machine is named once.
-    if (std::ranges::adjacent_find(settings.node_names) != settings.node_names.end()) {
+    if (has_tasks()) {  // A machine with several Slurm tasks is named only once.
         return node_list_text({distinct.begin(), distinct.end()}, kNamesShown);
     }
     if (names.size() != 1 && distinct.size() == names.size()) {

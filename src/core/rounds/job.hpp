@@ -86,6 +86,8 @@ struct Job {
     // Returns the peer's node name, followed by its address if another node has the same name.
     [[nodiscard]] std::string name_of(const Peer& peer) const;
     [[nodiscard]] std::string names_of(const std::vector<PeerId>& ids) const;
+    // Whether some machine runs several Slurm tasks. `node_names` then repeats that machine's name in adjacent entries.
+    [[nodiscard]] bool has_tasks() const;
 };
 
 // Returns the verdict for a job that the launcher ends by itself, and not because of a worker's exit.

@@ -53,7 +53,8 @@ core::RunOutcome outcome_of_result(const std::string& text, int failure_limit) t
         const int in_a_row = node.at("in_a_row");
         if (const std::string fault = fault_of(name, result); !fault.empty()) {
             outcome.sick_nodes.push_back({name, printable(fault)});
-        } else if (node.value("excluded", false)) {  // The reason was in the history of an earlier coordinator.
+        } else if (node.value("excluded", false)) {
+            // An earlier coordinator has excluded the node, so this result's history does not say why.
             outcome.sick_nodes.push_back({name, "ddlaunch has excluded it"});
         } else if (failure_limit > 0 && in_a_row >= failure_limit) {
             outcome.sick_nodes.push_back({name, "it caused the last " + std::to_string(in_a_row) + " failures", false});

@@ -143,7 +143,8 @@ TEST(CoordinatorWaiting, EndsAtOnceIfTheStepHasNoSpareForASickNode) {
     job.say(2, wire::Leaving{.unfit = "ECC errors"});
     lose_task_2(job);
     EXPECT_EQ(job.sent<wire::JobOver>(0).exit_code, kExitTooFewNodes);
-    EXPECT_TRUE(job.sent<wire::JobOver>(0).why.contains("h2 (ECC errors)"));
+    EXPECT_THAT(job.sent<wire::JobOver>(0).why,
+                ::testing::EndsWith(": 3 of 4 tasks on 2 nodes present; missing 1 task: h2 (ECC errors)"));
 }
 
 TEST(CoordinatorWaiting, ASickCoordinatorDoesNotHandOverAStepWithoutASpare) {
